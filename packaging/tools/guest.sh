@@ -8,8 +8,11 @@ here=$(CDPATH='' cd -- "$(dirname -- "$0")/../.." && pwd)
 guest=$here/.tools/guest
 root=$guest/root
 stamp=$guest/.ready
+# QEMU's own files are named, because apt leaves out dependencies that this machine has installed.
 programs='qemu-system-x86 drbd-utils open-iscsi sg3-utils busybox-static kmod cpio xfsprogs btrfs-progs
- lvm2 multipath-tools udev e2fsprogs psmisc iproute2 qemu-guest-agent'
+ lvm2 multipath-tools udev e2fsprogs psmisc iproute2 qemu-guest-agent
+ nfs-common nfs-kernel-server rpcbind cifs-utils resource-agents
+ qemu-system-common qemu-system-data seabios'
 # for the initramfs: what finds the root file system
 early='virtio_pci virtio_net virtio_blk virtio_console 9p 9pnet_virtio overlay ext4'
 
