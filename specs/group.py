@@ -11,14 +11,24 @@ from specs.scalars import Duration, Name
 from specs.server_group import NameList, listed_once
 
 ProofName = Literal["released", "fenced", "expired", "confirmed", "none"]
+_ASK_FOR_S = 300.0
 
 
 class FailoverSpec(Model):
     """When and where the group moves automatically."""
 
-    mode: Literal["auto", "dynamic", "manual"] = live_field(
+    mode: Literal["auto", "dynamic", "manual", "ask"] = live_field(
         "auto: fail over automatically, in the order of the list; dynamic: to the best server, by "
-        "its monitors and its number of groups; manual: wait for an operator.",
+        "its monitors and its number of groups; manual: wait for an operator; ask: wait for an "
+        "operator's answer, but no longer than `askFor`.",
+        default="auto",
+    )
+    ask_for: Annotated[Duration, Field(ge=1, le=604800)] = live_field(
+        "With `mode: ask`, how long the group waits for an answer.", default=_ASK_FOR_S
+    )
+    then: Literal["auto", "manual"] = live_field(
+        "With `mode: ask`, what happens if nobody answers. auto: the group fails over; manual: it "
+        "stays stopped until an operator starts it.",
         default="auto",
     )
     choice: Literal["stable", "priority"] = live_field(
@@ -45,6 +55,17 @@ class FailoverSpec(Model):
     window: Annotated[Duration, Field(ge=1)] = live_field(
         "Time after which a failure no longer counts.", default=3600.0
     )
+
+    @model_validator(mode="after")
+    def _deadline_needs_a_question(self) -> Self:
+        if self.mode != "ask" and (self.ask_for, self.then) != (_ASK_FOR_S, "auto"):
+            raise ValueError("askFor and then only work with `mode: ask`: add it, or remove them")
+        return self
+
+    @property
+    def needs_person(self) -> bool:
+        """Whether the group never fails over unless an operator says so."""
+        return "manual" in (self.mode, self.then)
 
 
 class RestartsSpec(Model):

@@ -34,6 +34,7 @@ _TEXTS: Mapping[str, str] = {
     "group_stopped": "group {group} is fully stopped: {reason}",
     "group_released": "epoch {epoch} is released: {reason}",
     "group_release_requested": "{server} is asked to stop the group: {reason}",
+    "failover_asked": "an operator is asked whether the group may fail over to {server}",
     "group_parked": "the group stays without an owner: {reason}",
     "group_judged": "{phase}",
     "group_stop_failed": "the group cannot be stopped: {reason}",

@@ -202,7 +202,7 @@ def _stays(snapshot: Snapshot, group: str) -> str:
     spec = snapshot.specs.groups[group].spec if group in snapshot.specs.groups else None
     if spec is None:
         return f"group {group} is not in the specs"
-    if spec.failover.mode == "manual":
+    if spec.failover.needs_person:
         return f"failover of group {group} is manual"
     verdict = snapshot.verdicts.get(group)
     failures = verdict.record.failures if verdict else ()

@@ -17,6 +17,7 @@ from reconciler.decide.ownership.case import (
     waiting,
 )
 from reconciler.decide.ownership.placement import availability, candidates, choose
+from reconciler.decide.ownership.question import ask
 from reconciler.decide.ownership.relations import ruled_out
 from reconciler.decide.ownership.retry import failed_too_often, next_try, recent_failures
 from reconciler.decide.ownership.waits import started_without, wait_to_start
@@ -56,6 +57,7 @@ def park(case: GroupCase, record: Ownership, cause: Cause, *, wanted: Wanted) ->
             **cause.fields(),
             "previous_owner": record.owner or record.previous_owner,
             "since_wall": case.snapshot.wall,
+            "asked_wall": 0.0,
             "operation": case.operation.id if case.operation else "",
         }
     )
@@ -182,7 +184,7 @@ def grant(
     """Give the group to the best candidate, or say why there is none, or when it is tried again."""
     snapshot, operation = case.snapshot, case.operation
     previous = record.owner or record.previous_owner
-    choice = _choose(case, record, leaving, previous)
+    choice = _staying(case, record, proof, _choose(case, record, leaving, previous))
     found, chosen = choice.found, choice.chosen
     if (left := _left_to_a_person(case, record, proof, cause, choice)) is not None:
         return left
@@ -230,17 +232,41 @@ def grant(
     return GroupPlan(ownership=write, verdict=verdict)
 
 
+def _is_unplanned(case: GroupCase, record: Ownership, proof: Proof) -> bool:
+    """Return whether the group lost its server by a fault: nobody asked for it, and its owner did
+    not hand it over in order."""
+    # Unless the group is leaving, the record's cause is that by which it once came to its owner.
+    is_leaving = record.releasing or record.owner is None
+    wanted = is_leaving and record.cause_code in (CauseCode.DRAINED, CauseCode.DELETED)
+    handed_over = record.releasing and proof is Proof.RELEASED
+    had_owner = bool(record.owner or record.previous_owner)
+    return had_owner and case.operation is None and not wanted and not handed_over
+
+
+def _staying(case: GroupCase, record: Ownership, proof: Proof, choice: _Choice) -> _Choice:
+    """Choose the last owner of a group that would have to ask, if that server is back."""
+    asks = case.spec.failover.mode == "ask" and _is_unplanned(case, record, proof)
+    if not asks or _own_failure(case, record) is not None:
+        return choice
+    back = choose(choice.found, record.owner or record.previous_owner)
+    return replace(choice, chosen=back or choice.chosen)
+
+
 def _left_to_a_person(
     case: GroupCase, record: Ownership, proof: Proof, cause: Cause, choice: _Choice
 ) -> GroupPlan | None:
-    """Leave a failover to an operator if the group wants that. What somebody asked for is none, nor
-    what the owner handed over in order."""
+    """Leave a failover to an operator if the group wants that."""
     previous, chosen = record.owner or record.previous_owner, choice.chosen
-    drained = record.cause_code is CauseCode.DRAINED
-    handed_over = record.releasing and proof is Proof.RELEASED
-    if case.operation is not None or drained or handed_over or previous is None:
+    if chosen is None or chosen.server == previous or not _is_unplanned(case, record, proof):
         return None
-    if case.spec.failover.mode != "manual" or chosen is None or chosen.server == previous:
+    failover = case.spec.failover
+    if failover.mode == "ask":
+        question = ask(case, record, cause, chosen.server, choice.found)
+        if question is not None or not failover.needs_person:
+            return question
+        unanswered = Cause(f"{cause.text}; nobody agreed to a failover in time")
+        return park(case, record, unanswered, wanted=Wanted.OFFLINE)
+    if not failover.needs_person:
         return None
     text = f"{cause.text}; failover is manual"
     if record.owner is None:

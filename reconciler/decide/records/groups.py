@@ -61,6 +61,7 @@ class Ownership(CausedRecord):
     that an older coordinator granted the group, so nothing is known. `partial` means that every
     server failed to start the whole group, so the owner runs what it can. `resets` are wall-clock
     times within the last hour at which the group cost a server because it could not be stopped.
+    `asked_wall` is when an operator was asked whether the group may fail over (0: not asked).
     """
 
     group: str
@@ -87,6 +88,7 @@ class Ownership(CausedRecord):
     resets: tuple[float, ...] = ()
     migrates_to: str = ""
     migrated: bool = False
+    asked_wall: float = 0.0
 
 
 class Release(CausedRecord):

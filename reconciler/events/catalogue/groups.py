@@ -54,6 +54,12 @@ EVENTS: tuple[EventType, ...] = (
         "group epoch reason",
         "The owner gave up this epoch for good; another server may have the group.",
     ),
+    error(
+        "failover_asked",
+        "group server reason question",
+        "The group runs nowhere, and waits for an answer before it fails over to this server.",
+        "Yes: `clusterctl start group/NAME`. No: `clusterctl stop group/NAME`.",
+    ),
     warning(
         "group_parked",
         "group epoch reason",
