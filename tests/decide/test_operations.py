@@ -297,3 +297,22 @@ def test_every_operation_says_who_asked_for_it() -> None:
     write = next(w for w in scene.decide().writes if w.key == KEYS.operation("01"))
     assert write.reason is not None
     assert ("who", "alice") in write.reason.fields
+
+
+@pytest.mark.parametrize(
+    ("asked", "phase"),
+    [
+        ({"to": "n2"}, OperationPhase.FAILED),
+        ({"to": "n2", "even_unready": True}, OperationPhase.RUNNING),
+        ({}, OperationPhase.RUNNING),
+    ],
+)
+def test_a_group_is_not_stopped_for_a_server_that_is_not_ready(
+    asked: dict[str, object], phase: OperationPhase
+) -> None:
+    scene = Scene().own("n1").lacks("n2").operation(OperationKind.MOVE, "group/web", **asked)
+    decision = scene.decide()
+    said = result(decision)
+    assert said is not None
+    assert said[0] is phase
+    assert (granted(decision) is None) == (phase is OperationPhase.FAILED)

@@ -23,6 +23,7 @@ from reconciler.decide.operations.steps import (
     waiting_for,
 )
 from reconciler.decide.ownership.placement import Placing, candidates
+from reconciler.decide.ownership.readiness import lacking
 from reconciler.decide.ownership.relations import Places, left_behind, places_of
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records import (
@@ -33,6 +34,7 @@ from reconciler.decide.records import (
     OperationPhase,
     Ownership,
     Phase,
+    Requester,
     Wanted,
 )
 from reconciler.decide.servers.agent_hold import hold_step
@@ -203,7 +205,7 @@ def _refusal(
     left = None if operation.kind is OperationKind.START else owner
     fit = [c for c in found if c.eligible and operation.to in (None, c.server) and c.server != left]
     if fit:
-        return None
+        return _unready(snapshot, operation, name, fit[0].server)
     said = "; ".join(f"{c.server}: {c.reason}" for c in found if c.server != left)
     who = operation.to or "no other server"
     verb = "cannot" if operation.to else "can"
@@ -213,6 +215,20 @@ def _refusal(
         to = f" --to {operation.to}" if operation.to else ""
         return False, Advice(text, f"clusterctl move {leader}{to}")
     return False, text
+
+
+def _unready(
+    snapshot: Snapshot, operation: Operation, name: str, server: str
+) -> tuple[bool, Advice] | None:
+    """Refuse to stop a group for a server that reports that it could not start it. The report may
+    be wrong, so the operator can insist."""
+    is_move = operation.kind is OperationKind.MOVE and operation.requester is Requester.PERSON
+    if not is_move or operation.even_unready or not runs(snapshot, name):
+        return None
+    if (lack := lacking(snapshot, name).get(server)) is None:
+        return None
+    text = f"{server} is not ready for group {name} ({lack}); mend that, or try it all the same"
+    return False, Advice(text, f"clusterctl move {name} --to {server} --force")
 
 
 def _taking_along(snapshot: Snapshot, name: str, found: Candidate, places: Places) -> Candidate:

@@ -45,7 +45,7 @@ class Operation(RequestedRecord):
     for other groups. `begun` means that the operation has started, so no guard refused it.
     `waits_since_wall` is when the coordinator made it wait for other groups. `next_command` is the
     command at the end of `result`, "" if there is none, or None if an agent of the first release
-    wrote the result.
+    wrote the result. With `even_unready` a group also moves to a server that lacks something.
     """
 
     id: str
@@ -62,6 +62,7 @@ class Operation(RequestedRecord):
     begun: bool = False
     finished_wall: float | None = None
     preempt: bool = False
+    even_unready: bool = False
     how: str = ""
     limit: int | None = None
     waits_since_wall: float = 0.0
