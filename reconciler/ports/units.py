@@ -86,6 +86,10 @@ class Units(Protocol):
         """Return the state of the unit, whoever started it. Change nothing."""
         ...
 
+    def is_absent(self, unit: str) -> bool:
+        """Return whether the unit surely does not run, without asking systemd, which may hang."""
+        ...
+
     async def start(
         self, unit: str, resource: str, variables: Mapping[str, str], permit: Permit
     ) -> None:

@@ -122,7 +122,11 @@ class Ocf(ResourceType):
 
     Before the cluster starts a resource for the first time, every server looks whether it runs
     there already, started by hand or by another cluster manager. Then only that server may start
-    it, which keeps it running.
+    it, which keeps it running. The address of `IPaddr`, `IPaddr2` or `IPv6addr` is refused while
+    another machine answers for it.
+
+    If the agent is removed while its resource runs, a copy that the cluster kept still watches and
+    stops the resource.
 
     Secrets are written as `{file: PATH}` or `{env: NAME}`, and read on the server that runs the
     agent. They reach it in its environment only.
@@ -347,13 +351,23 @@ class Ocf(ResourceType):
     # -- start ---------------------------------------------------------------------------------
 
     async def prepare(self, place: Place) -> None:
-        """Read the agent's metadata, which shows that it is installed."""
+        """Read the agent's metadata, and make sure that nobody else runs the resource."""
         await place.host.runners.prepare()
         try:
             await place.host.agents.metadata(self.agent)
         except HostError as error:
             raise ResourceError(str(error), retry=False) from error
         await self._see_it_nowhere_else(place)
+        await self._see_address_unused(place)
+
+    async def _see_address_unused(self, place: Place) -> None:
+        """Raise `ResourceError` if another machine has the address. The agents would take it."""
+        network = place.host.network
+        for address in self.used_addresses():
+            interface = await network.interface_for(address)
+            if interface is not None and (mac := await network.probe(address, interface)):
+                text = f"{address} is in use on {interface} by the machine with MAC {mac}"
+                raise ResourceError(text, retry=False)
 
     async def _see_it_nowhere_else(self, place: Place) -> None:
         """Before the first start, wait until the other servers have looked for the resource.

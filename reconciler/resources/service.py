@@ -29,6 +29,9 @@ UNIT_DIRECTORIES = (
 )
 """These change when a unit is installed, masked, enabled or disabled."""
 
+ABSENT_S = 2.0
+"""How long a stop waits for systemd if the service does not run. A failed stop costs the server."""
+
 GRACE_SHARE = 0.6
 """The part of `stopTimeout` in which a unit may end by itself. The rest is for killing it."""
 
@@ -100,6 +103,8 @@ class Service(ResourceType):
     async def observe(self, place: Place) -> Observation:
         claim = place.host.units.claims().get(place.name)
         unit = claim.unit if claim else self.unit
+        if claim is None and place.host.units.is_absent(unit):
+            return Observation(ResourceState.INACTIVE, details={"unit": unit})
         state, reason = self._judge(unit, claim, await place.host.units.look(unit))
         return Observation(state, reason, claim.epoch if claim else None, {"unit": unit})
 
@@ -191,10 +196,14 @@ class Service(ResourceType):
         The group's next server is about to start its own. But a service that the cluster refuses
         to start must run on: maybe all servers refuse it, and it is all that serves.
         """
+        units = place.host.units
+        # systemd may have a start in its queue, so it is asked even if nothing runs.
+        patience_s = min(ABSENT_S, self.stop_timeout / 2) if units.is_absent(self.unit) else None
         try:
-            return not await self._refused(place)
-        except HostError:
-            return True  # it is not known, so do what is safe for the data
+            async with asyncio.timeout(patience_s):
+                return not await self._refused(place)
+        except (HostError, TimeoutError):
+            return not units.is_absent(self.unit)  # in doubt, do what is safe for the data
 
     async def changed(self, place: Place) -> None:
         claim = place.host.units.claims().get(place.name)

@@ -1,5 +1,6 @@
 """OCF resource agents with real processes: whatever they do, nothing hangs and nothing is left."""
 
+import shutil
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
 
@@ -180,3 +181,18 @@ async def test_an_agent_without_metadata_is_refused(build: Build, tmp_path: Path
     with pytest.raises(ResourceError, match="does not describe itself: it printed nothing"):
         await driver.activate(permit())
     assert set((tmp_path / "calls").read_text().split()) == {"meta-data"}
+
+
+async def test_an_agent_that_was_removed_still_stops_but_starts_nothing(
+    build: Build, tmp_path: Path
+) -> None:
+    library = tmp_path / "ocf/lib/test/functions"
+    library.parent.mkdir(parents=True)
+    library.write_text("end() { mv up stopped; }")
+    driver = build(". $OCF_ROOT/lib/test/functions")
+    await driver.activate(permit())
+    shutil.rmtree(tmp_path / "ocf")
+    await driver.deactivate(1)
+    assert (tmp_path / "stopped").exists()
+    with pytest.raises(ResourceError, match="not installed"):
+        await driver.activate(permit(2))

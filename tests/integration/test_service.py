@@ -2,6 +2,8 @@
 
 import asyncio
 import json
+import os
+import signal
 from collections.abc import AsyncIterator, Iterator
 
 import pytest
@@ -309,6 +311,22 @@ async def test_it_stops_without_d_bus(server: SystemdServer, host: MemoryHost) -
         assert host.units.claims() == {}
     finally:
         server.run("systemctl", "start", "dbus.socket", "dbus.service")
+
+
+async def test_what_never_ran_needs_no_systemd_to_stop(
+    server: SystemdServer, host: MemoryHost
+) -> None:
+    driver = service(host, "app@never", stop_timeout=1.0)
+    server.run("systemctl", "start", "app@hand")
+    os.kill(server._init(), signal.SIGSTOP)
+    try:
+        await driver.deactivate(1)
+        assert (await driver.observe()).state is ResourceState.INACTIVE
+        with pytest.raises(ResourceError):
+            await service(host, "app@hand", stop_timeout=0.3).deactivate(1)
+    finally:
+        os.kill(server._init(), signal.SIGCONT)
+        server.run("systemctl", "stop", "app@hand")
 
 
 def test_the_claim_is_readable_by_root_only(server: SystemdServer) -> None:

@@ -274,6 +274,9 @@ class MemoryUnits:
         await asyncio.sleep(3600 if self.hangs else 0)
         return self.obstacles.get(unit)
 
+    def is_absent(self, unit: str) -> bool:
+        return unit not in self.running and unit not in self.ends
+
     async def look(self, unit: str) -> UnitView:
         await asyncio.sleep(0)
         if unit in self.running:

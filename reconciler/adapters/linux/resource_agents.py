@@ -13,6 +13,7 @@ import time
 from contextlib import AbstractAsyncContextManager, suppress
 from pathlib import Path
 
+from reconciler.adapters.linux.agent_copies import keep_copy
 from reconciler.adapters.linux.runners import LinuxRunners
 from reconciler.agent_metadata import LARGEST_BYTES, NoMetadata, agent_name, read_metadata
 from reconciler.crm_tools import client
@@ -47,6 +48,9 @@ _CAN_WAIT = ("monitor", "validate-all", "meta-data")
 """Only some of these run at once, so that they never hold up a start or a stop. Their time-outs
 begin when they do."""
 
+_BY_COPY = ("monitor", "stop", "meta-data")
+"""What the copy of a removed agent may do. Nothing is started by it."""
+
 FEATURE_SET = "3.16.2"
 """The version of the environment that we offer: that of Pacemaker 2.1.5."""
 
@@ -67,6 +71,9 @@ class LinuxResourceAgents:
         self._logs, self._root = run_directory / "scripts", root
         self._tools = (state_directory or run_directory) / "crm-tools"  # /run may be `noexec`
         self._are_tools_placed = False
+        self._copies = (state_directory or run_directory) / "ocf-copies"
+        self._copied: set[str] = set()
+        self._copying = asyncio.Lock()
         self.tools_socket = run_directory / "crm-tools.sock"
         self._known: dict[str, tuple[tuple[int, int], AgentMetadata]] = {}
         self._reading: dict[str, asyncio.Lock] = {}
@@ -106,11 +113,12 @@ class LinuxResourceAgents:
 
     async def metadata(self, agent: str) -> AgentMetadata:
         async with self._reading.setdefault(agent, asyncio.Lock()):
-            path = self._program(agent)
+            path = self._program(agent, self._root_for(agent))
             found = path.stat()
             version, known = (found.st_ino, found.st_mtime_ns), self._known.get(agent)
             if known is None or known[0] != version:
                 known = self._known[agent] = (version, await self._ask(agent))
+                self._copied.discard(agent)
             return known[1]
 
     async def _ask(self, agent: str) -> AgentMetadata:
@@ -127,7 +135,8 @@ class LinuxResourceAgents:
         return in_turn(self._turns[action])
 
     async def start(self, call: AgentCall, permit: Permit) -> None:
-        path, (environment, secrets) = self._program(call.agent), self._environment(call)
+        path = self._program(call.agent, self._root)
+        environment, secrets = self._environment(call, self._root)
         workload = Workload(
             command=(str(path), call.action),
             environment=environment,
@@ -137,6 +146,10 @@ class LinuxResourceAgents:
             end=(str(path), "stop"),
         )
         await self._runners.start(call.resource, workload, permit)
+        if call.agent not in self._copied:
+            self._copied.add(call.agent)
+            async with self._copying:
+                await asyncio.to_thread(keep_copy, path, self._root, self._copies)
 
     async def run(self, call: AgentCall) -> Sample:
         log: dict[str, object] = {"log": [str(self._logs / f"{call.resource}.log"), LOG_BYTES, 1]}
@@ -163,7 +176,9 @@ class LinuxResourceAgents:
             return Sample(None, str(error))
 
     async def _run(self, call: AgentCall, more: dict[str, object]) -> Sample:
-        path, (environment, secrets) = self._program(call.agent), self._environment(call)
+        root = self._root_for(call.agent) if call.action in _BY_COPY else self._root
+        path = self._program(call.agent, root)
+        environment, secrets = self._environment(call, root)
         settings = {
             "command": [str(path), call.action],
             "environment": environment,
@@ -175,7 +190,13 @@ class LinuxResourceAgents:
         except ProbeUnavailable as error:
             return Sample(None, str(error))
 
-    def _environment(self, call: AgentCall) -> tuple[dict[str, str], tuple[str, ...]]:
+    def _root_for(self, agent: str) -> Path:
+        """Return the root of the installed agent, or that of our copy if it was removed."""
+        below = Path("resource.d", *agent.split(":"))
+        is_gone = not (self._root / below).exists() and (self._copies / below).exists()
+        return self._copies if is_gone else self._root
+
+    def _environment(self, call: AgentCall, root: Path) -> tuple[dict[str, str], tuple[str, ...]]:
         """Return the environment of an action, and the secrets in it. Raises `HostError`."""
         try:
             TEMPORARY.mkdir(mode=0o1755, parents=True, exist_ok=True)
@@ -193,7 +214,7 @@ class LinuxResourceAgents:
         environment = {
             "PATH": f"{tools}:{DEFAULT_PATH}",
             "LANG": "C.UTF-8",
-            "OCF_ROOT": str(self._root),
+            "OCF_ROOT": str(root),
             "OCF_RA_VERSION_MAJOR": "1",
             "OCF_RA_VERSION_MINOR": "1",
             "OCF_RESOURCE_PROVIDER": provider,
@@ -214,14 +235,14 @@ class LinuxResourceAgents:
         }
         return environment, tuple(secrets)
 
-    def _program(self, agent: str) -> Path:
+    def _program(self, agent: str, root: Path) -> Path:
         """Return the agent's file. Raises `HostError` if it is missing, or if others than root may
         change it."""
         try:
             provider, _, name = agent_name(agent).partition(":")
         except ValueError as error:  # it may come from a command that checks nothing
             raise HostError(str(error)) from None
-        path = self._root / "resource.d" / provider / name
+        path = root / "resource.d" / provider / name
         try:
             found = path.stat()
         except OSError:

@@ -176,6 +176,18 @@ class LinuxUnits:
         except Unreachable:
             return await self._look_by_command(unit)
 
+    def is_absent(self, unit: str) -> bool:
+        # systemd keeps this link from a unit's start to its end, also for one without processes.
+        links = self._places.units.parent / "units"
+        top = self._cgroup("/")
+        if not top or not links.is_dir() or (links / f"invocation:{unit}").is_symlink():
+            return False
+        for _, folders, _ in os.walk(top):
+            if unit in folders or f"_{unit}" in folders:  # names like a controller's are escaped
+                return False
+            folders[:] = [name for name in folders if name.endswith(".slice")]
+        return True
+
     async def _look(self, unit: str) -> UnitView:
         ((found,),) = await self._bus.call("ListUnitsByNames", "as", [unit])
         _, _, _, active, _, _, path, _, job, _ = found

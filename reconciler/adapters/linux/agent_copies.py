@@ -1,0 +1,27 @@
+"""Keeps a copy of each OCF agent that has started something, with its provider's library.
+
+Somebody may remove an agent, or its whole package, while its resource runs. Only the agent can stop
+that resource, and a stop that fails costs the server.
+"""
+
+import filecmp
+from contextlib import suppress
+from pathlib import Path
+
+from reconciler.files import replace_file
+
+
+def keep_copy(program: Path, root: Path, copies: Path) -> None:
+    """Copy the agent's files from below `root` to the same places below `copies`.
+
+    A full disk must not fail a start, so errors only mean that there is no new copy.
+    """
+    library = root / "lib" / program.parent.name
+    with suppress(OSError):
+        copies.mkdir(mode=0o700, parents=True, exist_ok=True)
+        # The agent comes last: where it is, its library is, too.
+        for source in (*library.glob("*"), *program.parent.glob(".ocf-*"), program):
+            target = copies / source.relative_to(root)
+            if source.is_file() and not (target.exists() and filecmp.cmp(source, target)):
+                target.parent.mkdir(parents=True, exist_ok=True)
+                replace_file(target, source.read_bytes(), mode=0o700)
