@@ -11,12 +11,13 @@ from typing import TYPE_CHECKING
 
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
+from clusterctl.quorum import QuorumLost
 from clusterctl.render.style import Style, style_for
 from clusterctl.settings import Choice, Settings, resolve
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.decide.keys import Keys
 from reconciler.ports.clock import Clock
-from reconciler.ports.store import Store, Unavailable
+from reconciler.ports.store import NoLeader, Store, Unavailable
 
 if TYPE_CHECKING:
     from reconciler.repository import SpecRepository
@@ -110,6 +111,8 @@ async def _first_answer(connection: Connection, places: str) -> None:
             await connection.store.get(connection.keys.head, timeout_s=timeout_s)
     except TimeoutError:
         raise Unavailable(f"{places}: no answer within {timeout_s:g} s") from None
+    except NoLeader as error:
+        raise QuorumLost(await connection.store.members()) from error
     except Unavailable as error:
         raise type(error)(f"{places}: {error}") from error
 

@@ -192,6 +192,7 @@ def _fencing_tests(context: CheckContext, name: str, levels: tuple[str, ...]) ->
     if failed:
         worst = next(t for t in tests if not t.test.ok)
         text = f"fence level {worst.test.level} fails from {', '.join(failed)}: {worst.test.detail}"
+        test = f"on {worst.by}: {test}"  # only servers have the passwords
         return Check("fencing", name, Result.WARN if working else Result.FAIL, text, test)
     oldest = max((t.age_s or 0.0) for t in tests)
     text = f"{', '.join(levels)}: tested by {len(tests)} server(s) in the last {oldest:.0f} s"

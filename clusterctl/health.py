@@ -8,11 +8,12 @@ from typing import Any
 
 from clusterctl.cluster_state import ClusterState
 from clusterctl.views.cordon import cordon_words, undrain
-from clusterctl.views.group import GroupView
+from clusterctl.views.group import GroupView, has_stopped, owner_lives
 from clusterctl.views.liveness import HEARD
 from clusterctl.views.mirror import MirrorState, mirror_view
-from clusterctl.views.server import ServerView
-from reconciler.decide.records import MonitorState, Phase
+from clusterctl.views.server import ServerView, server_view
+from clusterctl.views.stored import StoredRecords
+from reconciler.decide.records import MonitorState, OperationPhase, Phase
 from reconciler.ports.store import MemberHealth, way_out
 
 
@@ -28,17 +29,22 @@ _OF_MIRRORS = {
     MirrorState.SPLIT_BRAIN: Severity.CRITICAL,
     MirrorState.WAITING: Severity.CRITICAL,
 }
+MOST_NAMES = 10
 WORDS = {Severity.OK: "ok", Severity.WARNING: "degraded", Severity.CRITICAL: "critical"}
 
 
 @dataclass(frozen=True, slots=True)
 class Attention:
-    """One problem: what it is, and what to type."""
+    """One problem: what it is, and what to type.
+
+    `held_by` is the server whose missing proof blocks this group.
+    """
 
     severity: Severity
     subject: str
     text: str
     next_command: str = ""
+    held_by: str = ""
 
     def to_json(self) -> dict[str, Any]:
         return {
@@ -61,6 +67,21 @@ class Health:
     @property
     def severity(self) -> Severity:
         return max((item.severity for item in self.attention), default=Severity.OK)
+
+    @property
+    def alarms(self) -> tuple[Attention, ...]:
+        """Return the problems as people read them: a server that blocks several groups is one."""
+        held: dict[str, list[Attention]] = {}
+        for item in self.attention:
+            held.setdefault(item.held_by, []).append(item)
+        causes = {
+            view.name: _blocking(view, held[view.name])
+            for view in self.servers
+            if len(held.get(view.name, ())) > 1
+        }
+        said = {item.subject for item in causes.values()}
+        rest = (i for i in self.attention if i.held_by not in causes and i.subject not in said)
+        return (*causes.values(), *rest)
 
     @property
     def leader(self) -> str | None:
@@ -102,9 +123,10 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
     away = {view.name for view in servers if view.state != "online"}
     found = [
         *_of_cluster(cluster, members),
-        *(item for view in groups for item in _of_group(view, view.name in in_specs)),
+        *(item for view in groups for item in _of_group(view, view.name in in_specs, records)),
         *(item for view in servers for item in _of_server(view, away)),
         *_of_cordons(cluster),
+        *_of_operations(records),
         *(item for ref in cluster.refs("Monitor") for item in _of_monitor(cluster, ref.name)),
         *(item for name in sorted(cluster.records.mirrors) for item in _of_mirror(cluster, name)),
     ]
@@ -143,16 +165,50 @@ def _of_cluster(cluster: ClusterState, members: Sequence[MemberHealth]) -> list[
     return found
 
 
-def _of_group(view: GroupView, in_specs: bool) -> list[Attention]:
+def _blocking(server: ServerView, groups: Sequence[Attention]) -> Attention:
+    """Return the one alarm for a server that is not proven off, and the groups that wait for it."""
+    names = [item.subject.removeprefix("group/") for item in groups]
+    more = f" and {len(names) - MOST_NAMES} more" if len(names) > MOST_NAMES else ""
+    fence = server.last_fence
+    why = fence.detail if fence and not fence.proves_off else "; ".join(server.reasons)
+    text = f"is not proven stopped ({why}); blocked: {', '.join(names[:MOST_NAMES])}{more}"
+    command = f"look at the machine; if its power is off: clusterctl fence confirm {server.name}"
+    return Attention(Severity.CRITICAL, f"server/{server.name}", text, command)
+
+
+def _held_by(view: GroupView, records: StoredRecords) -> str:
+    """Return the group's owner if that is lost and nothing proves it stopped, else ""."""
+    owned = records.groups.get(view.name)
+    if owned is None or owner_lives(owned, records) or has_stopped(owned, records):
+        return ""
+    return "" if server_view(owned.owner or "", records).heard_by else owned.owner or ""
+
+
+def _of_operations(records: StoredRecords) -> list[Attention]:
+    """Return the requests that wait for something, such as a start that waits for another group."""
+    return [
+        Attention(
+            Severity.WARNING,
+            operation.target,
+            f"the {operation.kind} that {operation.who} asked for {operation.result}",
+            "clusterctl operation list",
+        )
+        for operation in records.operations.values()
+        if operation.phase is OperationPhase.PENDING and operation.result
+    ]
+
+
+def _of_group(view: GroupView, in_specs: bool, records: StoredRecords) -> list[Attention]:
     subject = f"group/{view.name}"
     found = []
     text = f"{view.phase}: {'; '.join(view.reasons)}" if view.reasons else str(view.phase)
     look = view.next_command or f"clusterctl describe {subject}"
     if view.phase in (Phase.BLOCKED, Phase.FAILED):
-        found.append(Attention(Severity.CRITICAL, subject, text, look))
+        found.append(Attention(Severity.CRITICAL, subject, text, look, _held_by(view, records)))
     elif view.phase in (Phase.STARTING, Phase.STOPPING, Phase.RECOVERING):
         found.append(Attention(Severity.WARNING, subject, text))
-    elif view.phase is Phase.OFFLINE and view.wanted != "offline":
+    elif view.phase is Phase.OFFLINE and view.wanted != "offline" and not view.needs_person:
+        # One that waits for a person here has `startup: manual`, and is as it was specified.
         found.append(Attention(Severity.WARNING, subject, text, view.next_command))
     elif view.phase is Phase.ONLINE and view.reasons:
         found.append(Attention(Severity.WARNING, subject, text, look))
@@ -237,7 +293,7 @@ def _of_server(view: ServerView, away: Set[str]) -> list[Attention]:
     failed = sorted({test.by for test in view.tests if test.live and not test.test.ok})
     if failed:
         text = f"its fence device fails self-tests from {', '.join(failed)}"
-        test = f"clusterctl fence test {view.name}"
+        test = f"on {failed[0]}: clusterctl fence test {view.name}"
         found.append(Attention(Severity.WARNING, subject, text, test))
     drill = view.last_drill
     if drill is not None and drill.passed is False:

@@ -149,7 +149,7 @@ class Agent:
                 tasks.create_task(self.pulse_setup.run())
                 tasks.create_task(self._end_when_replaced())
                 tasks.create_task(self._facts().run())
-                tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.metadata).run())
+                tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
                 tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())
                 tasks.create_task(self.loops.run())
 

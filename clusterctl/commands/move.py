@@ -13,12 +13,19 @@ from reconciler.decide.records import OperationKind
 @click.command(cls=ClusterCommand)
 @click.argument("group")
 @click.option("--to", metavar="SERVER", help="Server to move to (default: the best other one).")
-@click.option("--force", is_flag=True, help="Move even if that server reports that it is not ready.")
+@click.option(
+    "--force", is_flag=True, help="Move even if that server reports that it is not ready."
+)
 @preempt_option
 @operation_options
 @click.pass_obj
 def command(
-    cli: CliContext, group: str, to: str | None, force: bool, preempt: bool, options: OperationOptions
+    cli: CliContext,
+    group: str,
+    to: str | None,
+    force: bool,
+    preempt: bool,
+    options: OperationOptions,
 ) -> ExitCode:
     """Stop GROUP where it runs and start it on another server."""
     ref = parse_ref(group) if "/" in group else Ref("Group", group)

@@ -12,10 +12,12 @@ from clusterctl.exit_codes import CheckCode, ExitCode
 from clusterctl.failure import explained
 from clusterctl.global_options import ClusterCommand, output_option
 from clusterctl.health import WORDS, Health, Severity, cluster_health
+from clusterctl.quorum import QuorumLost
 from clusterctl.render.rows import fencing
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, since, table
 from clusterctl.views.liveness import HEARD
+from reconciler.ports.store import NoLeader
 
 _CHECK = {
     Severity.OK: CheckCode.OK,
@@ -78,11 +80,13 @@ def _check(cli: CliContext) -> int:
         failure = explained(error)
         if failure is None:
             raise
-        click.echo(f"UNKNOWN - {' '.join(failure.message.split())}")
-        return CheckCode.UNKNOWN
-    first = found.attention[0] if found.attention else None
+        code = CheckCode.CRITICAL if isinstance(error, QuorumLost | NoLeader) else CheckCode.UNKNOWN
+        click.echo(f"{code.name} - {' '.join(failure.message.split())}")
+        return code
+    alarms = found.alarms
+    first = alarms[0] if alarms else None
     text = f"{first.subject} {clean(first.text)}" if first else "all groups and servers are well"
-    more = f" (and {len(found.attention) - 1} more)" if len(found.attention) > 1 else ""
+    more = f" (and {len(alarms) - 1} more)" if len(alarms) > 1 else ""
     click.echo(f"{_CHECK[found.severity].name} - {name}: {text}{more}")
     return _CHECK[found.severity]
 
@@ -117,7 +121,7 @@ def _headline(name: str, found: Health, style: Style) -> str:
 
 def _attention(found: Health, style: Style) -> list[str]:
     lines = []
-    for item in found.attention:
+    for item in found.alarms:
         state = "critical" if item.severity is Severity.CRITICAL else "warning"
         lines.append("  " + style.mark(state, f"{item.subject}: {clean(item.text)}"))
         if item.next_command:

@@ -5,6 +5,7 @@ from datetime import UTC, datetime
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, table
 from clusterctl.views.why import Explanation
+from reconciler.decide.wall_time import clock_time
 
 
 def why_lines(told: Explanation, style: Style) -> list[str]:
@@ -46,7 +47,8 @@ def _candidates(told: Explanation, style: Style) -> list[str]:
         )
         state = {"chosen": "ok", "fit": "inactive", "no": "failed"}[word]
         rows.append((candidate.server, style.mark(state, word), clean(candidate.reason)))
-    return table(("SERVER", "CHOICE", "REASON"), rows)
+    when = f" AT {clock_time(told.candidates_wall)}" if told.candidates_wall else ""
+    return table(("SERVER", "CHOICE", f"REASON{when}"), rows)
 
 
 def _timeline(told: Explanation) -> list[str]:

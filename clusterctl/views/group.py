@@ -128,6 +128,8 @@ def group_view(
     phase, reasons = _phase_of_record(group, ownership, report, records)
     if verdict is not None:
         if _overrides(verdict, phase, report):
+            if verdict.reasons and ownership is not None and has_stopped(ownership, records):
+                reasons = _no_coordinator(records)  # the rest is about an owner that is past
             phase, reasons = verdict.phase, _merged(verdict.reasons, reasons)
         elif verdict.phase is Phase.ONLINE:  # a remark about a group that runs as far as is known
             reasons = _merged(verdict.reasons, reasons)
@@ -179,6 +181,14 @@ def owner_lives(ownership: Ownership, records: StoredRecords) -> bool:
     session = records.sessions.get(ownership.owner)
     same_boot = session is not None and session.boot_id == ownership.boot_id
     return same_boot and not doubt(ownership.owner, records)
+
+
+def has_stopped(ownership: Ownership, records: StoredRecords) -> bool:
+    """Return whether nobody runs the group: it has no owner, or that released it or is off."""
+    release = records.releases.get(ownership.group)
+    if ownership.owner is None or (release is not None and release.epoch == ownership.epoch):
+        return True
+    return is_proven_off(ownership.owner, records, ownership.boot_id)
 
 
 def _current_report(

@@ -24,6 +24,7 @@ class Explanation:
 
     `because` holds the sentences that answer the question, the most important one first. `decided`
     is the last decision, made by `decided_by`. `chosen` is the server that won among `candidates`.
+    `candidates_wall` is when these were judged, if that was for an earlier choice.
     """
 
     subject: str
@@ -35,6 +36,7 @@ class Explanation:
     decided_by: str = ""
     proof: str = ""
     candidates: tuple[Candidate, ...] = ()
+    candidates_wall: float = 0.0
     chosen: str | None = None
     steps: tuple[Step, ...] = ()
     next_command: str = ""
@@ -74,7 +76,7 @@ class Explanation:
 
 def explain_group(name: str, records: StoredRecords, events: Sequence[EventRecord]) -> Explanation:
     view = group_view(name, records)
-    ownership = records.groups.get(name)
+    ownership, verdict = records.groups.get(name), records.verdicts.get(name)
     granted = _granted(name, ownership, events)
     troubled = view.phase in (Phase.BLOCKED, Phase.FAILED, Phase.OFFLINE)
     because = view.reasons or ((view.cause,) if view.cause else ())
@@ -92,6 +94,7 @@ def explain_group(name: str, records: StoredRecords, events: Sequence[EventRecor
         decided_by=by,
         proof=_proof(name, ownership, records),
         candidates=view.candidates,
+        candidates_wall=0.0 if verdict is not None and verdict.candidates else at,
         chosen=None if troubled else view.owner,
         steps=chain_of_group(name, ownership, at, troubled, events),
         next_command=view.next_command,
@@ -167,7 +170,7 @@ def explain_resource(
     start = f"clusterctl start resource/{name}"
     return Explanation(
         subject=f"resource/{name}",
-        state=resource.state if resource else "unknown",
+        state=resource.state if resource else "unknown" if view.owner else "inactive",
         where=view.owner or "",
         because=tuple(because),
         decided=of_group.decided,

@@ -18,6 +18,11 @@ from specs.document import Model
 from specs.program import DEFAULT_PATH, Command, ExitCodes
 from specs.scalars import Address, Duration, Port
 
+_BACKGROUND = (
+    ' (if it goes into the background, keep it in the foreground, as with nginx -g "daemon off;",'
+    " or use mode: one-shot or type: service)"
+)
+
 CONNECT_EVERY_S = 0.02
 GRACE_SHARE = 0.6
 """The part of `stopTimeout` in which a program may end by itself. The rest is for killing it."""
@@ -214,7 +219,8 @@ class Application(Program):
             case RunnerState.EXITED:
                 if once and view.exit_code in self.success_exit_codes:
                     return ResourceState.ACTIVE, ""
-                return ResourceState.FAILED, f"the program {ended(view.exit_code)}"
+                hint = _BACKGROUND if view.exit_code == 0 and not once else ""
+                return ResourceState.FAILED, f"the program {ended(view.exit_code)}{hint}"
             case RunnerState.LOST if view.left is None:
                 return ResourceState.UNKNOWN, "its runner died, and what is left can't be seen"
             case RunnerState.LOST if view.left:

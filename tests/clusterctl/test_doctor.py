@@ -143,7 +143,7 @@ def test_a_fence_device_that_fails_was_never_tested_or_long_ago(healthy: FakeClu
     broken = found(healthy, "fencing", "n1")
     assert broken["result"] == "FAIL"
     assert "login refused" in broken["reason"]
-    assert broken["next"] == "clusterctl fence test n1"
+    assert broken["next"] == "on n2: clusterctl fence test n1"
     test_of_n1(at_wall=WALL - 3600)
     assert found(healthy, "fencing", "n1")["result"] == "WARN"
     for server in ("n2", "n3"):

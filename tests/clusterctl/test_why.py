@@ -34,7 +34,7 @@ def test_why_of_a_group_fits_a_screen(cluster: FakeCluster) -> None:
         f"  decided  given to n1 at epoch 3, from n2, {_stamp()} by n2",
         "  proof    never owned before",
         "",
-        "  SERVER  CHOICE    REASON",
+        "  SERVER  CHOICE    REASON AT 07:50:02 UTC",
         "  n1      ● chosen  preference 1",
         "  n2      ✖ no      it is  [31mfenced",
         "",

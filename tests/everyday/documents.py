@@ -28,6 +28,10 @@ def script(name: str, group: str, **spec: Any) -> Document:
     return _resource(name, group, "script", given)
 
 
+def agent(name: str, group: str, called: str, **parameters: str) -> Document:
+    return _resource(name, group, "ocf", {"agent": called, "parameters": parameters})
+
+
 def shell(text: str) -> dict[str, str]:
     return {"text": f"#!/bin/sh\n{text}\n"}
 

@@ -111,6 +111,11 @@ class LinuxResourceAgents:
             self._found[agent] = known
         return await asyncio.shield(known[1])
 
+    async def describe(self, agent: str) -> AgentMetadata:
+        """Return the metadata of an agent that is installed; our copy of one does not count."""
+        self._program(agent, self._root)
+        return await self.metadata(agent)
+
     async def metadata(self, agent: str) -> AgentMetadata:
         async with self._reading.setdefault(agent, asyncio.Lock()):
             path = self._program(agent, self._root_for(agent))
