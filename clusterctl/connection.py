@@ -44,7 +44,7 @@ def open_etcd(settings: Settings, clock: Clock) -> Store:
 
 
 def discover_types() -> "TypeCatalogue":
-    """Return all installed types. This imports every type's module."""
+    """Return all installed types. Each is imported when it is first named."""
     from reconciler.plugin import Registry
 
     return Registry.discover()

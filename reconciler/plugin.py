@@ -5,7 +5,7 @@ model, its driver and, in the class docstring, its example. The module's name is
 with `_`. Called by the agent (drivers), the loader of specs (models) and the reference generator.
 """
 
-import importlib
+import importlib.util
 import pkgutil
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Mapping
@@ -14,7 +14,7 @@ from enum import IntEnum
 from functools import cache
 from pathlib import Path
 from types import MappingProxyType, ModuleType
-from typing import Any, ClassVar, Literal, Self, TypeVar, cast, get_args
+from typing import Any, ClassVar, Generic, Literal, Self, TypeVar, cast, get_args
 
 from pydantic import BaseModel, field_validator
 
@@ -48,7 +48,7 @@ PACKAGES: Mapping[TypeKind, str] = MappingProxyType(
 
 
 class TypeDefinitionError(Exception):
-    """A type's file breaks a rule of this module; raised when the types are discovered."""
+    """A type's file breaks a rule of this module; raised when the type is loaded."""
 
 
 class StartLevel(IntEnum):
@@ -307,8 +307,55 @@ class MonitorType(_Typed, MonitorSpec):
 _Base = TypeVar("_Base", bound=_Typed)
 
 
+class _Family(Generic[_Base]):
+    """The types of one kind. A type's module is imported when the type is first named."""
+
+    def __init__(self, base: type[Any], types: Iterable[type[_Base]]) -> None:
+        self._base = base
+        self._loaded: dict[str, type[_Base]] = {}  # by name and by alias
+        self._modules: dict[str, str] = {}  # by the type's name
+        for found in types:
+            self._add(found)
+
+    def look_in(self, package: str) -> None:
+        for info in pkgutil.iter_modules(importlib.import_module(package).__path__):
+            if not info.name.startswith("_"):
+                self._modules[info.name.replace("_", "-")] = f"{package}.{info.name}"
+
+    def names(self) -> tuple[str, ...]:
+        return tuple(sorted(self._modules or {found.tag() for found in self._loaded.values()}))
+
+    def all(self) -> tuple[type[_Base], ...]:
+        return tuple(self._load(name) for name in self.names())
+
+    def get(self, name: str) -> type[_Base] | None:
+        if name in self._modules or name in self._loaded:
+            return self._load(name)
+        # Only a type knows its aliases. Begin with the files that have the word.
+        others = [other for other in self._modules if other not in self._loaded]
+        for other in sorted(others, key=lambda other: not _quotes(self._modules[other], name)):
+            if name in self._load(other).aliases:
+                break
+        return self._loaded.get(name)
+
+    def _load(self, name: str) -> type[_Base]:
+        if name not in self._loaded:
+            self._add(_type_of(importlib.import_module(self._modules[name]), self._base))
+        return self._loaded[name]
+
+    def _add(self, found: type[_Base]) -> None:
+        if taken := sorted(self._modules.keys() & found.aliases):
+            raise TypeDefinitionError(f"alias {taken[0]!r} of {found.__name__} is a type's name")
+        for name in (found.tag(), *found.aliases):
+            if (first := self._loaded.setdefault(name, found)) is not found:
+                raise TypeDefinitionError(
+                    f"type name {name!r} is used by {first.__name__} and {found.__name__}"
+                )
+
+
 class Registry:
-    """All types that are installed; implements `specs.load.TypeCatalogue`. Immutable."""
+    """All types that are installed; implements `specs.load.TypeCatalogue`. Whatever returns a type
+    may import it, and raises `TypeDefinitionError` if its file breaks a rule."""
 
     def __init__(
         self,
@@ -316,25 +363,28 @@ class Registry:
         monitors: Iterable[type[MonitorType]] = (),
         fences: Iterable[type[FenceType]] = (),
     ) -> None:
-        self._resources = _by_name(resources)
-        self._monitors = _by_name(monitors)
-        self._fences = _by_name(fences)
+        self._resources = _Family(ResourceType, resources)
+        self._monitors = _Family(MonitorType, monitors)
+        self._fences = _Family(FenceType, fences)
+        self._families: dict[TypeKind, _Family[Any]] = {
+            "resource": self._resources,
+            "monitor": self._monitors,
+            "fence": self._fences,
+        }
 
     @classmethod
     def discover(cls) -> Self:
-        """Import every type's module, in name order. Raises `TypeDefinitionError`."""
-        # mypy wants concrete classes here; the abstract bases only filter what is found.
-        return cls(
-            resources=_found("resource", ResourceType),  # type: ignore[type-abstract]
-            monitors=_found("monitor", MonitorType),  # type: ignore[type-abstract]
-            fences=_found("fence", FenceType),  # type: ignore[type-abstract]
-        )
+        """Find the types by the names of their files, without importing any."""
+        registry = cls()
+        for kind, family in registry._families.items():
+            family.look_in(PACKAGES[kind])
+        return registry
 
     def resource_types(self) -> tuple[type[ResourceType], ...]:
-        return _distinct(self._resources)
+        return self._resources.all()
 
     def monitor_types(self) -> tuple[type[MonitorType], ...]:
-        return _distinct(self._monitors)
+        return self._monitors.all()
 
     def resource_model(self, type_or_alias: str) -> type[ResourceSpec] | None:
         return self._resources.get(type_or_alias)
@@ -347,17 +397,14 @@ class Registry:
 
     def names(self, kind: TypeKind) -> tuple[str, ...]:
         """Names of all types of a kind, without aliases, sorted."""
-        tables: dict[str, Mapping[str, type[_Typed]]] = {
-            "resource": self._resources,
-            "monitor": self._monitors,
-            "fence": self._fences,
-        }
-        return tuple(sorted({found.tag() for found in tables[kind].values()}))
+        return self._families[kind].names()
 
     def fence_settings(self, level: Mapping[str, Any]) -> FenceType:
         """One `fencing.levels` entry. Raises `KeyError` for an unknown type and pydantic's
         `ValidationError` for wrong fields."""
-        return self._fences[str(level.get("type"))].model_validate(dict(level))
+        if (model := self._fences.get(str(level.get("type")))) is None:
+            raise KeyError(level.get("type"))
+        return model.model_validate(dict(level))
 
 
 @cache
@@ -366,28 +413,11 @@ def installed() -> Registry:
     return Registry.discover()
 
 
-def _distinct(table: Mapping[str, type[_Base]]) -> tuple[type[_Base], ...]:
-    return tuple(table[name] for name in sorted({found.tag() for found in table.values()}))
-
-
-def _by_name(types: Iterable[type[_Base]]) -> dict[str, type[_Base]]:
-    table: dict[str, type[_Base]] = {}
-    for found in types:
-        for name in (found.tag(), *found.aliases):
-            if name in table:
-                raise TypeDefinitionError(
-                    f"type name {name!r} is used by {table[name].__name__} and {found.__name__}"
-                )
-            table[name] = found
-    return table
-
-
-def _found(kind: TypeKind, base: type[_Base]) -> list[type[_Base]]:
-    package = importlib.import_module(PACKAGES[kind])
-    found = (info.name for info in pkgutil.iter_modules(package.__path__))
-    names = sorted(name for name in found if not name.startswith("_"))
-    modules = (importlib.import_module(f"{package.__name__}.{name}") for name in names)
-    return [_type_of(module, base) for module in modules]
+def _quotes(module: str, word: str) -> bool:
+    """Return whether the source of a module has the word in quotes."""
+    found = importlib.util.find_spec(module)
+    source = Path(found.origin).read_bytes() if found and found.origin else b""
+    return f'"{word}"' in source.decode(errors="replace")
 
 
 def _type_of(module: ModuleType, base: type[_Base]) -> type[_Base]:

@@ -57,7 +57,20 @@ def test_finding_types_touches_nothing_of_the_system() -> None:
         "import sys, socket, subprocess, os\n"
         "def no(*_, **__): raise SystemExit('a type did something on import')\n"
         "socket.socket.bind = no; subprocess.Popen.__init__ = no; os.fork = no\n"
-        "from reconciler.plugin import Registry; Registry.discover()\n"
+        "from reconciler.plugin import Registry; types = Registry.discover()\n"
+        "types.resource_types(), types.monitor_types(), types.fence_model('none of them')\n"
         "assert not any(m.startswith('reconciler.adapters') for m in sys.modules), 'layers'"
     )
     subprocess.run([sys.executable, "-c", code], check=True, timeout=60)
+
+
+def test_only_the_types_that_are_named_are_imported() -> None:
+    code = (
+        "import sys; from reconciler.plugin import PACKAGES, Registry\n"
+        "types = Registry.discover(); types.names('monitor')\n"
+        "types.resource_model('fip'), types.monitor_model('ping')\n"
+        "parts = (name.rpartition('.') for name in sorted(sys.modules))\n"
+        "print(*(n for p, _, n in parts if p in PACKAGES.values() and n[0] != '_'))"
+    )
+    found = subprocess.check_output([sys.executable, "-c", code], text=True, timeout=60)
+    assert found.split() == ["ping", "floating_ip"]
