@@ -36,7 +36,7 @@ from reconciler.config import DEFAULT_CONFIG, AgentConfig, load_config
 from reconciler.decide.keys import Keys
 from reconciler.decide.local.circumstances import circumstances
 from reconciler.decide.local.elsewhere import elsewhere
-from reconciler.decide.records import Phase
+from reconciler.decide.records import Phase, Record
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.agent_loops import AgentLoops, AgentPorts
 from reconciler.loops.agent_metadata import AgentMetadataLoop
@@ -56,6 +56,8 @@ from reconciler.ports.probes import ProbeUnavailable, Sample
 from reconciler.ports.store import StoreError, Unavailable
 from reconciler.repository import RepositoryError, SpecRepository
 from reconciler.spec_revisions import load_stored
+from specs.building import build_models
+from specs.document import Model
 from specs.errors import SpecErrors
 from specs.load import SpecSet
 from specs.monitor import Monitor
@@ -305,6 +307,7 @@ def raise_priority() -> str | None:
 
 async def _main(config: AgentConfig) -> int:
     agent = Agent(config)
+    build_models(Record, Model)
     # What was loaded stays for good: a collection that looks through it would delay an answer.
     gc.collect()
     gc.freeze()

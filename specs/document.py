@@ -43,6 +43,7 @@ class Model(BaseModel):
         alias_generator=to_camel,
         populate_by_name=True,
         use_attribute_docstrings=False,
+        defer_build=True,  # see `specs.building`
     )
 
     def to_json(self) -> dict[str, Any]:

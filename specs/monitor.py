@@ -84,7 +84,7 @@ class RecoverySpec(Model):
     )
 
 
-class MonitorSpec(Model):
+class MonitorSpec(Model, defer_build=False):  # `SerializeAsAny` does not build on demand
     """Fields that every type of monitor has."""
 
     type: str = monitor_field("Type of the monitor; it decides the other fields.", example="http")

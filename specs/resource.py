@@ -82,7 +82,7 @@ class Mirror(NamedTuple):
         return dict(self.devices).get(server, self.device)
 
 
-class ResourceSpec(Model):
+class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build on demand
     """Fields that every type of resource has; a type is a subclass with a literal `type`."""
 
     group: Name = group_field("Group that the resource belongs to.", example="web")

@@ -14,7 +14,7 @@ class Record(BaseModel):
     """The base of all records. A record of a newer schema is refused, because its meaning is
     unknown here."""
 
-    model_config = ConfigDict(frozen=True, extra="ignore")
+    model_config = ConfigDict(frozen=True, extra="ignore", defer_build=True)
 
     schema_number: int = Field(default=SCHEMA, alias="schema", le=SCHEMA)
     nonce: str = ""
