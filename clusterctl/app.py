@@ -4,6 +4,7 @@ A command is `clusterctl/commands/<name>.py` with a `command`. It is imported on
 """
 
 import contextlib
+import gc
 import importlib
 import importlib.util
 import logging
@@ -21,6 +22,7 @@ from clusterctl.failure import Failure, explained
 from clusterctl.global_options import global_options
 
 _SIGPIPE_STATUS = 141  # what a shell reports for a program that lost its reader
+_OBJECTS_BETWEEN_COLLECTIONS = 100_000  # imports make many objects and no garbage
 
 # Short help is kept here, so that `--help` and completion import no command.
 COMMANDS: dict[str, dict[str, str]] = {
@@ -175,7 +177,10 @@ def _ended(error: BaseException, context: CliContext) -> int:
 
 def main() -> None:
     """Run the `clusterctl` script."""
-    sys.exit(run(sys.argv[1:]))
+    gc.set_threshold(_OBJECTS_BETWEEN_COLLECTIONS)
+    status = run(sys.argv[1:])
+    gc.freeze()  # spares the collections at the exit
+    sys.exit(status)
 
 
 if __name__ == "__main__":

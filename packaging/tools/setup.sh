@@ -164,7 +164,8 @@ if [ ! -x "$venv/bin/python" ] || [ "$(cat "$stamp" 2>/dev/null)" != "$(fingerpr
   say "installing Python packages"
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
     -e "$root[dev]" || die "pip could not install the packages named in pyproject.toml"
-  "$venv/bin/python" -m compileall -q "$root/specs" "$root/reconciler" "$root/clusterctl" || true
   fingerprint >"$stamp"
 fi
+# Servers of a lab cannot write bytecode: each of their processes would compile what has changed.
+"$venv/bin/python" -m compileall -q "$root/specs" "$root/reconciler" "$root/clusterctl" || true
 [ "$wish" != guest ] || sh "$root/packaging/tools/guest.sh"
