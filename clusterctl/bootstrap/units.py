@@ -13,6 +13,7 @@ ETCD = "clusterctl-etcd.service"
 AGENT = "clusterctl-agent.service"
 ENROLMENT = "clusterctl-enrolment.service"
 DRAIN = "clusterctl-drain.service"
+STATUS = "clusterctl-status.service"  # the unit of the agent starts it
 FOREIGN_ETCD = "etcd.service"
 
 SYSTEMD_RUNS = Path("/run/systemd/system")

@@ -27,7 +27,7 @@ STARTED = {
 }
 PROGRAMS = {
     "python": (),
-    "clusterctl": ("-m", "clusterctl.app"),
+    "clusterctl": ("-m", "clusterctl"),
     "reconciler": ("-m", "reconciler.agent"),
 }
 # The code may be in a home directory or in /tmp. As with servers without systemd, nothing starts

@@ -27,6 +27,7 @@ EXPECTED = {
     "clusterctl-drain.service",
     "clusterctl-enrolment.service",
     "clusterctl-etcd.service",
+    "clusterctl-status.service",
     "dbus.service",
     "systemd-journal-flush.service",
     "systemd-journald.service",

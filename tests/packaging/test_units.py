@@ -87,7 +87,7 @@ def test_without_systemd_or_units_nothing_is_started(
 
 def test_units_that_are_started_are_packaged() -> None:
     packaged = {path.name for path in UNITS.glob("*.service")}
-    assert {units.ETCD, units.AGENT, units.ENROLMENT, units.DRAIN} == packaged
+    assert {units.ETCD, units.AGENT, units.ENROLMENT, units.DRAIN, units.STATUS} == packaged
     for path in UNITS.glob("*.service"):
         assert re.search(r"^ConditionPathExists=/etc/clusterctl/", path.read_text(), re.MULTILINE)
 
