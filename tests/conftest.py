@@ -1,5 +1,6 @@
 """How `make test` divides the tests between its two workers."""
 
+import gc
 import signal
 
 import pytest
@@ -19,3 +20,10 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
         is_real = any(map(item.get_closest_marker, ("integration", "faults")))
         group = item.nodeid if "/simulation/" in module else module
         item.add_marker(pytest.mark.xdist_group(MACHINE if is_real else group))
+
+
+def pytest_collection_finish() -> None:
+    """Keep modules and collected tests from the garbage collector: they stay to the end anyway, and
+    it would walk through all of them again after each story of the simulator."""
+    gc.collect()
+    gc.freeze()

@@ -94,6 +94,8 @@ def make_specs(
             spec |= {"proofs": list(EVERY_PROOF)} if variant.expires else {}
         if variant.exclusive:
             spec["exclusion"] = "require"
+        if variant.ask_s:
+            spec["failover"] = {"mode": "ask", "askFor": f"{variant.ask_s:g}s"}
         if variant.relation and number:
             forever = {"timeout": "1h"} if variant.relation == "after" else {}
             spec[variant.relation] = [{"group": groups[0], **forever}]

@@ -99,7 +99,20 @@ async def one_after_the_other(cluster: SimCluster) -> None:
     await until(cluster, lambda: place(cluster, "b") is not None, "b starts")
 
 
+async def asked_until_the_deadline(cluster: SimCluster) -> None:
+    """A group fails on its server and nobody answers. It fails over late, but it does."""
+    await begin(cluster)
+    lost = place(cluster, "a") or ""
+    cluster.world.hosts[lost].failing_starts = True
+    cluster.set_power(lost, False)
+    await until(cluster, lambda: ownership(cluster, "a").asked_wall > 0, "the question")
+    await never(cluster, lambda: place(cluster, "a") is not None, "a failover", for_s=15.0)
+    await until(cluster, lambda: place(cluster, "a") not in (None, lost), "the default", 60.0)
+    cluster.world.hosts[lost].failing_starts = False
+
+
 STORIES = (
+    (asked_until_the_deadline, Variant(ask_s=20.0)),
     (together_through_a_crash_and_a_move, WITH),
     (apart_until_one_server_is_left, APART),
     (one_after_the_other, AFTER),

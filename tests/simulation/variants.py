@@ -23,7 +23,8 @@ class Variant:
     lie about servers that nobody hears or reaches, which no software can tell from dead ones.
     `fence_s`: time-out of fence devices, 0 for a short one. `relation`: what the second group wants
     of the first one, as the field of its spec says it; "" for nothing. `live`: all that runs can
-    move while it runs; only stories of migrations have it."""
+    move while it runs; only stories of migrations have it. `ask_s`: how long groups ask
+    before a failover, 0 for not at all."""
 
     stop: tuple[str, ...] = ()
     expires: bool = False
@@ -38,6 +39,7 @@ class Variant:
     fence_s: float = 0.0
     relation: str = ""
     live: bool = False
+    ask_s: float = 0.0
 
     @property
     def is_plain(self) -> bool:
