@@ -179,7 +179,8 @@ def _of_monitor(cluster: ClusterState, name: str) -> list[Attention]:
     if (warned := view.warned) is not None:
         text = f"on {warned.server}: {warned.reason}"
         return [Attention(Severity.WARNING, f"monitor/{name}", text)]
-    if worst is None or view.state not in (MonitorState.FAULTY, MonitorState.PARKED):
+    is_failing = view.state in (MonitorState.FAULTY, MonitorState.PARKED)
+    if worst is None or not (is_failing or view.is_blind):
         return []
     text = f"{view.state} on {worst.server}: {worst.reason}"
     text += f"; its recovery waits: {worst.waiting}" if worst.waiting else ""

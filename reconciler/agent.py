@@ -263,7 +263,7 @@ class Agent:
         groups = specs.server_groups.items()
         within = tuple(group for group, found in groups if server in found.spec.servers)
         site = Site(name, server, self.host, self.probes, specs.resources, within)
-        return await monitor.spec.sample(site)
+        return await monitor.spec.sample(replace(site, monitors=lambda: self.state.monitors))
 
     async def _run_script(
         self,

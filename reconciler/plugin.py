@@ -20,6 +20,7 @@ from pydantic import BaseModel, field_validator
 
 from reconciler.decide.local.circumstances import Circumstances
 from reconciler.decide.local.elsewhere import Elsewhere
+from reconciler.decide.records import MonitorStatus
 from reconciler.ports.clock import Clock
 from reconciler.ports.disks import Consents, NoConsents
 from reconciler.ports.driver import Observation, Permit
@@ -285,7 +286,7 @@ class FenceType(_Typed):
 @dataclass(frozen=True, slots=True)
 class Site:
     """Where one monitor probes: its name, this server with its server groups, and the resources of
-    the specs."""
+    the specs. `monitors` returns the status of each monitor on this server."""
 
     name: str
     server: str
@@ -293,6 +294,7 @@ class Site:
     probes: Probes
     resources: Mapping[str, Resource]
     server_groups: tuple[str, ...] = ()
+    monitors: Callable[[], Mapping[str, MonitorStatus]] = dict
 
 
 class MonitorType(_Typed, MonitorSpec):

@@ -45,6 +45,12 @@ class MonitorView:
     def worst(self) -> MonitorStatus | None:
         return next((s for s in self.servers if s.state is self.state), None)
 
+    @property
+    def is_blind(self) -> bool:
+        """Return whether probes run but cannot judge the service, such as without a driver."""
+        result = self.worst.result if self.worst else ""
+        return bool(result) if self.state is MonitorState.UNKNOWN else result == "misconfigured"
+
     def to_json(self) -> dict[str, Any]:
         """Return the `status` of `get monitor -o json`."""
         worst = self.worst if self.state not in _QUIET else self.warned
@@ -71,13 +77,14 @@ def monitor_view(name: str, records: StoredRecords) -> MonitorView:
 
 def _silent(status: MonitorStatus) -> MonitorStatus:
     reason = f"{status.server} has no session"
-    return status.model_copy(update={"state": MonitorState.UNKNOWN, "reason": reason})
+    return status.model_copy(update={"state": MonitorState.UNKNOWN, "reason": reason, "result": ""})
 
 
 def _server(status: MonitorStatus) -> dict[str, Any]:
     return {
         "state": status.state.value,
         "warning": status.warning,
+        "result": status.result,
         "reason": status.reason,
         "waiting": status.waiting,
         "failures": status.failures,

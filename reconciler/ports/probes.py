@@ -5,13 +5,17 @@ implementation. Every probe that can hang (a command, a network) uses this, neve
 agent.
 """
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Mapping
+from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 
 class ProbeUnavailable(Exception):
     """The probe could not be made at all, so it says nothing about its target."""
+
+
+class ProbesHung(ProbeUnavailable):
+    """The process that makes the probes did not answer at all."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,6 +25,11 @@ class Sample:
     `healthy` None means that the probe could not be made: neither a failure nor a success. `reason`
     is one sentence, `output` the end of what the probe wrote, and `exit_code` that of a command
     that ended by itself. `warning` means healthy, but somebody should look; it starts no recovery.
+
+    `result` is a code for what was found, such as "read-only". A failure counts as unknown until
+    probes with a `grace_s` have followed each other for that long. With `skip_restarts`, the
+    recovery does not restart in place. `changed` returns when the finding may be out of date: the
+    monitor then probes again before its interval is over.
     """
 
     healthy: bool | None
@@ -28,6 +37,10 @@ class Sample:
     output: str = ""
     exit_code: int | None = None
     warning: bool = False
+    result: str = ""
+    grace_s: float = 0.0
+    skip_restarts: bool = False
+    changed: Callable[[], Awaitable[object]] | None = field(default=None, compare=False)
 
 
 class Probes(Protocol):

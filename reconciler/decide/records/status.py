@@ -143,7 +143,8 @@ class MonitorStatus(Record):
     of the recovery is not taken now. `final_wall` is when the final action was last taken. `output`
     is the end of the last probe's output. `recovering` is the step in progress, and
     `recovering_groups` are the groups that it affects: requests of operators for them wait
-    meanwhile. `warning` means that the last probe was healthy, but somebody should look.
+    meanwhile. `warning` means that the last probe was healthy, but somebody should look. `result`
+    is the code of what it found, for the types that have codes.
     """
 
     monitor: str
@@ -152,6 +153,7 @@ class MonitorStatus(Record):
     target: str = ""
     state: MonitorState = MonitorState.UNKNOWN
     warning: bool = False
+    result: str = ""
     reason: str = ""
     output: str = ""
     waiting: str = ""
