@@ -30,7 +30,7 @@ _CHUNK = 65536
 async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
     """Settings: command, environment, directory, user, success (exit codes), secrets (replaced in
     all output), keep (bytes of output to answer with), and for scripts log: (path, size, older
-    files); what is kept in a log may be of any length."""
+    files); what is kept in a log may be of any length. `input` is its standard input."""
     limit = max(timeout_s - _MARGIN_S, timeout_s / 2)
     loop = asyncio.get_running_loop()
     ended: asyncio.Future[None] = loop.create_future()
@@ -147,6 +147,7 @@ def _run(
         launch.identity(str(user) if user else None, None),
         write,
         place,
+        _input(settings["input"]) if "input" in settings else None,
     )
     os.close(write)
     child = os.pidfd_open(pid)
@@ -165,6 +166,13 @@ def _run(
             return f"exited {code}", output.end()
         if watched in ready or time.monotonic() >= deadline:
             return "timeout 0", output.end()
+
+
+def _input(text: str) -> int:
+    """Return a descriptor from which the text can be read."""
+    descriptor = os.memfd_create("input")
+    os.pwrite(descriptor, text.encode(), 0)
+    return descriptor
 
 
 class _Output:

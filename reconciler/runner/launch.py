@@ -65,6 +65,7 @@ def launch(
     who: Identity,
     output: int,
     cgroup: str | None,
+    stdin: int | None = None,
 ) -> int:
     """Execute a program, and return its pid once it runs.
 
@@ -75,7 +76,7 @@ def launch(
     if pid == 0:
         try:
             os.close(report)
-            _become(command, environment, directory, who, output, cgroup)
+            _become(command, environment, directory, who, output, cgroup, stdin)
         except BaseException as error:  # noqa: BLE001 - this process must end here in any case
             with suppress(OSError):
                 os.write(answer, _sentence(error, command[0], directory).encode()[:4000])
@@ -100,6 +101,7 @@ def _become(
     who: Identity,
     output: int,
     cgroup: str | None,
+    stdin: int | None,
 ) -> None:
     holder = os.getppid()
     os.setsid()
@@ -114,7 +116,7 @@ def _become(
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     os.umask(0o022)
     null = os.open("/dev/null", os.O_RDONLY)
-    os.dup2(null, 0)
+    os.dup2(null if stdin is None else stdin, 0)
     os.dup2(output, 1)
     os.dup2(output, 2)
     # Its user may be allowed to be there, but not in the directories above.

@@ -16,7 +16,7 @@ from pathlib import Path
 from typing import Any
 
 from reconciler import json_lines
-from reconciler.ports.probes import ProbeUnavailable, Sample
+from reconciler.ports.probes import ProbesHung, ProbeUnavailable, Sample
 from reconciler.probe.command import CGROUP_PREFIX
 from reconciler.runner import cgroup
 
@@ -35,6 +35,7 @@ class LinuxProbes:
     def __init__(self) -> None:
         self._process: _Process | None = None
         self._numbers = itertools.count(1)
+        self._starting = asyncio.Lock()
 
     async def run(self, name: str, settings: Mapping[str, Any], timeout_s: float) -> Sample:
         process = await self._running()
@@ -48,17 +49,17 @@ class LinuxProbes:
             async with asyncio.timeout(timeout_s + ANSWER_MARGIN_S):
                 return await process.ask(request)
         except TimeoutError:
+            process.failure = ProbesHung("the process that makes the probes hung and was killed")
             process.kill()
-            raise ProbeUnavailable(
-                "the process that makes the probes hung and was killed"
-            ) from None
+            raise process.failure from None
 
     async def _running(self) -> "_Process":
-        if self._process is None or self._process.is_gone:
-            self.close()
-            _clear_away()
-            self._process = await _Process.start()
-        return self._process
+        async with self._starting:  # or each of the first probes would start its own process
+            if self._process is None or self._process.is_gone:
+                self.close()
+                _clear_away()
+                self._process = await _Process.start()
+            return self._process
 
     def close(self) -> None:
         process, self._process = self._process, None
@@ -74,6 +75,7 @@ class _Process:
     ) -> None:
         self._pid: int | None = pid
         self._writer = writer
+        self.failure = ProbeUnavailable("the process that makes the probes ended")
         self._asked: dict[int, asyncio.Future[Sample]] = {}
         self._reading = asyncio.create_task(self._read(reader), name="answers of probes")
 
@@ -91,7 +93,7 @@ class _Process:
 
     @property
     def is_gone(self) -> bool:
-        return self._reading.done()
+        return self._pid is None
 
     async def ask(self, request: Mapping[str, Any]) -> Sample:
         answer: asyncio.Future[Sample] = asyncio.get_running_loop().create_future()
@@ -112,9 +114,7 @@ class _Process:
                 said = await json_lines.receive(reader)
                 waiting = self._asked.get(said["id"])
                 if waiting is not None and not waiting.done():
-                    waiting.set_result(
-                        Sample(said["healthy"], said["reason"], said["output"], said.get("code"))
-                    )
+                    waiting.set_result(_sample(said))
         except (OSError, ValueError, KeyError):
             pass  # treat a process with invalid answers like one that is gone
         finally:
@@ -124,7 +124,7 @@ class _Process:
         self._writer.close()
         for waiting in self._asked.values():
             if not waiting.done():
-                waiting.set_exception(ProbeUnavailable("the process that makes the probes ended"))
+                waiting.set_exception(self.failure)
         pid, self._pid = self._pid, None
         if pid is not None:
             # Its connection is closed, so it normally ends by itself. Kill it in case it hangs.
@@ -139,6 +139,11 @@ class _Process:
 
 
 _unreaped: set[int] = set()
+
+
+def _sample(said: Mapping[str, Any]) -> Sample:
+    more = {key: said[key] for key in ("warning", "result") if key in said}
+    return Sample(said["healthy"], said["reason"], said["output"], said.get("code"), **more)
 
 
 def _spawn(control: int) -> int:
