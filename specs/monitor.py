@@ -87,6 +87,10 @@ class RecoverySpec(Model):
 class MonitorSpec(Model):
     """Fields that every type of monitor has."""
 
+    added_fields: ClassVar[frozenset[str]] = frozenset()
+    """Fields that the type got after its first release. Unless a spec writes them, they are left
+    out of its digest, so that the counters of a recovery survive an upgrade."""
+
     type: str = monitor_field("Type of the monitor; it decides the other fields.", example="http")
     target: Annotated[str, AfterValidator(_target)] = monitor_field(
         "What is recovered: group/NAME, resource/NAME (restarts it with what depends on it, fails "
@@ -167,6 +171,14 @@ class MonitorSpec(Model):
     def resources(self) -> tuple[tuple[str, str], ...]:
         """Return (field as a user writes it, name) for each resource that the type's own fields
         name."""
+        return ()
+
+    def groups(self) -> tuple[tuple[str, str], ...]:
+        """Return (field, name) for each group whose addresses the monitor probes."""
+        return ()
+
+    def members(self) -> tuple[str, ...]:
+        """Return the monitors whose states this one judges, as its field `monitors` lists them."""
         return ()
 
     def volumes(self) -> tuple[tuple[str, str, str], ...]:

@@ -18,6 +18,8 @@ def check_monitors(specs: SpecSet) -> Iterator[SpecProblem]:
         item, spec = specs.objects[ObjectRef("Monitor", name)], monitor.spec
         yield from _objects(item, spec, specs)
         yield from _servers(item, spec, specs)
+        yield from _groups(item, spec, specs)
+        yield from _members(item, spec, specs)
         if spec.timeout > spec.interval * LONG_TIMEOUT:
             message = (
                 f"is more than {LONG_TIMEOUT} intervals of {format_duration(spec.interval)}: a "
@@ -49,6 +51,29 @@ def _objects(item: LoadedObject, spec: MonitorSpec, specs: SpecSet) -> Iterator[
         elif found is not None and (lacking := spec.blind_to(found.spec)):
             message = f"{name!r} has no {lacking}, so this monitor has nothing to check"
             yield item.problem(("spec", field), message, "W0621")
+
+
+def _groups(item: LoadedObject, spec: MonitorSpec, specs: SpecSet) -> Iterator[SpecProblem]:
+    for field, name in spec.groups():
+        yield from _exists(item, ("spec", field), "Group", name, specs)
+        own = (one.spec for one in specs.resources.values() if one.spec.group == name)
+        if name in specs.groups and not any(resource.addresses() for resource in own):
+            message = f"group {name!r} has no address, so this monitor has nothing to check"
+            yield item.problem(("spec", field), message, "W0621")
+
+
+def _members(item: LoadedObject, spec: MonitorSpec, specs: SpecSet) -> Iterator[SpecProblem]:
+    for number, name in enumerate(spec.members()):
+        path = ("spec", "monitors", number)
+        yield from _exists(item, path, "Monitor", name, specs)
+        if (member := specs.monitors.get(name)) is None:
+            continue
+        if member.spec.members():
+            message = f"{name!r} is a rule over monitors itself: list monitors that probe"
+            yield item.problem(path, message, "E0207")
+        elif spec.servers and member.spec.servers and not {*spec.servers} & {*member.spec.servers}:
+            message = f"{name!r} probes on none of the servers of this monitor"
+            yield item.problem(path, message, "E0206")
 
 
 def _servers(item: LoadedObject, spec: MonitorSpec, specs: SpecSet) -> Iterator[SpecProblem]:

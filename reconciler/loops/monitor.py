@@ -3,6 +3,9 @@
 import asyncio
 import hashlib
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from types import MappingProxyType
 
 from reconciler.decide.local.machine_actions import MachineAction
 from reconciler.decide.local.monitor_recovery import Step, groups_of, judge, obstacles_to
@@ -15,6 +18,7 @@ from reconciler.decide.records import (
     Requester,
 )
 from reconciler.decide.snapshot import Snapshot, Specs
+from reconciler.loops.act import wait_for
 from reconciler.loops.asking import ask
 from reconciler.loops.group_runner import GroupRunner
 from reconciler.loops.recovery_script import RunScript, run_script, until_restarted
@@ -22,6 +26,7 @@ from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
 from reconciler.ports.probes import ProbeUnavailable, Sample
 from specs.monitor import Monitor
+from specs.scalars import format_duration
 
 LOOK_EVERY_S = 1.0
 GRACE_S = 15.0
@@ -31,12 +36,15 @@ STORE_WAIT_S = 5.0
 RETELL_S = 60.0
 """How often a status that differs only in its times is stored."""
 
+WOKEN_GAP_S = 0.25
+"""Least time between two probes, however many events ask for one."""
+
 
 class MonitorRun:
     """Runs one monitor.
 
     `earlier` is the last known status of the monitor on this server. With the same spec, its
-    counters continue.
+    counters continue. `others` are all monitors that run here. `offset_s` adds to the start delay.
     """
 
     def __init__(
@@ -48,12 +56,20 @@ class MonitorRun:
         is_stored: Callable[[MonitorStatus], bool],
         earlier: MonitorStatus | None,
         run_script: RunScript,
+        others: Mapping[str, "MonitorRun"] = MappingProxyType({}),
+        offset_s: float = 0.0,
     ) -> None:
         self.name, self._monitor, self._spec = monitor.metadata.name, monitor, monitor.spec
         self._state, self._runners = state, runners
         self._take_sample, self._is_stored = take_sample, is_stored
         self._run_script = run_script
-        self._not_before = state.clock.now() + self._spec.start_delay
+        self._others, self.members = others, self._spec.members()
+        self._delay_s = self._spec.start_delay + offset_s
+        self._not_before = state.clock.now() + self._delay_s
+        self.probed_at = self._stepped_at = float("-inf")
+        self._grace_began: float | None = None
+        self._is_woken = False
+        self._alarm = asyncio.Event()
         self._reported_waiting = ""
         digest = _digest(monitor)
         fresh = MonitorStatus(
@@ -74,16 +90,26 @@ class MonitorRun:
 
     async def run(self) -> None:
         """Run for ever, one probe after the other."""
+        due, is_early, was_failing = 0.0, False, False
         while True:
             since = await self._until_due()
-            began = self._state.clock.now()
-            sample = await self._sample()
+            began, self._is_woken = self._state.clock.now(), False
+            sample = self._with_grace(await self._sample(), began)
             took = self._state.clock.now() - began
             # Ignore a probe that overlaps a start, a stop or a freeze.
             frozen = self._state.peers.view().was_frozen(began)
-            if since == self._online_since() and not frozen:
-                await self._take_in(sample, took)
-            await self._pause(began + self._spec.interval, since)
+            # Events must not use up the retries: a lasting failure counts once in each interval.
+            if not (is_early and was_failing and sample.healthy is False):
+                due = began + self._spec.interval
+                if since == self._online_since() and not frozen and not self._is_stale(sample):
+                    self.probed_at, was_failing = began, sample.healthy is False
+                    await self._take_in(sample, took)
+            is_early = await self._pause(sample, began, due, since)
+
+    def wake(self) -> None:
+        """Probe soon, without waiting for the end of the interval."""
+        self._is_woken = True
+        self._alarm.set()
 
     # -- when --------------------------------------------------------------------------------
 
@@ -96,19 +122,38 @@ class MonitorRun:
         while True:
             since = self._online_since()
             if since is None:
+                self._grace_began = None
                 self._note_offline()
                 await clock.sleep(LOOK_EVERY_S)
                 continue
-            due = max(self._not_before, since + self._spec.start_delay)
+            due = max(self._not_before, since + self._delay_s)
             if clock.now() >= due:
                 return since
             await clock.sleep(min(due - clock.now(), LOOK_EVERY_S))
 
-    async def _pause(self, until: float, since: float) -> None:
-        """Wait until the next probe, or until the companion has stopped or restarted."""
+    async def _pause(self, sample: Sample, began: float, until: float, since: float) -> bool:
+        """Wait until the next probe, or until the companion has stopped or restarted.
+
+        Return True if an event ended the pause early.
+        """
         clock = self._state.clock
-        while clock.now() < until and self._online_since() == since:
-            await clock.sleep(min(until - clock.now(), LOOK_EVERY_S))
+        watch = asyncio.create_task(self._watch(sample.changed)) if sample.changed else None
+        try:
+            while clock.now() < until and self._online_since() == since:
+                if self._is_woken:
+                    await clock.sleep(max(0.0, min(began + WOKEN_GAP_S, until) - clock.now()))
+                    return clock.now() < until
+                self._alarm.clear()
+                await wait_for(self._state, self._alarm, min(until - clock.now(), LOOK_EVERY_S))
+        finally:
+            if watch is not None:
+                watch.cancel()
+        return False
+
+    async def _watch(self, changed: Callable[[], Awaitable[object]]) -> None:
+        with suppress(ProbeUnavailable, HostError):  # the interval still brings the next probe
+            await changed()
+            self.wake()
 
     def _online_since(self) -> float | None:
         """Return since when this monitor may probe (own clock), or None while it may not."""
@@ -141,6 +186,7 @@ class MonitorRun:
                 "failures": 0,
                 "healthy": 0,
                 "warning": False,
+                "result": "",
                 "waiting": "",
                 "reason": f"{self._spec.companion} is not online here",
                 "since_wall": self._state.clock.wall(),
@@ -167,6 +213,28 @@ class MonitorRun:
                 task.cancel()
             await asyncio.gather(probe, limit, return_exceptions=True)
 
+    def _with_grace(self, sample: Sample, now: float) -> Sample:
+        """Turn a failure that may pass by itself into unknown, until its time is over."""
+        if not sample.grace_s:
+            self._grace_began = None
+            return sample
+        if self._grace_began is None:
+            self._grace_began = now
+        if now - self._grace_began >= sample.grace_s:
+            return sample
+        reason = (
+            f"{sample.reason}; this counts as a failure after {format_duration(sample.grace_s)}"
+        )
+        return replace(sample, healthy=None, reason=reason)
+
+    def _is_stale(self, sample: Sample) -> bool:
+        """Return whether a failure rests on members that have not probed since the last step."""
+        members = (self._others[name] for name in self.members if name in self._others)
+        return sample.healthy is False and any(
+            member.status.state in _FAULTS and member.probed_at < self._stepped_at
+            for member in members
+        )
+
     async def _take_in(self, sample: Sample, took: float) -> None:
         snapshot = self._state.snapshot()
         if snapshot is None:
@@ -174,8 +242,11 @@ class MonitorRun:
         before = self.status
         wall = self._state.clock.wall()
         obstacles = {} if sample.healthy else self._obstacles(snapshot)
+        if sample.skip_restarts:
+            obstacles[Step.RESTART] = _NO_RESTART
         judged, step = judge(before, self._spec, sample.healthy, obstacles, wall)
         seen = {
+            "result": sample.result,
             "reason": sample.reason,
             "output": sample.output,
             "warning": bool(sample.healthy) and sample.warning,
@@ -187,6 +258,7 @@ class MonitorRun:
         self._publish(new)
         if step is not None:
             await self._take(step, groups_of(snapshot, self._spec))
+            self._stepped_at, self._grace_began = self._state.clock.now(), None
 
     def _obstacles(self, snapshot: Snapshot) -> dict[Step, Obstacle]:
         runners = self._runners()
@@ -216,7 +288,7 @@ class MonitorRun:
                     self._emit("monitor_faulted", reason=sample.reason)
                 case MonitorState.HEALTHY if before.state not in _QUIET:
                     self._emit("monitor_recovered", reason=sample.reason)
-        if new.warning and not before.warning:
+        if new.warning and (not before.warning or new.result != before.result):
             self._emit("monitor_warned", reason=sample.reason)
         elif before.warning and not new.warning:
             self._emit("monitor_warning_ended", reason=sample.reason)
@@ -320,15 +392,21 @@ class MonitorRun:
                 return
         self._state.monitors[self.name] = new
         self._state.wake()
+        if shown is not None and shown.state is not new.state:
+            for other in self._others.values():
+                if self.name in other.members:
+                    other.wake()
 
 
 _FAULTS = (MonitorState.FAULTY, MonitorState.PARKED)
 _QUIET = (MonitorState.UNKNOWN, MonitorState.OFFLINE)
 _LOCKING = (Step.SCRIPT, Step.RESTART)
+_NO_RESTART = Obstacle("a restart does not help against this result", passes=False)
 _IDLE: dict[str, object] = {"recovering": "", "recovering_groups": ()}
 
 
 def _digest(monitor: Monitor) -> str:
     """Return a digest of the whole spec: after any change the counters start again."""
-    text = monitor.spec.model_dump_json(by_alias=True)
+    unused = set(monitor.spec.added_fields - monitor.spec.model_fields_set)
+    text = monitor.spec.model_dump_json(by_alias=True, exclude=unused)
     return hashlib.sha256(text.encode()).hexdigest()[:16]

@@ -17,6 +17,8 @@ from reconciler.ports.probes import Sample
 from specs.monitor import Monitor
 
 LOOK_EVERY_S = 1.0
+BATCH, BATCH_GAP_S = 10, 0.2
+"""Monitors begin in batches: hundreds of probes at once would use up a service's connections."""
 
 TakeSample = Callable[[Monitor, Specs], Awaitable[Sample]]
 """Makes one probe on this server. Raises `ProbeUnavailable` or `HostError`."""
@@ -37,6 +39,7 @@ class MonitorLoop:
         self._take_sample, self._is_stored = take_sample, is_stored
         self._run_script = run_script
         self._tasks: dict[str, tuple[Monitor, asyncio.Task[None]]] = {}
+        self._runs: dict[str, MonitorRun] = {}
 
     async def run(self) -> None:
         """Run for ever. An error within one monitor is reported, and ends nothing."""
@@ -64,17 +67,17 @@ class MonitorLoop:
         for name, (monitor, task) in tuple(self._tasks.items()):
             if wanted.get(name) != monitor or task.done():
                 task.cancel()
-                del self._tasks[name]
+                del self._tasks[name], self._runs[name]
                 self._state.monitors.pop(name, None) if name not in wanted else None
-        for name, monitor in sorted(wanted.items()):
-            if name not in self._tasks:
-                self._tasks[name] = (monitor, self._start(name, monitor))
+        for number, name in enumerate(sorted(wanted.keys() - self._tasks.keys())):
+            offset_s = number // BATCH * BATCH_GAP_S % wanted[name].spec.interval
+            self._tasks[name] = (wanted[name], self._start(name, wanted[name], offset_s))
         self._state.monitors_known = True
 
-    def _start(self, name: str, monitor: Monitor) -> "asyncio.Task[None]":
+    def _start(self, name: str, monitor: Monitor, offset_s: float) -> "asyncio.Task[None]":
         known = self._state.monitors.get(name)
         stored = self._state.cache.monitor_status.get((self._state.me, name))
-        run = MonitorRun(
+        run = self._runs[name] = MonitorRun(
             monitor,
             self._state,
             self._runners,
@@ -82,6 +85,8 @@ class MonitorLoop:
             self._is_stored,
             known or stored,
             self._run_script,
+            self._runs,
+            offset_s,
         )
         return asyncio.create_task(self._guarded(name, run), name=f"monitor {name}")
 
