@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from types import MappingProxyType
 
 from reconciler.decide.keys import Keys
+from reconciler.decide.records.sync import Commit
 from reconciler.ports.store import (
     Delete,
     Indeterminate,
@@ -63,6 +64,7 @@ _BATCH_OPERATIONS = 120
 _BATCH_BYTES = 1_000_000
 _TRIES = 8
 _LIST_ABOVE = 64  # objects; fewer are fetched one by one
+_NOTHING = Transaction((), ())
 _JITTER = random.SystemRandom()
 
 
@@ -155,6 +157,8 @@ class SpecRepository:
         files: Mapping[str, Mapping[str, str]] = MappingProxyType({}),
         remove: Set[str] = frozenset(),
         force: bool = False,
+        commit: Commit | None = None,
+        along: Transaction | None = None,
     ) -> int:
         """Add or replace `texts` ("Kind/name": YAML) and remove others; the new revision. `files`
         are what the texts name: "Kind/name" -> name of a file -> its content.
@@ -162,6 +166,9 @@ class SpecRepository:
         What is the same already makes no revision. `expected_head` is what the change was
         computed from (None: nothing was ever applied). Raises `Conflict` when the head is another
         one, or when an object belongs to another source and `force` is off; forcing takes it over.
+
+        `along` becomes part of the transaction that moves the head, if there is one. If one of its
+        compares fails, that is a `Conflict` too.
         """
 
         expected = expected_head.revision if expected_head else 0
@@ -189,8 +196,10 @@ class SpecRepository:
             source=source,
             chunks=(),
             objects=0,
+            commit=commit.id if commit else None,
+            dirty=commit is not None and commit.dirty,
         )
-        return await self._flip(record, objects, change)
+        return await self._flip(record, objects, change, along or _NOTHING)
 
     async def rollback(self, to: int, *, author: str = "", message: str = "") -> int:
         """A new revision with the objects of `to`. Raises `UnknownRevision` and `Conflict`."""
@@ -214,6 +223,7 @@ class SpecRepository:
         record: Revision,
         objects: Mapping[str, bytes],
         change: Callable[[_State], Manifest],
+        along: Transaction = _NOTHING,
     ) -> int:
         for attempt in range(_TRIES):
             state = await self._state()
@@ -238,7 +248,7 @@ class SpecRepository:
                     "objects": len(manifest),
                 }
             )
-            if await self._write(pieces, state) and await self._move_head(new, state):
+            if await self._write(pieces, state) and await self._move_head(new, state, along):
                 if new.revision % _COLLECT_EVERY == 0:
                     await self.collect()
                 return new.revision
@@ -289,7 +299,7 @@ class SpecRepository:
             return result.succeeded
         raise AssertionError("unreachable")
 
-    async def _move_head(self, new: Revision, state: _State) -> bool:
+    async def _move_head(self, new: Revision, state: _State, along: Transaction) -> bool:
         """The flip; False when the head moved before."""
         key = self._keys.revision(new.revision)
         operations: list[Put | Delete] = [
@@ -300,12 +310,16 @@ class SpecRepository:
             operations.append(Delete(self._keys.revision(new.revision - KEPT_REVISIONS)))
         result = await self._store.commit(
             Transaction(
-                (Unchanged(self._keys.head, state.head_mod),),
-                tuple(operations),
+                (Unchanged(self._keys.head, state.head_mod), *along.compares),
+                (*operations, *along.operations),
                 guard=self._keys.head,
             ),
             timeout_s=5.0,
         )
+        for compare in () if result.succeeded else along.compares:
+            found = result.found.get(compare.key)
+            if (found.mod_revision if found else 0) != compare.mod_revision:
+                raise Conflict(f"{compare.key} was changed in between")
         return result.succeeded
 
     async def collect(self) -> int:

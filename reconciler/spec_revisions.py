@@ -57,7 +57,10 @@ class StoredObject:
 
 @dataclass(frozen=True, slots=True)
 class RevisionInfo:
-    """Who made a revision, when (seconds since the epoch) and why. `rollback_of` is its model."""
+    """Who made a revision, when (seconds since the epoch) and why. `rollback_of` is its model.
+
+    `commit` is the commit of git that a syncer read; `dirty` means that the files differed from it.
+    """
 
     revision: int
     parent: int
@@ -67,6 +70,8 @@ class RevisionInfo:
     source: str
     objects: int
     rollback_of: int | None = None
+    commit: str | None = None
+    dirty: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +101,8 @@ class Revision(Record):
     chunks: tuple[str, ...]
     objects: int
     rollback_of: int | None = None
+    commit: str | None = None
+    dirty: bool = False
 
     def info(self) -> RevisionInfo:
         return RevisionInfo(
@@ -107,6 +114,8 @@ class Revision(Record):
             self.source,
             self.objects,
             self.rollback_of,
+            self.commit,
+            self.dirty,
         )
 
 

@@ -1,0 +1,176 @@
+"""Reads a folder that people and programs write to, at a moment when it is whole."""
+
+import asyncio
+import fcntl
+import os
+import shlex
+import signal
+import socket
+from collections.abc import Callable
+from contextlib import aclosing, suppress
+from dataclasses import replace
+from pathlib import Path
+
+from clusterctl.sync.git import GitError, commit_of, descends, git
+from clusterctl.sync.origin import Reading, SpecReader, Stalled
+from reconciler.decide.records.sync import Commit, SyncState
+from reconciler.ports.clock import Clock
+from specs.load import TypeCatalogue
+
+SETTLE_TRIES = 10
+REMOVAL_SETTLES = 5
+"""Settle times to wait when an object has vanished: it may be on its way into another file."""
+
+READ_TIMEOUT_S = 120.0
+FULL_BELOW_BYTES = 64 * 1024
+WATCH_AGAIN_S = 5.0
+GIT_AT_WORK = {
+    "rebase-merge": "a rebase is under way",
+    "rebase-apply": "a rebase is under way",
+    "MERGE_HEAD": "a merge is under way",
+    "CHERRY_PICK_HEAD": "a cherry-pick is under way",
+    "REVERT_HEAD": "a revert is under way",
+    "sequencer": "a series of commits is being picked or reverted",
+    "BISECT_LOG": "a bisection is under way",
+    "index.lock": "git is writing, or has left its index.lock behind",
+}
+"""Files in git's directory while the checkout is between two states that somebody meant."""
+
+_Look = tuple[Reading, tuple[int, ...]]
+"""The files, and when each was last changed."""
+
+
+class Folder:
+    """A directory on this machine, in a git checkout or not."""
+
+    def __init__(self, path: Path, types: TypeCatalogue, clock: Clock, settle_s: float) -> None:
+        self._path, self._clock, self._settle_s = path.absolute(), clock, settle_s
+        self._quoted = shlex.quote(str(self._path))
+        self._reader = SpecReader(self._path, types)
+        self._settled: _Look | None = None
+        self._objects: frozenset[object] = frozenset()
+        self.name = f"{socket.gethostname()}:{self._path}"
+
+    async def read(self) -> Reading:
+        """Return the files once two looks, a settle time apart, have found the same."""
+        before: _Look | Stalled | None = self._settled
+        for _ in range(SETTLE_TRIES):
+            wait_s = self._settle_s
+            try:
+                look = await self._look()
+            except Stalled as stalled:
+                if isinstance(before, Stalled):
+                    raise
+                before = stalled
+            else:
+                reading = look[0]
+                objects = frozenset(reading.specs.objects) if reading.specs else self._objects
+                if look == before:
+                    self._settled, self._objects = look, objects
+                    return reading
+                if reading.uncommitted and self._objects - objects:
+                    wait_s *= REMOVAL_SETTLES
+                before = look
+            await self._clock.sleep(wait_s)
+        raise Stalled(
+            SyncState.WAITING, "the files keep changing", next_command=f"ls -ltR {self._quoted}"
+        )
+
+    async def _look(self) -> _Look:
+        try:
+            async with asyncio.timeout(READ_TIMEOUT_S):
+                reading, times = await asyncio.to_thread(self._read_files)
+                reading = await self._with_commit(reading)
+            if reading.uncommitted:
+                self._refuse_full_disk()
+        except GitError as error:
+            look = f"git -C {self._quoted} status"
+            raise Stalled(SyncState.UNREADABLE, str(error), next_command=look) from None
+        except OSError as error:
+            text = f"{error.filename or self._path}: {error.strerror or 'reading takes too long'}"
+            look = f"ls -l {self._quoted}"
+            raise Stalled(SyncState.UNREADABLE, text, next_command=look) from None
+        return reading, times
+
+    def _read_files(self) -> _Look:
+        self._path.stat()
+        reading = self._reader.read()
+        for name in reading.files:
+            if _is_being_written(self._path / name):
+                look = f"fuser -v {shlex.quote(str(self._path / name))}"
+                raise Stalled(SyncState.WAITING, f"{name} is open for writing", next_command=look)
+        return reading, tuple((self._path / name).stat().st_ctime_ns for name in reading.files)
+
+    def _refuse_full_disk(self) -> None:
+        disk = os.statvfs(self._path)
+        no_blocks = disk.f_blocks and disk.f_bavail * disk.f_frsize < FULL_BELOW_BYTES
+        if (no_blocks or (disk.f_files and not disk.f_favail)) and not disk.f_flag & os.ST_RDONLY:
+            text = "the disk is full, so files may have been saved in part"
+            look = f"df {self._quoted}; make room, and save the files again"
+            raise Stalled(SyncState.UNREADABLE, text, next_command=look)
+
+    async def _with_commit(self, reading: Reading) -> Reading:
+        real = self._path.resolve()
+        top = next((place for place in (real, *real.parents) if (place / ".git").exists()), None)
+        if top is None:
+            return replace(reading, uncommitted=frozenset(reading.files))
+        directory = top / (await git(top, "rev-parse", "--git-dir")).rstrip("\n")
+        for name, text in GIT_AT_WORK.items():
+            if (directory / name).exists():
+                raise Stalled(SyncState.WAITING, text, next_command=f"git -C {self._quoted} status")
+        options = ("--porcelain", "-z", "--no-renames", "--untracked-files=all", "--ignored")
+        entries = (await git(real, "status", *options, ".")).split("\0")[:-1]
+        marks = {
+            entry[3:].removeprefix(f"{real.relative_to(top)}/"): entry[:2] for entry in entries
+        }
+        changed = frozenset(n for n, mark in marks.items() if n in reading.files or "D" in mark)
+        commit = await commit_of(real, "HEAD")
+        commit = commit and commit.model_copy(update={"dirty": bool(changed)})
+        return replace(reading, commit=commit, uncommitted=changed)
+
+    async def descends(self, commit: Commit, ancestor: Commit) -> bool:
+        return await descends(self._path, commit, ancestor)
+
+    async def watch(self, changed: Callable[[], None]) -> None:
+        from watchfiles import awatch
+
+        while True:
+            # The folder may be missing, or the kernel out of watches. The interval still works.
+            with suppress(OSError, RuntimeError, ExceptionGroup):
+                inode = self._path.stat().st_ino
+                batches = awatch(self._path, watch_filter=None, yield_on_timeout=True)
+                async with aclosing(batches):
+                    async for batch in batches:
+                        if batch:
+                            changed()
+                        if self._path.stat().st_ino != inode:
+                            break
+            await self._clock.sleep(WATCH_AGAIN_S)
+
+
+def _is_being_written(path: Path) -> bool:
+    """Return whether a process has the file open for writing: then the kernel gives no read lease.
+
+    Where leases are not to be had at all, only the settle time protects.
+    """
+    descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+    try:
+        # A writer that arrives right now is announced by a signal, and SIGIO would end us.
+        fcntl.fcntl(descriptor, fcntl.F_SETSIG, signal.SIGURG)
+        fcntl.fcntl(descriptor, fcntl.F_SETLEASE, fcntl.F_RDLCK)
+        fcntl.fcntl(descriptor, fcntl.F_SETLEASE, fcntl.F_UNLCK)
+    except BlockingIOError:
+        return not _is_remote(os.fstat(descriptor).st_dev)
+    except OSError:
+        return False
+    finally:
+        os.close(descriptor)
+    return False
+
+
+def _is_remote(device: int) -> bool:
+    """Return whether this is NFS or SMB, which refuse leases also when nobody writes."""
+    number = f"{os.major(device)}:{os.minor(device)}"
+    mounts = Path("/proc/self/mountinfo").read_text(errors="replace").splitlines()
+    kinds = (line.partition(" - ")[2] for line in mounts if line.split()[2] == number)
+    return any(kind.startswith(("nfs", "cifs", "smb")) for kind in kinds)

@@ -1,0 +1,200 @@
+"""Decides what the files change in the cluster, and what of that needs a person's yes. No I/O."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from clusterctl.changes import Proposal, change_lines, propose
+from clusterctl.objects import Ref
+from clusterctl.sync.origin import Reading, script_path
+from reconciler.decide.records.sync import Baseline, Difference, SyncControl, Syncer, SyncStatus
+from reconciler.spec_revisions import StoredSet, digest_of
+from specs.diff import diff
+from specs.load import ObjectRef, SpecSet, TypeCatalogue
+
+MOST_DIFFERENCES = 200
+_MOST_LINES = 12
+_MOST_NAMES = 5
+
+
+@dataclass(frozen=True)
+class Policy:
+    """The options of `clusterctl sync`. `source` owns the objects of the files: the inventory."""
+
+    source: str = "sync"
+    max_removal_percent: int = 25
+    revert: bool = False
+    interval_s: float = 15.0
+    once: bool = False
+    yes: bool = False
+
+
+@dataclass(frozen=True)
+class Situation:
+    """All that a plan depends on.
+
+    `synced` are the specs at the `baseline`. `descends` means that the commit of the files has the
+    commit of the baseline in its history.
+    """
+
+    origin: str
+    reading: Reading
+    specs: SpecSet
+    stored: StoredSet
+    synced: StoredSet
+    baseline: Baseline | None
+    descends: bool
+    control: SyncControl
+    wall: float
+
+
+@dataclass(frozen=True)
+class Plan:
+    """What to apply. With `doubts`, only after a yes to `question`, which stands for this change
+    alone. `differences` include the objects under an override."""
+
+    proposal: Proposal
+    differences: tuple[Difference, ...]
+    doubts: tuple[str, ...]
+    question: str
+
+
+def may_lead(me: str, status: SyncStatus | None, syncers: Mapping[str, Syncer]) -> bool:
+    """Return whether this syncer is elected, or may take the place of the one that was."""
+    if me not in syncers:
+        return False
+    if status is None or status.syncer == me or status.syncer not in syncers:
+        return True
+    return syncers[me].readable is True and syncers[status.syncer].readable is False
+
+
+def make_plan(now: Situation, policy: Policy, types: TypeCatalogue) -> Plan:
+    """Return the plan. Raises `SpecErrors` if the resulting set is not valid."""
+    held = now.control.overridden(now.wall)
+    inventory = {ref for ref, item in now.stored.objects.items() if item.source == policy.source}
+    inventory |= {ref for ref, one in now.control.overrides.items() if one.inventoried}
+    # `propose` prunes by source. Show it the inventory without what is overridden.
+    objects = {
+        ref: replace(item, source="" if ref in held else policy.source)
+        for ref, item in now.stored.objects.items()
+        if ref in inventory and (ref in held or ObjectRef.parse(ref) not in now.specs.objects)
+    }
+    stored = replace(now.stored, objects={**now.stored.objects, **objects})
+    given = SpecSet.of(item for ref, item in now.specs.objects.items() if str(ref) not in held)
+    proposal = propose(given, stored, types, source=policy.source, prune=True, force=True)
+    doubts = (
+        *_other_history(now),
+        *_cut_short(now, proposal),
+        *_broken_off(now, proposal),
+        *_removes_much(proposal, len(inventory), policy),
+        *_overwrites(now, proposal, policy),
+    )
+    replaced = [(str(one.ref), _content(now.stored, str(one.ref))) for one in proposal.changes]
+    gone = {ObjectRef.parse(ref) for ref in inventory} - set(now.specs.objects)
+    return Plan(
+        proposal,
+        _differences(proposal.old, proposal.old.merged(now.specs, gone)),
+        doubts if proposal.changes else (),
+        digest_of(repr((now.reading.digest, replaced)).encode()),
+    )
+
+
+def _other_history(now: Situation) -> Iterator[str]:
+    """Doubt files that are not known to be newer than those that were applied last."""
+    last, commit = now.baseline, now.reading.commit
+    if last is None or last.digest == now.reading.digest:
+        return
+    if commit and last.commit and not now.descends:
+        yield (
+            f"commit {commit.id[:7]} does not follow {last.commit.id[:7]}, which was applied last: "
+            "the branch was forced back, rewritten or switched"
+        )
+    elif last.origin != now.origin and not _is_next_commit(now, last):
+        yield f"these files may be older than those of {last.origin}, which were applied last"
+
+
+def _is_next_commit(now: Situation, last: Baseline) -> bool:
+    new, old = now.reading.commit, last.commit
+    return bool(new and old and new.id != old.id and not new.dirty and not old.dirty)
+
+
+def _cut_short(now: Situation, proposal: Proposal) -> Iterator[str]:
+    """Doubt saved files that are valid, but look as if their writer did not get to the end.
+
+    Some editors never end the last line. So that counts only in a file that used to end it, or
+    when objects are missing.
+    """
+    if now.baseline is None:
+        return
+    known = {item.source for ref, item in now.specs.objects.items() if ref in proposal.old.objects}
+    known |= {
+        script_path(item.source, path)
+        for ref, item in now.specs.objects.items()
+        if ref in proposal.old.objects
+        for path in proposal.old.objects[ref].files
+    }
+    for name in sorted(now.reading.unended & now.reading.uncommitted):
+        data = now.reading.files[name]
+        usual = data and name in now.baseline.unended
+        if not usual and (name in known or proposal.removed):
+            line = data.count(b"\n") + 1
+            what = f"{name}:{line} ends in the middle of a line" if data else f"{name} is empty"
+            yield f"{what}: it may have been saved in part"
+
+
+def _broken_off(now: Situation, proposal: Proposal) -> Iterator[str]:
+    """Doubt a saved object that has only lost its end, while other objects are missing."""
+    for change in proposal.changes if proposal.removed else ():
+        if change.kind == "changed":
+            old, new = proposal.old.objects[change.ref], proposal.new.objects[change.ref]
+            shorter = old.text != new.text and old.text.startswith(new.text)
+            if shorter and new.source in now.reading.uncommitted:
+                place = f"{new.source}:{new.line}: {_names([change.ref])}"
+                yield f"{place} breaks off: it may have been saved in part"
+
+
+def _removes_much(proposal: Proposal, inventory: int, policy: Policy) -> Iterator[str]:
+    if len(proposal.removed) * 100 > inventory * policy.max_removal_percent:
+        yield (
+            f"the files remove {len(proposal.removed)} of {inventory} objects, more than "
+            f"{policy.max_removal_percent} %: {_names(proposal.removed)}"
+        )
+
+
+def _overwrites(now: Situation, proposal: Proposal, policy: Policy) -> Iterator[str]:
+    """Doubt changes of what somebody else has applied. The end of an override is no surprise."""
+    foreign, by_hand = [], []
+    for change in proposal.changes:
+        ref = str(change.ref)
+        if ref in now.control.overrides:
+            continue
+        owners = {one.objects[ref].source for one in (now.stored, now.synced) if ref in one.objects}
+        if owners and policy.source not in owners:
+            foreign += [change.ref] if change.kind != "added" else []
+        elif not policy.revert and _content(now.stored, ref) != _content(now.synced, ref):
+            by_hand.append(change.ref)
+    if foreign:
+        yield f"the files take over and change what another source applied: {_names(foreign)}"
+    if by_hand:
+        yield f"the files undo what was changed by hand: {_names(by_hand)}"
+
+
+def _content(specs: StoredSet, ref: str) -> object:
+    item = specs.objects.get(ref)
+    return item and (item.sha256, sorted(item.files.items()))
+
+
+def _names(refs: Iterable[ObjectRef]) -> str:
+    names = [Ref(ref.kind, ref.name).short for ref in sorted(refs)]
+    more = f" and {len(names) - _MOST_NAMES} more" if len(names) > _MOST_NAMES else ""
+    return ", ".join(names[:_MOST_NAMES]) + more
+
+
+def _differences(old: SpecSet, new: SpecSet) -> tuple[Difference, ...]:
+    return tuple(
+        Difference(
+            object=_names([change.ref]),
+            change=change.kind,
+            lines=tuple(text[:160] for _, text in change_lines([change])[:_MOST_LINES]),
+        )
+        for change in diff(old, new)[:MOST_DIFFERENCES]
+    )

@@ -1,0 +1,109 @@
+"""Checkouts and remotes of a real git, and what goes wrong with them."""
+
+import base64
+import threading
+from functools import partial
+from http.server import HTTPServer, SimpleHTTPRequestHandler
+
+import pytest
+
+from clusterctl.sync.branch import checked_url
+from tests.sync.conftest import Site, commit, git, group, needs_git
+
+pytestmark = needs_git
+
+
+def test_a_revision_has_commit_author_and_a_dirty_mark(site: Site) -> None:
+    first = commit(site.folder, "Open the shop")
+    site.save("notes.txt", "no spec")
+    site.sync()
+    assert (site.last.commit, site.last.dirty) == (first, False)
+    assert (site.last.author, site.last.message) == ("Alice <alice@example.com>", "Open the shop")
+    site.save("more.yaml", group("more"))
+    site.sync()
+    assert (site.last.commit, site.last.dirty) == (first, True)
+
+
+def test_nothing_is_read_in_the_middle_of_a_rebase_or_under_a_lock(site: Site) -> None:
+    for seconds in (1, 2, 3):
+        site.save("shop.yaml", group("shop", seconds))
+        commit(site.folder)
+    site.sync()
+    git(site.folder, "rebase", "--exec", "false", "HEAD~2", check=False)
+    assert "a rebase is under way" in site.sync("--yes").out
+    git(site.folder, "rebase", "--abort")
+    site.save(".git/index.lock", "")
+    site.save("more.yaml", group("more"))
+    assert "index.lock" in site.sync("--yes").out
+    assert site.last.revision == 1
+
+
+def test_a_branch_is_followed_forward_and_back_only_with_a_yes(site: Site) -> None:
+    top = site.folder.parent
+    remote = ("--git", str(top), "--branch", "main", "--path", "site")
+    first = commit(top)
+    assert site.sync(*remote).code == 0
+    site.save("shop.yaml", group("shop", 7))
+    second = commit(top)
+    site.save("shop.yaml", "not committed: [")
+    assert (site.sync(*remote).code, site.last.commit) == (0, second)
+    git(top, "reset", "--hard", first)
+    assert "forced back" in site.sync(*remote).out
+    assert site.last.commit == second
+    assert (site.sync(*remote, "--yes").code, site.last.commit) == (0, first)
+
+
+@pytest.mark.long
+def test_commits_without_specs_or_with_links_to_outside_are_refused(site: Site) -> None:
+    remote = ("--git", str(site.folder), "--yes")
+    commit(site.folder)
+    site.sync(*remote)
+    assert "couldn't find remote ref" in site.sync(*remote, "--branch", "mian").out
+    assert "no directory prod" in site.sync(*remote, "--path", "prod").out
+    (site.folder / "link.yaml").symlink_to(site.cluster.file("outside.yaml", group("outside")))
+    commit(site.folder)
+    assert "leads out of the repository" in site.sync(*remote).out
+    git(site.folder, "rm", "-r", ".")
+    commit(site.folder)
+    assert (site.sync(*remote).code, site.last.revision) == (2, 1)
+
+
+@pytest.mark.long
+def test_credentials_that_expire_are_shown_and_change_nothing(site: Site) -> None:
+    valid = ["alice:first"]
+
+    class Guarded(SimpleHTTPRequestHandler):
+        def do_GET(self) -> None:
+            given = self.headers.get("Authorization", "").removeprefix("Basic ")
+            if base64.b64decode(given).decode() in valid:
+                super().do_GET()
+                return
+            self.send_response(401)
+            self.send_header("WWW-Authenticate", 'Basic realm="git"')
+            self.end_headers()
+
+    commit(site.folder)
+    git(site.folder, "update-server-info")
+    with HTTPServer(("127.0.0.1", 0), partial(Guarded, directory=site.folder)) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        host = f"127.0.0.1:{server.server_port}"
+        stored = site.cluster.file("credentials", f"http://alice:first@{host}\n")
+        config = site.cluster.file("config", f"[credential]\nhelper = store --file {stored}\n")
+        site.cluster.monkeypatch.setenv("GIT_CONFIG_GLOBAL", config)
+        site.cluster.monkeypatch.setenv("no_proxy", "127.0.0.1")
+        remote = ("--git", f"http://{host}/.git")
+        try:
+            assert site.sync(*remote).code == 0
+            valid[0] = "alice:second"
+            assert site.sync(*remote).code == 6
+            assert "Authentication failed" in site.warnings()[0]
+            site.cluster.file("credentials", f"http://alice:second@{host}\n")
+            assert (site.sync(*remote).code, site.warnings(), site.last.revision) == (0, [], 1)
+        finally:
+            server.shutdown()
+
+
+def test_addresses_without_protection_are_refused() -> None:
+    assert checked_url("git@example.invalid:ops.git") == "git@example.invalid:ops.git"
+    with pytest.raises(ValueError, match="https"):
+        checked_url("git://example.invalid/ops.git")
