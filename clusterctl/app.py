@@ -31,6 +31,8 @@ COMMANDS: dict[str, dict[str, str]] = {
         "delete": "Delete an object that is no longer used.",
         "history": "List the revisions of the specs.",
         "rollback": "Go back to the specs of an earlier revision.",
+        "sync": "Follow a folder or a branch of git.",
+        "override": "Hold one object off the followed files for a time.",
         "schema": "Print the JSON Schema of a kind.",
         "explain": "Explain a kind or a field of a spec.",
     },

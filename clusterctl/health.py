@@ -12,6 +12,7 @@ from clusterctl.views.group import GroupView
 from clusterctl.views.liveness import HEARD
 from clusterctl.views.mirror import MirrorState, mirror_view
 from clusterctl.views.server import ServerView
+from clusterctl.views.sync import sync_warnings
 from reconciler.decide.records import MonitorState, Phase
 from reconciler.ports.store import MemberHealth, way_out
 
@@ -105,6 +106,7 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
         *(item for view in groups for item in _of_group(view, view.name in in_specs)),
         *(item for view in servers for item in _of_server(view, away)),
         *_of_cordons(cluster),
+        *(Attention(Severity.WARNING, *one) for one in sync_warnings(records, cluster.wall)),
         *(item for ref in cluster.refs("Monitor") for item in _of_monitor(cluster, ref.name)),
         *(item for name in sorted(cluster.records.mirrors) for item in _of_mirror(cluster, name)),
     ]

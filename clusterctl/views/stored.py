@@ -33,6 +33,7 @@ from reconciler.decide.records import (
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
+from reconciler.decide.records.sync import SyncControl, Syncer, SyncStatus
 from reconciler.decide.records.table import OF_SERVERS, ON_SERVERS, RUN
 
 _R = TypeVar("_R", bound=Record)
@@ -51,6 +52,9 @@ class StoredRecords:
     coordinator: Coordinator | None = None
     fence_slot: FenceIntent | None = None
     store_life: StoreLife | None = None
+    sync_status: SyncStatus | None = None
+    sync_control: SyncControl | None = None
+    syncers: Mapping[str, Syncer] = field(default_factory=dict)
     cordons: Mapping[str, Cordon] = field(default_factory=dict)
     holds: Mapping[str, Hold] = field(default_factory=dict)
     identities: Mapping[str, Identity] = field(default_factory=dict)
@@ -103,12 +107,12 @@ class _Reader:
 
     def named(self, area: str, model: type[_R]) -> dict[str, _R]:
         """Read run/<area>/<name>."""
-        found = {}
+        found, folder = {}, ("run", *area.split("/"))
         for path in self._items:
-            if len(path) == 3 and path[:2] == ("run", area):
+            if path[:-1] == folder:
                 record = self.one(path, model)
                 if record is not None:
-                    found[path[2]] = record
+                    found[path[-1]] = record
         return found
 
     def of_server(self, what: str, model: type[_R]) -> dict[str, _R]:
@@ -149,6 +153,9 @@ def read_records(keys: Keys, items: Iterable[tuple[str, bytes]]) -> StoredRecord
         coordinator=reader.one(("run", "coordinator"), Coordinator),
         fence_slot=_open(reader.one(("run", "fence-slot"), FenceIntent)),
         store_life=reader.one(("run", "store"), StoreLife),
+        sync_status=reader.one(("run", "sync", "status"), SyncStatus),
+        sync_control=reader.one(("run", "sync", "control"), SyncControl),
+        syncers=reader.named("sync/syncers", Syncer),
         **named,
         **of_servers,
         **on_servers,

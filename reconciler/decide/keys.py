@@ -91,6 +91,21 @@ class Keys:
     def inquiry(self, ulid: str) -> str:
         return f"{self.root}run/inquiries/{ulid}"
 
+    @property
+    def sync(self) -> str:
+        return f"{self.root}run/sync/"
+
+    @property
+    def sync_status(self) -> str:
+        return f"{self.sync}status"
+
+    @property
+    def sync_control(self) -> str:
+        return f"{self.sync}control"
+
+    def syncer(self, syncer: str) -> str:
+        return f"{self.sync}syncers/{syncer}"
+
     def verdict(self, group: str) -> str:
         return f"{self.root}run/verdicts/{group}"
 

@@ -86,8 +86,9 @@ def test_without_systemd_or_units_nothing_is_started(
 
 
 def test_units_that_are_started_are_packaged() -> None:
+    by_hand = ["clusterctl-sync.service"]
     packaged = {path.name for path in UNITS.glob("*.service")}
-    assert {units.ETCD, units.AGENT, units.ENROLMENT, units.DRAIN} == packaged
+    assert {units.ETCD, units.AGENT, units.ENROLMENT, units.DRAIN, *by_hand} == packaged
     for path in UNITS.glob("*.service"):
         assert re.search(r"^ConditionPathExists=/etc/clusterctl/", path.read_text(), re.MULTILINE)
 

@@ -12,6 +12,7 @@ from reconciler.events.catalogue import (
     resources,
     server,
     store,
+    sync,
 )
 from reconciler.events.entry import EventType
 
@@ -23,6 +24,7 @@ SECTIONS: Mapping[str, tuple[EventType, ...]] = {
     "Servers as others hear them": peers.EVENTS,
     "Fencing": fencing.EVENTS,
     "Coordinator and operations": coordinator.EVENTS,
+    "Following files": sync.EVENTS,
     "Store and sessions": store.EVENTS,
     "This server": server.EVENTS,
 }
