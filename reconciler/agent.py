@@ -149,7 +149,7 @@ class Agent:
                 tasks.create_task(self.pulse_setup.run())
                 tasks.create_task(self._end_when_replaced())
                 tasks.create_task(self._facts().run())
-                tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.metadata).run())
+                tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
                 tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())
                 tasks.create_task(self.loops.run())
 
@@ -263,7 +263,7 @@ class Agent:
         groups = specs.server_groups.items()
         within = tuple(group for group, found in groups if server in found.spec.servers)
         site = Site(name, server, self.host, self.probes, specs.resources, within)
-        return await monitor.spec.sample(site)
+        return await monitor.spec.sample(replace(site, monitors=lambda: self.state.monitors))
 
     async def _run_script(
         self,
