@@ -1,11 +1,21 @@
 """Keeps what a workload writes in a file of limited size, with some older files beside it."""
 
 import os
+import struct
+import time
 from collections.abc import Iterable
 from contextlib import suppress
 
 CHUNK = 65536
 HIDDEN = b"***"
+STAMP = struct.Struct("<Qd")
+"""An offset in a log, and when it was written. Stamps have their own file, so that the log is
+exactly what the workload wrote."""
+
+
+def stamps_path(log: str) -> str:
+    directory, name = os.path.split(log)
+    return os.path.join(directory, f".{name}.times")
 
 
 class Concealer:
@@ -57,8 +67,9 @@ class OutputLog:
         self._path = path
         self._limit = limit_bytes
         self._older = older
-        self._file = self._open()
-        self._size = os.fstat(self._file).st_size
+        self._stamped_at = 0.0
+        self._stamps_are_full = False
+        self._file = _open(path)
 
     def write(self, data: bytes) -> None:
         self._append(self._concealer.feed(data))
@@ -71,11 +82,24 @@ class OutputLog:
         if not data:
             return  # else a full file would be put away, and the last words with it
         try:
-            if self._size and self._size + len(data) > self._limit:
+            size = os.fstat(self._file).st_size
+            if size and (size + len(data) > self._limit or self._stamps_are_full):
                 self._rotate()
-            self._size += os.write(self._file, data)
+                size = 0
+            self._stamp(size)
+            os.write(self._file, data)
         except OSError:
             return
+
+    def _stamp(self, offset: int) -> None:
+        """Note the time, once a millisecond at most. The output matters more than its time."""
+        now = time.time()
+        if offset and 0 <= now - self._stamped_at < 0.001:
+            return
+        self._stamped_at = now
+        with suppress(OSError), open(_open(stamps_path(self._path)), "ab", buffering=0) as file:
+            file.write(STAMP.pack(offset, now))
+            self._stamps_are_full = file.tell() > max(self._limit, CHUNK)
 
     def close(self) -> None:
         os.close(self._file)
@@ -85,9 +109,11 @@ class OutputLog:
             former = f"{self._path}.{number - 1}" if number > 1 else self._path
             with suppress(FileNotFoundError):
                 os.replace(former, f"{self._path}.{number}")
-        os.close(self._file)
-        self._file = self._open()
-        self._size = 0
+                os.replace(stamps_path(former), stamps_path(f"{self._path}.{number}"))
+        full, self._file = self._file, _open(self._path)
+        os.close(full)
+        self._stamps_are_full = False
 
-    def _open(self) -> int:
-        return os.open(self._path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
+
+def _open(path: str) -> int:
+    return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)

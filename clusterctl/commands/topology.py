@@ -1,0 +1,55 @@
+"""`topology`: shows what the cluster is made of as a tree, with the state of each part."""
+
+import asyncio
+import json
+from collections.abc import Iterator
+
+import click
+
+from clusterctl.cluster_state import read_cluster_state
+from clusterctl.connection import CliContext, connected
+from clusterctl.global_options import ClusterCommand, output_option
+from clusterctl.objects import Ref
+from clusterctl.operations import require
+from clusterctl.render.style import Style
+from clusterctl.render.table import clean, table
+from clusterctl.views.topology import Node, topology
+from specs.spec_set import KINDS, SpecSet
+
+
+@click.command(cls=ClusterCommand)
+@click.argument("group", required=False)
+@output_option("text", "json")
+@click.pass_obj
+def command(cli: CliContext, group: str | None, output: str) -> None:
+    """Show servers, groups, their resources in start order, and monitors as a tree."""
+
+    async def work() -> Node:
+        async with connected(cli) as connection:
+            cluster = await read_cluster_state(connection, KINDS, cli.types())
+            tree = topology(connection.settings.cluster, cluster, cluster.specs or SpecSet.of(()))
+            if group is None:
+                return tree
+            ref = Ref("Group", group.removeprefix("group/"))
+            await require(connection, ref)
+            return next((node for node in tree.children if node.ref == ref.short), tree)
+
+    tree = asyncio.run(work())
+    if output == "json":
+        click.echo(json.dumps(tree.to_json(), indent=2))
+        return
+    for line in table(("OBJECT", "STATE", "DETAILS"), _rows(tree, cli.style)):
+        click.echo(cli.style.plain(line))
+
+
+def _rows(node: Node, style: Style, own: str = "", below: str = "") -> Iterator[tuple[str, ...]]:
+    facts = (
+        f"{name} {','.join(value) if isinstance(value, list | tuple) else value}"
+        for name, value in node.facts.items()
+        if value
+    )
+    yield own + node.ref, style.mark(node.state) if node.state else "", clean("  ".join(facts))
+    branch, end, trunk = ("|- ", "`- ", "|  ") if style.ascii_only else ("├─ ", "└─ ", "│  ")
+    for child in node.children:
+        first, more = (end, "   ") if child is node.children[-1] else (branch, trunk)
+        yield from _rows(child, style, below + first, below + more)

@@ -1,0 +1,65 @@
+"""Runs `reconciler.diagnostics` for one request, and passes on its answers unread."""
+
+import asyncio
+import os
+import signal
+import sys
+from collections.abc import AsyncGenerator, Mapping
+from contextlib import suppress
+from pathlib import Path
+
+from reconciler import json_lines
+from reconciler.config import AgentConfig
+from reconciler.decide.records.logs import LogBatch, LogQuery
+from specs.resource import Resource
+
+_LONGEST_ANSWER = 2**20
+_END_S = 2.0
+_ROOT = Path(__file__).parents[3]
+
+
+async def answers(
+    config: AgentConfig, query: LogQuery, resources: Mapping[str, Resource]
+) -> AsyncGenerator[bytes, None]:
+    """Yield each `LogBatch` as it is stored. Raises `OSError` if no process can be started."""
+    request = query.model_dump() | {
+        "run_directory": str(config.run_directory),
+        "state_directory": str(config.state_directory),
+        "units": _units(query, resources),
+    }
+    process = await asyncio.create_subprocess_exec(
+        *(sys.executable, "-S", "-P", "-m", "reconciler.diagnostics"),
+        stdin=asyncio.subprocess.PIPE,
+        stdout=asyncio.subprocess.PIPE,
+        env={"PATH": os.environ.get("PATH", os.defpath), "PYTHONPATH": str(_ROOT)},
+        limit=_LONGEST_ANSWER,
+        start_new_session=True,
+    )
+    if process.stdin is None or process.stdout is None:
+        raise AssertionError("both are pipes")
+    try:
+        process.stdin.write(json_lines.encode(request))
+        async for line in process.stdout:
+            yield line
+        if code := await process.wait():
+            yield LogBatch(note=f"its reader ended with code {code}").to_bytes()
+    finally:
+        process.stdin.close()
+        if process.returncode is None:
+            with suppress(ProcessLookupError, TimeoutError):
+                os.killpg(process.pid, signal.SIGKILL)
+                await asyncio.wait_for(process.communicate(), _END_S)
+
+
+def _units(query: LogQuery, resources: Mapping[str, Resource]) -> dict[str, str]:
+    """Map units to resources. Only the specs name units, so a request reads no other journal."""
+    from reconciler.adapters.linux.unit_runners import PREFIX
+
+    found = {}
+    for name in resources if query.topic == "usage" else query.resources:
+        spec = resources[name].spec if name in resources else None
+        if spec is not None and spec.system_unit:
+            found[spec.system_unit] = name
+        elif spec is None or spec.runs_in_unit:
+            found[f"{PREFIX}{name}.service"] = name
+    return found

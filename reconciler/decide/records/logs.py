@@ -1,0 +1,59 @@
+"""Records requests for what only a server itself has, and its answers: logs, usage, decisions."""
+
+from typing import Annotated
+
+from pydantic import BaseModel, Field
+
+from reconciler.decide.records.base import Record
+
+MOST_LINES = 10_000
+_FileName = Annotated[str, Field(pattern=r"^[a-zA-Z0-9][a-zA-Z0-9.-]*$")]
+
+
+class LogQuery(BaseModel, frozen=True, defer_build=True):
+    """Part of an `Inquiry`. `topic` is "logs", "usage" or "decisions".
+
+    Logs are those of `resources` (monitors too), and with `agent` those of the cluster's own
+    programs: the last `lines` of them. With `follow`, batches come until the inquiry ends.
+    `decision` asks for one decision with its inputs, instead of the list.
+    """
+
+    topic: str = "logs"
+    servers: tuple[str, ...] = ()
+    resources: tuple[_FileName, ...] = ()
+    agent: bool = False
+    since_wall: float = 0.0
+    until_wall: float | None = None
+    lines: int = Field(default=100, ge=0, le=MOST_LINES)
+    follow: bool = False
+    decision: _FileName | None = None
+
+
+class ResourceUsage(BaseModel, frozen=True, defer_build=True):
+    """`cpu` is in percent of one core, `memory` the sum of the resident bytes."""
+
+    cpu: float
+    memory: int
+    processes: int
+
+
+class ServerUsage(BaseModel, frozen=True, defer_build=True):
+    """`cpu` is in percent of all cores."""
+
+    cpu: float
+    load: float
+    memory: int
+    memory_total: int
+    resources: dict[str, ResourceUsage]
+
+
+class LogBatch(Record, defer_build=True):
+    """status/<server>/logs/<inquiry>: the newest answer, which ends with the inquiry.
+
+    `number` counts from 0. `lines` are (time, source, text), and `note` says what is missing.
+    """
+
+    number: int = 0
+    lines: tuple[tuple[float, str, str], ...] = ()
+    note: str = ""
+    usage: ServerUsage | None = None

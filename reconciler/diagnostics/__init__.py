@@ -1,0 +1,5 @@
+"""Reads what only this server has, for `clusterctl logs`, `top` and `replay`.
+
+The agent runs this as a process of its own for each request, so that no amount of output delays a
+failover. Begin with `__main__.py`. Standard library only.
+"""

@@ -1,0 +1,41 @@
+"""Keeps the last decisions of this server, one file each: a summary, then all of it."""
+
+import base64
+import json
+import zlib
+from contextlib import suppress
+from pathlib import Path
+
+from reconciler.diagnostics.log_file import Line
+from reconciler.files import replace_file
+
+KEPT = 500
+_FOLDER = "decisions"
+
+
+def write(state_directory: Path, name: str, wall: float, summary: str, whole: str) -> None:
+    """Add a decision, and remove the oldest. Names must sort by time. Raises `OSError`."""
+    folder = state_directory / _FOLDER
+    folder.mkdir(mode=0o700, exist_ok=True)
+    for old in sorted(folder.iterdir())[: 1 - KEPT]:
+        old.unlink(missing_ok=True)
+    packed = base64.b64encode(zlib.compress(whole.encode())).decode()
+    replace_file(folder / name, f"{json.dumps([wall, summary])}\n{packed}")
+
+
+def read(state_directory: Path, name: str) -> list[Line]:
+    """Return (time, name, summary) of each decision; with a `name`, that one whole but packed."""
+    found = []
+    for path in sorted((state_directory / _FOLDER).glob(name or "[0-9]*")):
+        with suppress(OSError, ValueError), path.open() as file:  # a power loss may empty one
+            wall, summary = json.loads(file.readline())
+            found.append((wall, path.name, file.readline() if name else summary))
+    return found
+
+
+def unpack(packed: str) -> str:
+    """Raise `ValueError` if it is damaged."""
+    try:
+        return zlib.decompress(base64.b64decode(packed)).decode()
+    except zlib.error as error:
+        raise ValueError(str(error)) from None

@@ -1,0 +1,86 @@
+"""`logs`, `top` and `topology`, with the real loop and reader of two servers."""
+
+import asyncio
+import json
+from functools import partial
+from types import SimpleNamespace
+
+import pytest
+
+from clusterctl.logs import Answers
+from reconciler.adapters.linux.diagnostics import answers
+from reconciler.adapters.memory import MemoryStore
+from reconciler.config import AgentConfig
+from reconciler.decide.records.logs import LogBatch, LogQuery
+from reconciler.loops.logs import LogsLoop
+from reconciler.loops.store_cache import StoreCache
+from reconciler.runner.output import OutputLog
+from tests.clusterctl.conftest import KEYS, FakeCluster, SteadyClock, cluster
+
+__all__ = ["cluster"]
+
+
+async def agent(cluster: FakeCluster, name: str) -> None:
+    store, clock, wake = MemoryStore(cluster.state), SteadyClock(), asyncio.Event()
+    cache = StoreCache(KEYS, store, clock, None, wake.set, lambda *_: None)
+    state = SimpleNamespace(me=name, keys=KEYS, store=store, clock=clock, cache=cache)
+    state.new_wake, state.specs = lambda: wake, SimpleNamespace(resources={})
+    here = cluster.directory / name
+    config = AgentConfig.model_construct(run_directory=here, state_directory=here)
+    await asyncio.gather(cache.follow_run(), LogsLoop(state, partial(answers, config)).run())
+
+
+@pytest.fixture
+def served(cluster: FakeCluster) -> FakeCluster:
+    cluster.online().remove(KEYS.session("n3"))
+    cluster.monkeypatch.setattr("clusterctl.logs.PATIENCE_S", 50.0)
+    cluster.background += [partial(agent, cluster, name) for name in ("n1", "n2")]
+    return cluster
+
+
+def test_logs_of_a_group_come_from_all_servers_in_order(served: FakeCluster) -> None:
+    names = ("n2/runners/web-server/output.log", "n1/scripts/web-ip.log", "n1/scripts/other.log")
+    paths = [served.file(name, "") for name in names]
+    for number, text in enumerate(("old", "first", "foreign", "\x1b[31msecond\x1b]0;", "third")):
+        log = OutputLog(paths[number % 3], 1000)
+        log.write(f"{text}\n".encode())
+        log.close()
+    result = served.run("logs", "web", "-n", "3")
+    assert [line.split(maxsplit=2)[2] for line in result.out.splitlines()] == [
+        "n1 web-ip  first",
+        "n2 web-server  second ]0;",
+        "n1 web-ip  third",
+    ]
+    assert (result.code, result.err) == (0, "n3: its agent is away\n")
+    assert not [key for key in served.records(KEYS.root) if "/logs/" in key or "inquir" in key]
+    assert served.run("logs", "web", "--server", "n3").code == 3
+    assert "did you mean 'web'" in served.run("logs", "wbe").err
+
+
+def test_followed_lines_wait_for_earlier_ones_and_come_once() -> None:
+    clock = SimpleNamespace(now=lambda: now)
+    found, now = Answers(SimpleNamespace(clock=clock), LogQuery()), 0.0
+    found.add("n1", LogBatch(lines=[(2, "a", "two")]))
+    assert found.take(1.0).lines == []
+    now = 1.0
+    found.add("n2", LogBatch(lines=[(1, "a", "one"), (3, "a", "three")]))
+    assert [line.text for line in found.take(1.0).lines] == ["one", "two"]
+    found.add("n1", LogBatch(lines=[(2, "a", "two"), (4, "a", "four")]))
+    rest = found.take()
+    assert ([line.text for line in rest.lines], list(rest.notes)) == (["three", "four"], ["n1"])
+
+
+def test_top_shows_no_numbers_for_a_server_that_is_away(served: FakeCluster) -> None:
+    shown = json.loads(served.run("top", "-o", "json").out)
+    assert [bool(server["memory"]) for server in shown["servers"]] == [True, True, False]
+    assert [row["server"] for row in shown["resources"]] == ["n1", "n1"]
+
+
+def test_topology_has_the_resources_in_start_order(cluster: FakeCluster) -> None:
+    lines = cluster.online().run("topology", "web", "--ascii").out.splitlines()
+    assert [" ".join(line.split()) for line in lines[1:]] == [
+        "group/web [ok] online on n1 servers n1,n2",
+        "|- resource/web-ip [ok] active step 1 type floating-ip addresses 10.77.2.100",
+        "`- resource/web-server [ok] active step 2 type application",
+    ]
+    assert json.loads(cluster.run("topology", "-o", "json").out)["children"][0]["runs"] == ["web"]
