@@ -39,6 +39,9 @@ COMMANDS: dict[str, dict[str, str]] = {
     "See": {
         "status": "Show the whole cluster on one screen, worst first.",
         "get": "List objects with their state.",
+        "top": "Show live what servers and resources use.",
+        "topology": "Show servers, groups and resources as a tree.",
+        "logs": "Show the output of programs, from all servers.",
         "describe": "Show everything about one object.",
         "why": "Explain the last decision about an object.",
         "events": "Show what happened, in order of time.",

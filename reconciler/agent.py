@@ -15,6 +15,7 @@ import sys
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import structlog
@@ -22,6 +23,7 @@ import structlog
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd import EtcdStore, TlsFiles
 from reconciler.adapters.journal import Journal
+from reconciler.adapters.linux.diagnostics import answers
 from reconciler.adapters.linux.emergency import AddressProber
 from reconciler.adapters.linux.gauges import LinuxGauges
 from reconciler.adapters.linux.host import LinuxHost
@@ -44,6 +46,7 @@ from reconciler.loops.consents import StoreConsents
 from reconciler.loops.crm_tools import CrmTools
 from reconciler.loops.facts import FactsLoop
 from reconciler.loops.followers import Follow
+from reconciler.loops.logs import LogsLoop
 from reconciler.loops.mirror_records import StoreMirrorRecords
 from reconciler.loops.pulse_setup import PulseSetup
 from reconciler.loops.readiness import StartChecks
@@ -149,6 +152,7 @@ class Agent:
                 tasks.create_task(self.pulse_setup.run())
                 tasks.create_task(self._end_when_replaced())
                 tasks.create_task(self._facts().run())
+                tasks.create_task(LogsLoop(self.state, partial(answers, self.config)).run())
                 tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
                 tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())
                 tasks.create_task(self.loops.run())

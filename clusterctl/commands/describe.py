@@ -64,6 +64,8 @@ def _lines(
     lines += [f"  not ready: {clean(one['text'])}" for one in status.get("notReady", ())]
     if status.get("nextCommand"):
         lines.append(f"  next: {clean(status['nextCommand'])}")
+    if ref.kind in ("Group", "Resource"):
+        lines.append(f"  output: clusterctl logs {ref.short}")
     lines += ["", "Status", *_fields(status, 2, skip=("reasons", "nextCommand", "notReady"))]
     if ref.kind != "Operation":
         lines += ["", f"Spec (r{cluster.revision})"]

@@ -139,6 +139,9 @@ class Keys:
     def agent_answer(self, server: str, inquiry: str) -> str:
         return f"{self.root}status/{server}/agents/{inquiry}"
 
+    def log_batch(self, server: str, inquiry: str) -> str:
+        return f"{self.root}status/{server}/logs/{inquiry}"
+
     def group_status(self, server: str, group: str) -> str:
         return f"{self.root}status/{server}/groups/{group}"
 

@@ -10,6 +10,7 @@ from typing import Any
 from pydantic import BaseModel, ConfigDict, Field
 
 from reconciler.decide.records.base import Record
+from reconciler.decide.records.logs import LogQuery
 
 
 class LackCode(StrEnum):
@@ -87,4 +88,5 @@ class Inquiry(Record):
     resources: dict[str, dict[str, Any]] = Field(default_factory=dict)
     agents: tuple[str, ...] = ()
     texts: bool = False
+    logs: LogQuery | None = None
     lease: int = 0
