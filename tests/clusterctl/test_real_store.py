@@ -82,7 +82,7 @@ def test_apply_see_and_lose_quorum(tmp_path: Path, etcd: EtcdCluster) -> None:
     assert lost.returncode == 3
     assert "Traceback" not in lost.stderr
     assert "next: " in lost.stderr
-    assert clusterctl(path, "--timeout", "2s", "status", "--check").returncode == 3
+    assert clusterctl(path, "--timeout", "2s", "status", "--check").returncode == 2
 
 
 def test_a_certificate_without_rights_is_not_permitted(tmp_path: Path, etcd: EtcdCluster) -> None:
