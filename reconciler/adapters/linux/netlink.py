@@ -12,6 +12,7 @@ import struct
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Self
 
 NEWLINK, DELLINK, GETLINK = 16, 17, 18
@@ -214,6 +215,7 @@ def _messages(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
         data = data[(length + 3) & ~3 :]
 
 
+@lru_cache(maxsize=4096)  # the same addresses are listed every second
 def _parse_address(payload: bytes) -> KernelAddress | None:
     family, prefix, _, scope, index = _ADDRESS.unpack_from(payload)
     if family not in (socket.AF_INET, socket.AF_INET6):
