@@ -70,7 +70,7 @@ def step(state: DeadManState, situation: Situation) -> tuple[DeadManState, Scope
     While the reasons last, this fires once a second, for entries that could not be ended or were
     started since. While it is unknown who is heard, an isolation neither begins nor ends.
     """
-    if situation.hears_majority:
+    if situation.hears_majority and state.isolated_since is not None:
         state = replace(state, isolated_since=None)
     elif situation.hears_majority is False and state.isolated_since is None:
         state = replace(state, isolated_since=situation.now)

@@ -98,6 +98,9 @@ class Heard:
     answer: bool = False
 
 
+_COUNTED = Heard(None)
+
+
 class Judge:
     """Keeps the state of all peers. `own_start` is this pulse's random start id."""
 
@@ -110,6 +113,7 @@ class Judge:
         self._late: deque[tuple[float, float]] = deque()
         self._dirty = True
         self._due = now
+        self._hears_all = False  # whether the last judgement found every path in time
         self._seen: object = None
         self.peers: dict[str, Peer] = {}
         self.configure(settings, now)
@@ -152,7 +156,7 @@ class Judge:
         if beat.sequence > peer.newest_sequence:
             peer.newest_sequence = beat.sequence
             self._take_report(peer, beat)
-        return Heard(None, answer)
+        return Heard(None, answer) if answer else _COUNTED
 
     def _addressed_wrongly(self, beat: Heartbeat, path: str) -> str | None:
         if beat.cluster != self.settings.cluster:
@@ -235,9 +239,26 @@ class Judge:
             peer.suspect = not grace and fewest >= min(SUSPECT_MISSES, self.settings.misses)
             peer.silent = not grace and fewest >= self.settings.misses
         self._due = self._next_due(now)
+        most = max((n for peer in self.peers.values() for n in peer.missed.values()), default=0)
+        self._hears_all = not grace and most < min(SUSPECT_MISSES, self.settings.misses)
         seen = self._signature(now)
         changed, self._seen = seen != self._seen, seen
         return changed
+
+    def postpone(self) -> None:
+        """Put off the next judgement until a path may be late, if none was at the last one.
+
+        Until then it would find the same, and the process need not wake up for it.
+        """
+        if self._dirty or not self._hears_all:
+            return
+        misses = min(SUSPECT_MISSES, self.settings.misses)
+        late_at = [
+            self._reference(peer, path) + misses * self.settings.interval_of(path)
+            for peer in self.peers.values()
+            for path in peer.heard
+        ]
+        self._due = min(late_at, default=self._due)
 
     def next_due(self) -> float:
         """Return when a peer may become suspect or silent if nothing is heard until then."""

@@ -44,7 +44,7 @@ class Connection:
         messages: list[dict[str, Any]] = []
         while not self.closed:
             try:
-                raw, descriptors, _, _ = socket.recv_fds(self.sock, MAX_MESSAGE, _MAX_DESCRIPTORS)
+                raw, descriptors = receive_message(self.sock, _MAX_DESCRIPTORS)
             except BlockingIOError:
                 break
             except OSError:
@@ -133,6 +133,16 @@ class LinkServer:
         if self.is_reachable():
             os.unlink(self._path)
         os.close(self._lock)
+
+
+def receive_message(sock: socket.socket, most_descriptors: int) -> tuple[bytes, list[int]]:
+    """Return the next message and its descriptors. Raises `OSError`.
+
+    This asks for the size first: a buffer for the largest message costs more than all the rest.
+    """
+    size = sock.recv_into(bytearray(1), 1, socket.MSG_PEEK | socket.MSG_TRUNC)
+    raw, descriptors, _, _ = socket.recv_fds(sock, max(size, 1), most_descriptors)
+    return raw, descriptors
 
 
 def _identity(path: str) -> tuple[int, int] | None:

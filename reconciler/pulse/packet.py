@@ -14,8 +14,10 @@ heartbeat, and signs for each peer with the newest key that the peer has too.
 import hashlib
 import hmac
 import json
-from collections.abc import Mapping, Sequence
+import re
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any
 
 MAGIC = b"cctl"
@@ -26,6 +28,8 @@ _KEY_ID = 8
 _TAG = 32
 _HEADER = len(MAGIC) + 1 + _KEY_ID
 _encode = json.JSONEncoder(separators=(",", ":")).encode
+_SEQUENCE = re.compile(rb',"seq":(\d{1,20}),')  # within a JSON text the quotes would be escaped
+_KNOWN_BODIES = 2048  # one for each peer and path
 STORE_STATES = ("quorum", "no-quorum", "unknown")
 
 
@@ -37,7 +41,7 @@ class Refused(Exception):
         self.reason = reason
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(slots=True)  # not frozen, which makes each one several times as costly
 class Heartbeat:
     """One heartbeat.
 
@@ -67,7 +71,7 @@ class KeyRing:
     def __init__(self, keys: Sequence[bytes]) -> None:
         if not keys or any(len(key) < 16 for key in keys):
             raise ValueError("at least one cluster key of 16 bytes or more is needed")
-        self._by_id: Mapping[bytes, bytes] = {key_id(key): key for key in keys}
+        self._by_id = {key_id(key): hmac.new(key, digestmod="sha256") for key in keys}
         self.ids = tuple(known.hex() for known in self._by_id)
 
     def __repr__(self) -> str:  # must not show the keys
@@ -78,11 +82,19 @@ class KeyRing:
 
         While that is unknown, or if none of them is ours, our keys take turns.
         """
-        common = [known for known in self._by_id if known.hex() in theirs]
-        turns = list(self._by_id)
-        chosen = common[0] if common else turns[beat.sequence % len(turns)]
-        head = MAGIC + bytes([SCHEMA]) + chosen + _body(beat)
-        return head + hmac.digest(self._by_id[chosen], head, "sha256")
+        return self.sealer(beat, theirs)(beat.sequence)
+
+    def sealer(self, beat: Heartbeat, theirs: Sequence[str]) -> Callable[[int], bytes]:
+        """Return a function that seals this heartbeat with any sequence number."""
+        turns = [known for known in self._by_id if known.hex() in theirs][:1] or list(self._by_id)
+        before, _, after = _body(beat).partition(b',"seq":%d,' % beat.sequence)
+
+        def seal(sequence: int) -> bytes:
+            chosen = turns[sequence % len(turns)]
+            head = b'%b%c%b%b,"seq":%d,%b' % (MAGIC, SCHEMA, chosen, before, sequence, after)
+            return head + _tag(self._by_id[chosen], head)
+
+        return seal
 
     def open(self, datagram: bytes) -> Heartbeat:
         """Return the heartbeat of an authentic datagram. Raises `Refused`."""
@@ -93,9 +105,26 @@ class KeyRing:
         key = self._by_id.get(datagram[len(MAGIC) + 1 : _HEADER])
         if key is None:
             raise Refused("unknown-key")
-        if not hmac.compare_digest(hmac.digest(key, datagram[:-_TAG], "sha256"), datagram[-_TAG:]):
+        if not hmac.compare_digest(_tag(key, datagram[:-_TAG]), datagram[-_TAG:]):
             raise Refused("forged")
-        return _parse(datagram[_HEADER:-_TAG])
+        body = datagram[_HEADER:-_TAG]
+        parts = _SEQUENCE.split(body)
+        if len(parts) != 3:
+            return _parse(body)
+        return Heartbeat(sequence=int(parts[1]), **_around_sequence(parts[0], parts[2]))
+
+
+def _tag(key: hmac.HMAC, data: bytes) -> bytes:
+    signing = key.copy()
+    signing.update(data)
+    return signing.digest()
+
+
+@lru_cache(maxsize=_KNOWN_BODIES)
+def _around_sequence(before: bytes, after: bytes) -> dict[str, Any]:
+    """Return the other fields of an authentic body. They rarely change between heartbeats."""
+    beat = _parse(b'%b,"seq":0,%b' % (before, after))
+    return {name: getattr(beat, name) for name in beat.__slots__ if name != "sequence"}
 
 
 def key_id(key: bytes) -> bytes:

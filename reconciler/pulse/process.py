@@ -13,7 +13,7 @@ import select
 import selectors
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 from reconciler.pulse import settings
@@ -61,6 +61,9 @@ class Pulse:
         self._paths = Paths(self._selector)
         self._feeding = Feeding(self._dead_man, self._watchdog, self._paths, _log)
         self._sequence = 0
+        # by path and peer: what can change in a heartbeat, and the function that seals it
+        self._sealers: dict[tuple[str, str], tuple[object, Callable[[int], bytes]]] = {}
+        self._calm = False
         self._store = "unknown"
         self._reported_at: float | None = None
         self._sent: object = None
@@ -115,14 +118,15 @@ class Pulse:
             self._publish(now)
         if now >= self._upkeep_at:
             self._upkeep(now)
-        self._paths.listen(wanted=self._judge is None or not self._is_calm(self._judge))
+        self._calm = self._judge is not None and self._is_calm(self._judge)
+        self._paths.listen(wanted=not self._calm)
 
     def _wake_at(self) -> float:
         if self._judge is None:
             return min(self._upkeep_at, self._view_at)
         due = min(self._tick_at, self._judge.next_due())
         # While all is calm, less urgent work waits for the next tick.
-        return due if self._is_calm(self._judge) else min(due, self._view_at, self._upkeep_at)
+        return due if self._calm else min(due, self._view_at, self._upkeep_at)
 
     def _is_calm(self, judge: Judge) -> bool:
         """Return whether heartbeats may wait for the next tick.
@@ -151,6 +155,7 @@ class Pulse:
                     continue
                 if self._judge.hear(beat, path.name, at).answer:
                     answers.add(beat.sender)
+        self._judge.postpone()
         return answers
 
     def _beat(self, now: float, only: set[str] | None = None) -> None:
@@ -166,22 +171,27 @@ class Pulse:
             for name in path.settings.peers:
                 if only is not None and name not in only:
                     continue
-                beat = Heartbeat(
-                    cluster=configuration.cluster,
-                    sender=configuration.server,
-                    to=name,
-                    path=path.name,
-                    boot_id=configuration.boot_id,
-                    start=self._start,
-                    sequence=self._sequence,
-                    echo=judge.peers[name].claimed_start,
-                    silent=silent,
-                    suspect=suspect,
-                    store=store,
-                    agent_alive=agent_alive,
-                    keys=keys.ids,
-                )
-                path.send(name, keys.seal(beat, judge.peers[name].keys))
+                peer = judge.peers[name]
+                content = told, peer.claimed_start, peer.keys
+                known = self._sealers.get((path.name, name))
+                if known is None or known[0] != content:
+                    beat = Heartbeat(
+                        cluster=configuration.cluster,
+                        sender=configuration.server,
+                        to=name,
+                        path=path.name,
+                        boot_id=configuration.boot_id,
+                        start=self._start,
+                        sequence=self._sequence,
+                        echo=peer.claimed_start,
+                        silent=silent,
+                        suspect=suspect,
+                        store=store,
+                        agent_alive=agent_alive,
+                        keys=keys.ids,
+                    )
+                    known = self._sealers[path.name, name] = content, keys.sealer(beat, peer.keys)
+                path.send(name, known[1](self._sequence))
 
     def _told(self, now: float) -> tuple[frozenset[str], frozenset[str], str, bool]:
         """Return what our heartbeats report: silent peers, suspect peers, store, agent."""
@@ -331,6 +341,7 @@ class Pulse:
         if wanted == before:
             return False
         self._configuration, self._keys = wanted, wanted.key_ring()
+        self._sealers.clear()
         self._dead_man.bind(wanted.boot_id)
         self._freezing.bind(wanted.boot_id)
         self._feeding.boot_id = wanted.boot_id

@@ -131,7 +131,9 @@ class DeadMan:
         if self.condemned:
             self._due = self._entries
             return []
-        stop = [entry for entry in self._entries if _policy(entry) is Policy.STOP]
+        # Policies matter only without a proof, and the list may be long.
+        unproven = self._entries if now - self._proven_at > deadline else ()
+        stop = [entry for entry in unproven if _policy(entry) is Policy.STOP]
         situation = deadman.Situation(
             now,
             deadline,

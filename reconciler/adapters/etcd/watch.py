@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from reconciler.adapters.etcd.endpoints import Endpoint, Endpoints, Watermark
 from reconciler.adapters.etcd.failure import AttemptFailed, Kind
 from reconciler.adapters.etcd.wire import WatchAnswer, WatchStream
+from reconciler.adapters.ticks import until_tick
 from reconciler.ports.store import Denied, KeyValue, Listing, StoreError, WatchBatch
 
 Change = tuple[str, KeyValue | None]
@@ -160,7 +161,11 @@ class Watch:
         while True:
             if loop.time() >= self._relist_at:
                 raise _ListAgain
-            await asyncio.wait({reader}, timeout=self._timing.progress_s)
+            # All watches ask at the same moment, but none gives up later for that.
+            every_s, now = self._timing.progress_s, loop.time()
+            limit_s = 2 * every_s if ahead else self._patience_s(endpoint)
+            pause_s = min(until_tick(now, every_s), silent_since + limit_s - now)
+            await asyncio.wait({reader}, timeout=pause_s)
             if reader.done():
                 return
             silent_s = loop.time() - silent_since

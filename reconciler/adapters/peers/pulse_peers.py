@@ -21,7 +21,6 @@ from typing import Any
 
 from reconciler.adapters.peers.configuration import KillEntry, PulseConfiguration
 from reconciler.adapters.peers.spawn import (
-    MAX_MESSAGE,
     has_ended,
     is_running,
     kill_pulse,
@@ -37,9 +36,11 @@ from reconciler.adapters.peers.view import (
     parse_view,
     waking_parts,
 )
+from reconciler.adapters.ticks import until_tick
 from reconciler.decide.hearing import PeersView
 from reconciler.ports.clock import Clock
 from reconciler.ports.events import Events
+from reconciler.pulse.link import receive_message
 
 _CHECK_EVERY_S = 0.25
 _RETRY_S = 0.1
@@ -117,6 +118,7 @@ class PulsePeers:
         self._hold: bool | None = None
         self._view = PeersView(taken_at=clock.now())
         self._status = PulseStatus()
+        self._waking = waking_parts(self._view, self._status)
         self._was_alive = False
         self._sign_at = clock.now()  # time of the last message, or since when one is due
         self._generation = 0
@@ -129,7 +131,10 @@ class PulsePeers:
 
     def view(self) -> PeersView:
         """Return the newest view. `pulse_alive` is judged now."""
-        return replace(self._view, pulse_alive=self._is_alive(), paused=self._status.paused)
+        alive, paused = self._is_alive(), self._status.paused
+        if (alive, paused) != (self._view.pulse_alive, self._view.paused):
+            self._view = replace(self._view, pulse_alive=alive, paused=paused)
+        return self._view
 
     async def changed(self) -> None:
         """Return at the next transition, or at once if there was one since the last call."""
@@ -296,7 +301,7 @@ class PulsePeers:
         """Return when the connection is gone. Kill a pulse that hangs."""
         checked_at = self._clock.now()
         while self._socket is not None:
-            await asyncio.wait({self._lost}, timeout=_CHECK_EVERY_S)
+            await asyncio.wait({self._lost}, timeout=until_tick(checked_at, _CHECK_EVERY_S))
             self._notice()
             now = self._clock.now()
             if now - checked_at > 2 * _CHECK_EVERY_S:
@@ -352,7 +357,7 @@ class PulsePeers:
     def _readable(self) -> None:
         while self._socket is not None:
             try:
-                raw, lent, _, _ = socket.recv_fds(self._socket, MAX_MESSAGE, 1)
+                raw, lent = receive_message(self._socket, 1)
             except BlockingIOError:
                 return
             except OSError:
@@ -403,7 +408,8 @@ class PulsePeers:
             self._emit("watchdog_failed", error=self._status.watchdog_error)
         if self._status.dead_man_fired > status_before.dead_man_fired:
             self._emit("dead_man_fired", outcomes=self._status.dead_man_outcomes)
-        if waking_parts(before, status_before) != waking_parts(self._view, self._status):
+        if (waking := waking_parts(self._view, self._status)) != self._waking:
+            self._waking = waking
             self._bump()
         misses = self._configuration.misses if self._configuration else 1
         if is_heard_again(before, self._view, misses):

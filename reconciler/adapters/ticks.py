@@ -1,0 +1,6 @@
+"""Lets periodic work of one process share its wake-ups, which cost more than the work itself."""
+
+
+def until_tick(now: float, period_s: float) -> float:
+    """Return the seconds until the next multiple of the period: never more than the period."""
+    return period_s - now % period_s
