@@ -5,6 +5,7 @@ The agent's act loop, the simulator and `clusterctl diff` call it. Equal snapsho
 decisions, byte for byte.
 """
 
+from collections.abc import Generator
 from dataclasses import replace
 
 from reconciler.decide.actions import (
@@ -21,6 +22,7 @@ from reconciler.decide.fencing.plan import FencingPlan, fences_requested, plan_f
 from reconciler.decide.fencing.power_on import PowerOnPlan, plan_power_on
 from reconciler.decide.keys import Keys
 from reconciler.decide.local.rights import plan_local
+from reconciler.decide.memo import with_memo
 from reconciler.decide.mirrors.after_restore import settle_mirrors
 from reconciler.decide.operations.cancel import plan_cancels
 from reconciler.decide.operations.drill_requests import drills_end
@@ -37,7 +39,7 @@ from reconciler.decide.ownership.case import (
     unreadable_case,
     with_late_reset,
 )
-from reconciler.decide.ownership.placement import owners
+from reconciler.decide.ownership.placement import Owners
 from reconciler.decide.ownership.plan import plan_deleted, plan_group
 from reconciler.decide.ownership.preparation import groups_to_prepare
 from reconciler.decide.ownership.relations import Places, places_of, planning_order
@@ -63,14 +65,30 @@ from reconciler.decide.servers.membership import (
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.servers.store_leader import better_leader, members_known
 from reconciler.decide.servers.store_life import doubt, forget_owner, plan_store, waiting
+from reconciler.decide.settled import Settled
 from reconciler.decide.snapshot import Snapshot, Stored
 
 # A transaction also compares and reads back what it depends on; etcd's default limit is 128.
 WRITES_PER_DECISION = 25
 
+Steps = Generator[Decision, None, Decision]
+"""Yields the part of a decision that depends on no group's plan, and returns the whole."""
 
-def decide(snapshot: Snapshot) -> Decision:
+
+def decide(snapshot: Snapshot, settled: Settled | None = None) -> Decision:
     """Return everything that this server should do now, and when to look again at the latest."""
+    steps = decide_in_steps(snapshot, settled)
+    try:
+        while True:
+            next(steps)
+    except StopIteration as done:
+        decision: Decision = done.value
+        return decision
+
+
+def decide_in_steps(snapshot: Snapshot, settled: Settled | None = None) -> Steps:
+    """Decide, with a pause before each group's plan. `settled` spares those that need none."""
+    snapshot = with_memo(snapshot)
     keys = Keys(snapshot.specs.cluster.metadata.name)
     mine = role(snapshot)
     if unreadable(snapshot, keys.coordinator, keys.fence_slot) is not None:
@@ -94,7 +112,10 @@ def decide(snapshot: Snapshot) -> Decision:
         own = base.own_writes + fencing.challenges
         fenced = replace(base, own_writes=own, writes=(fencing.intent,) if fencing.intent else ())
         return replace(fenced, take_coordinator=mine is Role.VACANT)
-    return _as_coordinator(snapshot, keys, base, fencing, vacant=mine is Role.VACANT)
+    # Challenges must not wait for, or fail with, anything else.
+    base = replace(base, own_writes=base.own_writes + fencing.challenges)
+    vacant = mine is Role.VACANT
+    return (yield from _as_coordinator(snapshot, keys, base, fencing, settled, vacant=vacant))
 
 
 def _victim(intent: Write | None) -> str | None:
@@ -106,6 +127,7 @@ def decide_locally(snapshot: Snapshot) -> Decision:
     """Return only what concerns this server's own groups. It is asked at each change, because a
     grant must not wait for verdicts about other groups. Only this function says what to `prepare`.
     """
+    snapshot = with_memo(snapshot)
     keys = Keys(snapshot.specs.cluster.metadata.name)
     local = plan_local(snapshot, keys)
     prepare = groups_to_prepare(snapshot)
@@ -125,9 +147,15 @@ def _as_deputy(snapshot: Snapshot, base: Decision, fencing: FencingPlan) -> Deci
 
 
 def _as_coordinator(
-    snapshot: Snapshot, keys: Keys, base: Decision, fencing: FencingPlan, *, vacant: bool
-) -> Decision:
-    known = _with_results(snapshot, fencing.results)
+    snapshot: Snapshot,
+    keys: Keys,
+    base: Decision,
+    fencing: FencingPlan,
+    settled: Settled | None,
+    *,
+    vacant: bool,
+) -> Steps:
+    known = with_memo(_with_results(snapshot, fencing.results))
     writes: list[Write] = list(fencing.results)
     if fencing.intent is not None:
         writes.append(fencing.intent)
@@ -136,33 +164,33 @@ def _as_coordinator(
     fenced = {w.record.server for w in fencing.results if isinstance(w.record, FenceRecord)}
     cancels = plan_cancels(known, keys)
     operations = plan_operations(known, keys, fenced, cancels.ended)
-    known = _with_holds(known, operations.writes)
+    known = with_memo(_with_holds(known, operations.writes))
     barrier = None if operations.bypass else barrier_reason(known)
     wake = [*fencing.wake_at, *drills_end(known)]
     if barrier is not None:
         wake.append(_barrier_end(known))
     # A slot that is freed right here leaves nothing to say about what is blocked until next time.
     blocked = None if fencing.results else dict(fencing.blocked)
-    planned = owners(known)  # all groups are planned together: later ones know of earlier grants
-    places = places_of(known)
-    for name in planning_order(known):
+    planned = Owners(known)  # all groups are planned together: later ones know of earlier grants
+    places, order = places_of(known), planning_order(known)
+    for name in settled.unsettled(known, order) if settled else order:
+        if len(writes) >= WRITES_PER_DECISION:
+            break  # the next decision follows at once
+        yield base
         if unreadable(known, keys.verdict(name)) is not None:
             continue
         plan, case = _group(known, keys, name, blocked, barrier, operations, planned, places)
         if plan.ownership is not None and isinstance(plan.ownership.record, Ownership):
-            owner = plan.ownership.record.owner
-            planned = {**planned, name: owner} if owner else _without(planned, name)
+            planned.note(name, plan.ownership.record.owner)
             places.note(plan.ownership.record)
         if plan.leaves:
             places.leaving.add(name)
-        writes.extend(_writes_of(known, keys, plan, case))
+        writes.extend(needed := _writes_of(known, keys, plan, case))
+        if settled and not needed:
+            settled.note(case, plan)
         if plan.wake_at is not None:
             wake.append(plan.wake_at)
-    for name in sorted(set(known.ownerships) - set(known.specs.groups)):
-        known_case = unreadable_case(known, keys, name) is None and waiting(known) is None
-        gone = forget_owner(known, keys, name) if known_case else None
-        gone = gone or (plan_deleted(known, keys, name) if known_case else None)
-        writes.extend([gone] if gone else [])
+    writes.extend(_without_specs(known, keys))
     writes.extend((*cancels.writes, *operations.writes))
     changed = {write.key for write in operations.writes}
     cares = (end_of_cordons, end_of_holds, settle_mirrors)
@@ -176,8 +204,6 @@ def _as_coordinator(
     wake.extend(power_on.wake_at)
     return replace(
         base,
-        # Challenges must not wait for, or fail with, anything else.
-        own_writes=base.own_writes + fencing.challenges,
         writes=tuple(writes[:WRITES_PER_DECISION]),
         take_coordinator=vacant,
         effects=base.effects + operations.effects + _care_for_store(known),
@@ -223,7 +249,7 @@ def _group(
     blocked: dict[str, str] | None,
     barrier: str | None,
     operations: OperationsPlan,
-    planned: dict[str, str],
+    planned: Owners,
     places: Places,
 ) -> tuple[GroupPlan, GroupCase]:
     stored = snapshot.ownerships.get(name)
@@ -256,8 +282,17 @@ def _group(
     return plan_group(case), case
 
 
-def _without(planned: dict[str, str], group: str) -> dict[str, str]:
-    return {name: owner for name, owner in planned.items() if name != group}
+def _without_specs(known: Snapshot, keys: Keys) -> list[Write]:
+    """Return the writes for groups that were deleted."""
+    writes: list[Write] = []
+    for name in sorted(known.ownerships.keys() - known.specs.groups.keys()):
+        if len(writes) >= WRITES_PER_DECISION:
+            break
+        known_case = unreadable_case(known, keys, name) is None and waiting(known) is None
+        gone = forget_owner(known, keys, name) if known_case else None
+        gone = gone or (plan_deleted(known, keys, name) if known_case else None)
+        writes.extend([gone] if gone else [])
+    return writes
 
 
 def _writes_of(snapshot: Snapshot, keys: Keys, plan: GroupPlan, case: GroupCase) -> list[Write]:
@@ -265,15 +300,17 @@ def _writes_of(snapshot: Snapshot, keys: Keys, plan: GroupPlan, case: GroupCase)
     if plan.ownership is None and case.record is not None and case.record.owner is not None:
         known = case.record
         withheld = withheld_for(snapshot, known, known.owner or "")
-        kept = known.model_copy(update={"stopped_resources": stopped_with(known, withheld)})
+        kept = known
+        if (held := stopped_with(known, withheld)) != known.stopped_resources:
+            kept = known.model_copy(update={"stopped_resources": held})
         stopped = stopped_resources(snapshot, case.name, kept)
         changed = {
             "stopped_resources": stopped,
             "withheld": withheld,
             "resets": with_late_reset(snapshot, known),
         }
-        record = known.model_copy(update=changed)
-        if record != known:
+        if any(getattr(known, name) != value for name, value in changed.items()):
+            record = known.model_copy(update=changed)
             stored = snapshot.ownerships[case.name]
             reason = None
             if (stopped, withheld) != (known.stopped_resources, known.withheld):

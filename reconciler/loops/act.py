@@ -6,6 +6,9 @@ Two tasks do this. `LocalLoop` decides about local groups, which must never wait
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import fields, replace
+from types import MappingProxyType
+from typing import Any
 
 from reconciler.decide.actions import (
     ActOnMachine,
@@ -18,10 +21,11 @@ from reconciler.decide.actions import (
     StretchDeadline,
     Write,
 )
-from reconciler.decide.decide import decide, decide_locally
+from reconciler.decide.decide import decide, decide_in_steps, decide_locally
 from reconciler.decide.records import OLDEST_SCHEMA, Coordinator
 from reconciler.decide.servers.expiry import must_hold
 from reconciler.decide.servers.membership import common_schema
+from reconciler.decide.settled import Settled
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.state import AgentState
 from reconciler.ports.machine import ResetRefused
@@ -45,6 +49,11 @@ meanwhile."""
 LOOK_AGAIN_S = 1.0
 RESET_AGAIN_S = 5.0
 COMMIT_TIMEOUT_S = 2.0
+
+GROUPS_AT_ONCE = 50
+"""More groups than this are planned in slices, between which the other loops run."""
+SLICE_S = 0.005
+BETWEEN_SLICES_S = 0.001
 
 
 async def _at_once(limit_s: float) -> None:
@@ -129,6 +138,7 @@ class CoordinationLoop:
         self, state: AgentState, start_effects: Callable[[Sequence[Effect]], None]
     ) -> None:
         self._state, self._start_effects = state, start_effects
+        self._settled = Settled()
         self._wake = state.new_wake()
 
     async def run(self) -> None:
@@ -138,7 +148,11 @@ class CoordinationLoop:
             if snapshot is None:
                 await wait_for(self._state, self._wake, LOOK_AGAIN_S)
                 continue
-            decision = decide(snapshot)
+            if len(snapshot.specs.groups) <= GROUPS_AT_ONCE:
+                decision = decide(snapshot)
+            else:
+                snapshot = _detached(snapshot)
+                decision = await self._decide_in_slices(snapshot)
             self._start_effects(decision.effects)
             if decision.own_writes or decision.writes or decision.take_coordinator:
                 if await self._write(snapshot, decision):
@@ -149,6 +163,33 @@ class CoordinationLoop:
             if decision.wake_at is not None:
                 until = min(until, max(0.0, decision.wake_at - self._state.clock.now()))
             await wait_for(self._state, self._wake, until)
+
+    async def _decide_in_slices(self, snapshot: Snapshot) -> Decision:
+        """Return what is left to do of a decision, without holding up renewals and answers.
+
+        Fences are started and challenges written before the first pause, while the snapshot is
+        current. The other writes compare what they are based on, however late they are.
+        """
+        clock, steps = self._state.clock, decide_in_steps(snapshot, self._settled)
+        done, pause_at = Decision(), clock.now() + SLICE_S
+        while True:
+            try:
+                urgent = next(steps)
+            except StopIteration as end:
+                whole: Decision = end.value
+                effects = tuple(each for each in whole.effects if each not in done.effects)
+                own = whole.own_writes[len(done.own_writes) :]
+                return replace(whole, effects=effects, own_writes=own)
+            if clock.now() < pause_at:
+                continue
+            if done is not urgent:
+                done = urgent
+                self._start_effects(urgent.effects)
+                if not await self._write(snapshot, urgent):
+                    await clock.sleep(self._state.jitter(0.05))
+                    self._wake.set()
+            await clock.sleep(BETWEEN_SLICES_S)
+            pause_at = clock.now() + SLICE_S
 
     async def _write(self, snapshot: Snapshot, decision: Decision) -> bool:
         """Return True if everything was stored.
@@ -261,6 +302,16 @@ async def wait_for(state: AgentState, event: asyncio.Event, seconds: float) -> N
         await event.wait()
     finally:
         forget()
+
+
+def _detached(snapshot: Snapshot) -> Snapshot:
+    """Return the snapshot with copies of its tables, which other loops change in place."""
+    tables: dict[str, Any] = {
+        each.name: table.copy()
+        for each in fields(snapshot)
+        if isinstance(table := getattr(snapshot, each.name), MappingProxyType)
+    }
+    return replace(snapshot, **tables)
 
 
 def _depends(write: Write) -> tuple[Unchanged, ...]:

@@ -7,9 +7,12 @@ readiness, healthy monitors, the old owner's server group, preferences between g
 for `dynamic` fewest groups, the list.
 """
 
-from collections.abc import Mapping, Sequence
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import cached_property
 
+from reconciler.decide.memo import memoized
 from reconciler.decide.mirrors.eligibility import missing_copies
 from reconciler.decide.mirrors.hybrid import held_back
 from reconciler.decide.ownership.readiness import lacking
@@ -26,6 +29,43 @@ from specs.group import GroupSpec
 EXCLUSIVE = ("prefer", "require")
 
 
+class Owners:
+    """The owner of each group, first as stored, then as a decision changes it. A group that is
+    being released still counts as there. Nothing is computed until a group has to be placed."""
+
+    def __init__(self, snapshot: Snapshot) -> None:
+        self._snapshot = snapshot
+
+    @cached_property
+    def of(self) -> dict[str, str]:
+        stored = self._snapshot.ownerships.items()
+        return {name: owner for name, each in stored if (owner := each.record.owner) is not None}
+
+    @cached_property
+    def _load(self) -> Counter[str | None]:
+        return Counter(self.of.values())
+
+    @cached_property
+    def _exclusive(self) -> list[str]:
+        groups = self._snapshot.specs.groups
+        return sorted(name for name in groups if _exclusion(self._snapshot, name) in EXCLUSIVE)
+
+    def note(self, group: str, owner: str | None) -> None:
+        """Take over what was decided about a group."""
+        self._load[owner] += 1
+        self._load[self.of.pop(group, None)] -= 1
+        if owner:
+            self.of[group] = owner
+
+    def load_beside(self, group: str, server: str) -> int:
+        """Return how many other groups the server has."""
+        return self._load[server] - (self.of.get(group) == server)
+
+    def exclusive_beside(self, group: str, server: str) -> Iterator[str]:
+        """Yield the server's other groups that have an exclusion, by name."""
+        return (name for name in self._exclusive if name != group and self.of.get(name) == server)
+
+
 @dataclass(frozen=True, slots=True)
 class Placing:
     """What the choice of a server depends on, besides the servers themselves.
@@ -39,7 +79,7 @@ class Placing:
     the oldest failure comes first.
     """
 
-    planned: Mapping[str, str] | None = None
+    planned: Owners | None = None
     places: Places | None = None
     failures: Sequence[Failure] = ()
     leaving: str | None = None
@@ -59,6 +99,7 @@ def server_group_of(snapshot: Snapshot, group: GroupSpec, server: str) -> str | 
     return None
 
 
+@memoized
 def availability(snapshot: Snapshot, server: str) -> str | None:
     """Explain why no group can be placed on this server now; None if one can."""
     if server not in snapshot.specs.servers:
@@ -87,23 +128,17 @@ def availability(snapshot: Snapshot, server: str) -> str | None:
     return None
 
 
-def owners(snapshot: Snapshot) -> dict[str, str]:
-    """Return the owner of each group as stored. A group that is being released still counts as
-    there."""
-    return {
-        name: stored.record.owner
-        for name, stored in sorted(snapshot.ownerships.items())
-        if stored.record.owner is not None
-    }
+@memoized
+def _as_stored(snapshot: Snapshot) -> tuple[Owners, Places]:
+    return Owners(snapshot), places_of(snapshot)
 
 
 def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candidate, ...]:
     """Return every listed server in order of preference, eligible ones first, each with its
     reason."""
     spec = snapshot.specs.groups[group].spec
-    planned = owners(snapshot) if placing.planned is None else placing.planned
-    others = {name: server for name, server in planned.items() if name != group}
-    places = places_of(snapshot) if placing.places is None else placing.places
+    planned = _as_stored(snapshot)[0] if placing.planned is None else placing.planned
+    places = _as_stored(snapshot)[1] if placing.places is None else placing.places
     home = server_group_of(snapshot, spec, placing.previous) if placing.previous else None
     dynamic = spec.failover.mode == "dynamic"
     watched = dynamic or spec.failover.choice == "stable"
@@ -115,16 +150,17 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
     for place, server in enumerate(listed):
         away = home is not None and server_group_of(snapshot, spec, server) != home
         faulty = sick.get(server)
-        shared = _shared_with(snapshot, spec, others, server)
-        load = sum(owner == server for owner in others.values()) if dynamic else 0
+        minds = spec.exclusion in EXCLUSIVE
+        shared = next(planned.exclusive_beside(group, server), None) if minds else None
+        load = planned.load_beside(group, server) if dynamic else 0
         obstacle = availability(snapshot, server)
         if obstacle is None and server in uncopied:
             obstacle = str(uncopied[server])
         asked = placing.by_operator
-        obstacle = obstacle or held_back(snapshot, group, server, others, by_operator=asked)
+        obstacle = obstacle or held_back(snapshot, group, server, planned.of, by_operator=asked)
         obstacle = obstacle or ruled_out(snapshot, group, server, places)
         against = drawbacks(snapshot, group, server, places)
-        obstacle = obstacle or _obstacle(snapshot, group, placing, server, others, faulty)
+        obstacle = obstacle or _obstacle(snapshot, group, placing, server, planned, faulty)
         if obstacle is None and away and not placing.by_operator:
             forbid = spec.failover.across_server_groups == "forbid"
             obstacle = f"outside server group {home}" if forbid else None
@@ -162,15 +198,15 @@ def _obstacle(
     group: str,
     placing: Placing,
     server: str,
-    others: Mapping[str, str],
+    planned: Owners,
     faulty: str | None,
 ) -> str | None:
     """Explain why the group cannot be placed on a server that is present and has its data; None if
     it can."""
     spec = snapshot.specs.groups[group].spec
     if spec.exclusion == "require":
-        for name, owner in sorted(others.items()):
-            if owner == server and _exclusion(snapshot, name) == "require":
+        for name in planned.exclusive_beside(group, server):
+            if _exclusion(snapshot, name) == "require":
                 return f"reserved for group {name} (exclusion)"
     if placing.by_operator or placing.again:
         return None
@@ -189,14 +225,21 @@ def faulty_monitors(snapshot: Snapshot, group: str) -> dict[str, str]:
     targets = {f"group/{group}", "all-groups", "server"}
     targets |= {f"resource/{name}" for name in snapshot.specs.resources_of(group)}
     found: dict[str, str] = {}
-    bad = (MonitorState.FAULTY, MonitorState.PARKED)
-    where = [key for key, status in snapshot.monitor_status.items() if status.state in bad]
-    for server, name in sorted(where):
+    faulty = _faulty_by_target(snapshot)
+    for server, name in sorted(key for target in targets for key in faulty.get(target, ())):
         status = snapshot.monitor_status[server, name]
-        monitor = snapshot.specs.monitors.get(name)
-        if monitor is not None and monitor.spec.target in targets:
-            why = f": {status.reason}" if status.reason else ""
-            found.setdefault(server, f"monitor {name} is {status.state.value} there{why}")
+        why = f": {status.reason}" if status.reason else ""
+        found.setdefault(server, f"monitor {name} is {status.state.value} there{why}")
+    return found
+
+
+@memoized
+def _faulty_by_target(snapshot: Snapshot) -> dict[str | None, list[tuple[str, str]]]:
+    found: dict[str | None, list[tuple[str, str]]] = {}
+    bad = (MonitorState.FAULTY, MonitorState.PARKED)
+    for (server, name), status in snapshot.monitor_status.items():
+        if status.state in bad and (monitor := snapshot.specs.monitors.get(name)) is not None:
+            found.setdefault(monitor.spec.target, []).append((server, name))
     return found
 
 
@@ -212,17 +255,6 @@ def rivals(snapshot: Snapshot, group: str) -> tuple[str, ...]:
         return ()
     others = (name for name in sorted(snapshot.specs.groups) if name != group)
     return tuple(name for name in others if _exclusion(snapshot, name) == "require")
-
-
-def _shared_with(
-    snapshot: Snapshot, spec: GroupSpec, others: Mapping[str, str], server: str
-) -> str | None:
-    if spec.exclusion not in EXCLUSIVE:
-        return None
-    for name, owner in sorted(others.items()):
-        if owner == server and _exclusion(snapshot, name) in EXCLUSIVE:
-            return name
-    return None
 
 
 def choose(found: Sequence[Candidate], requested: str | None = None) -> Candidate | None:

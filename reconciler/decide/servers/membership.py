@@ -4,11 +4,20 @@ Invariants: nobody is called silent by a server that was slow itself; nobody is 
 any reachable server still hears it; a server named in the fence slot decides nothing.
 """
 
+from collections import defaultdict
 from enum import StrEnum
 
 from reconciler.decide.hearing import PeerView
 from reconciler.decide.keys import Keys
-from reconciler.decide.records import OLDEST_SCHEMA, SCHEMA, FenceIntent, FenceRecord, Session
+from reconciler.decide.memo import memoized
+from reconciler.decide.records import (
+    OLDEST_SCHEMA,
+    SCHEMA,
+    FenceIntent,
+    FenceRecord,
+    Ownership,
+    Session,
+)
 from reconciler.decide.snapshot import Snapshot, Stored
 
 # A slot is over for everybody else only after this much longer than for its executor.
@@ -77,6 +86,7 @@ def can_judge(snapshot: Snapshot) -> bool:
     )
 
 
+@memoized
 def reachable_peers(snapshot: Snapshot) -> dict[str, PeerView]:
     """Return the servers that this server hears right now."""
     return {
@@ -86,6 +96,7 @@ def reachable_peers(snapshot: Snapshot) -> dict[str, PeerView]:
     }
 
 
+@memoized
 def agreed_silent(snapshot: Snapshot, server: str) -> bool:
     """Return whether this server and all that it reaches have missed K heartbeats of the other one
     on every path."""
@@ -99,6 +110,7 @@ def agreed_silent(snapshot: Snapshot, server: str) -> bool:
     )
 
 
+@memoized
 def standing(snapshot: Snapshot, server: str) -> Standing:
     session = session_of(snapshot, server)
     if server == snapshot.me:
@@ -206,9 +218,19 @@ def _first_online(snapshot: Snapshot, other_than: str) -> str | None:
 def is_deaf(snapshot: Snapshot, server: str) -> bool:
     """Return whether the server's own heartbeats say that it hears no majority: its packets arrive,
     but none reach it."""
-    peer, servers = snapshot.peers.peers.get(server), set(snapshot.specs.servers)
-    heard = servers - (peer.sees_silent if peer else frozenset())
-    return len(heard | {server}) * 2 <= len(servers)
+    peer, servers = snapshot.peers.peers.get(server), snapshot.specs.servers
+    unheard = len(servers.keys() & (peer.sees_silent - {server})) if peer else 0
+    heard = len(servers) - unheard + (server not in servers)
+    return heard * 2 <= len(servers)
+
+
+@memoized
+def owned_by(snapshot: Snapshot) -> dict[str | None, dict[str, Stored[Ownership]]]:
+    """Return the ownership records of each server that has any, by group."""
+    found: dict[str | None, dict[str, Stored[Ownership]]] = defaultdict(dict)
+    for group, stored in snapshot.ownerships.items():
+        found[stored.record.owner][group] = stored
+    return dict(found)
 
 
 def hears_majority(snapshot: Snapshot, within_s: float = 0.0) -> bool:

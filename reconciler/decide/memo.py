@@ -1,0 +1,41 @@
+"""Lets a decision ask the same question for each group, and pay for it once.
+
+An agent's snapshot shows tables that change in place, so answers are kept only in a copy that is
+made for one decision. `dataclasses.replace` leaves them behind.
+"""
+
+from collections.abc import Callable
+from dataclasses import replace
+from functools import wraps
+from typing import TypeVar, TypeVarTuple
+
+from reconciler.decide.snapshot import Snapshot
+
+_Arguments = TypeVarTuple("_Arguments")
+_Answer = TypeVar("_Answer")
+
+
+def with_memo(snapshot: Snapshot) -> Snapshot:
+    """Return an equal snapshot that keeps answers. Its tables must not change while it is used."""
+    if snapshot.memo is None:
+        snapshot = replace(snapshot)
+        object.__setattr__(snapshot, "memo", {})
+    return snapshot
+
+
+def memoized(
+    rule: Callable[[Snapshot, *_Arguments], _Answer],
+) -> Callable[[Snapshot, *_Arguments], _Answer]:
+    """Compute a pure rule once in each decision. Callers must not change its answer."""
+
+    @wraps(rule)
+    def ask(snapshot: Snapshot, /, *arguments: *_Arguments) -> _Answer:
+        memo, key = snapshot.memo, (rule, arguments)
+        if memo is None:
+            return rule(snapshot, *arguments)
+        if key not in memo:
+            memo[key] = rule(snapshot, *arguments)
+        answer: _Answer = memo[key]
+        return answer
+
+    return ask

@@ -1,0 +1,53 @@
+"""Decisions grow with the cluster and no faster, and a change costs only the groups it concerns."""
+
+import cProfile
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+
+from reconciler.decide.decide import decide, decide_in_steps, decide_locally
+from reconciler.decide.memo import with_memo
+from reconciler.decide.servers.membership import Standing, standing
+from reconciler.decide.settled import TRUST_S, Settled
+from tests.decide.build import Scene
+from tests.decide.large import large
+
+
+def calls(scene: Scene) -> int:
+    snapshot = scene.snapshot()
+    with cProfile.Profile() as profile:
+        decide(snapshot)
+        decide_locally(snapshot)
+    return sum(entry.callcount for entry in profile.getstats())
+
+
+def test_four_times_the_cluster_is_four_times_the_work_at_most() -> None:
+    small, big = (large(10 * n, 50 * n).silence("n2").fenced("n2") for n in (1, 4))
+    assert calls(big) <= 4 * calls(small)
+
+
+@pytest.mark.parametrize(
+    ("change", "planned"),
+    [
+        (lambda scene: scene, 0),
+        (lambda scene: scene.status("n2", 2, group="g00001"), 1),
+        (lambda scene: scene.silence("n2"), 3),
+        (lambda scene: scene.silence("n2").fenced("n2"), 3),
+        (lambda scene: scene.no_session("n2"), 3),
+        (lambda scene: scene.at(TRUST_S), 12),
+    ],
+)
+def test_only_what_changed_is_planned(change: Callable[[Scene], Scene], planned: int) -> None:
+    scene, settled = large(4, 12), Settled()
+    before = scene.snapshot()
+    decide(before, settled)
+    after = replace(change(scene).snapshot(), specs=before.specs)
+    assert len(list(decide_in_steps(after, settled))) == planned
+    assert decide(after, settled) == decide(after)
+
+
+def test_a_changed_snapshot_has_none_of_the_old_answers() -> None:
+    snapshot = with_memo(Scene().snapshot())
+    assert standing(snapshot, "n2") is Standing.ONLINE
+    assert standing(with_memo(replace(snapshot, sessions={})), "n2") is Standing.STORE_ISOLATED
