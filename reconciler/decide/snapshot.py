@@ -9,7 +9,7 @@ import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from reconciler.decide.hearing import PeersView
 from reconciler.decide.pairing import Pairing
@@ -100,6 +100,10 @@ class Specs:
         if found.spec.server_groups is not None:
             known = (self.server_groups.get(name) for name in found.spec.server_groups)
             return tuple(dict.fromkeys(s for one in known if one for s in one.spec.servers))
+        return self._all_servers
+
+    @cached_property
+    def _all_servers(self) -> tuple[str, ...]:
         return tuple(sorted(self.servers))
 
     @cached_property
@@ -280,3 +284,4 @@ class Snapshot:
     readiness: Mapping[str, ServerReadiness] = field(default_factory=dict)
     machine_actions: tuple[PastAction, ...] = ()
     system_uuid: str = ""
+    memo: dict[object, Any] | None = field(default=None, init=False, compare=False, repr=False)

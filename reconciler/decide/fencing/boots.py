@@ -2,6 +2,7 @@
 and which proofs are still needed.
 """
 
+from reconciler.decide.servers.membership import owned_by
 from reconciler.decide.servers.store_life import any_boot, generation, in_doubt
 from reconciler.decide.snapshot import Snapshot
 
@@ -11,8 +12,8 @@ def boots_of(snapshot: Snapshot, server: str) -> tuple[str, ...]:
     restore."""
     boots = {
         stored.record.boot_id
-        for stored in snapshot.ownerships.values()
-        if stored.record.owner == server and stored.record.boot_id
+        for stored in owned_by(snapshot).get(server, {}).values()
+        if stored.record.boot_id
     }
     session = snapshot.sessions.get(server)
     if session is not None:

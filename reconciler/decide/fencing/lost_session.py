@@ -4,17 +4,21 @@ one.
 Called by `plan`, which ends them.
 """
 
+from reconciler.decide.memo import memoized
 from reconciler.decide.servers.expiry import STOP
 from reconciler.decide.servers.membership import Standing, is_deaf, standing
 from reconciler.decide.snapshot import Snapshot
 from specs.timing_rules import STORE_CALL_S
 
 
+@memoized
 def deserting(snapshot: Snapshot) -> list[str]:
     """Return owners that are heard, have no session any more, and own a group that must not run
     without one: because of `onStoreLoss: stop`, or because they hear too few others and therefore
     end what they run. A new boot is left out: it runs nothing of the group, and reports that
     itself."""
+    if all(standing(snapshot, s) is not Standing.STORE_ISOLATED for s in snapshot.peers.peers):
+        return []
     found = set()
     for name, stored in snapshot.ownerships.items():
         record, owner = stored.record, stored.record.owner

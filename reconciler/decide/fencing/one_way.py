@@ -6,6 +6,7 @@ owners through the store and ends those that do not answer.
 
 from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
+from reconciler.decide.memo import memoized
 from reconciler.decide.records import Challenge
 from reconciler.decide.servers.membership import Standing, can_judge, is_deaf, standing, unreadable
 from reconciler.decide.snapshot import Snapshot, Stored
@@ -15,9 +16,10 @@ ANSWER_S = 1.0
 RENEW_S = 5.0
 
 
+@memoized
 def deaf_owners(snapshot: Snapshot) -> list[str]:
     """Return such owners that still have a session. Those without one belong to `lost_session`."""
-    if not can_judge(snapshot):
+    if not can_judge(snapshot) or not any(is_deaf(snapshot, name) for name in snapshot.peers.peers):
         return []
     found = set()
     for name, stored in snapshot.ownerships.items():

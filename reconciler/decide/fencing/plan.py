@@ -32,6 +32,7 @@ from reconciler.decide.servers.membership import (
     Standing,
     agreed_silent,
     can_judge,
+    owned_by,
     proven_off,
     session_of,
     slot_open,
@@ -79,9 +80,9 @@ def matters(snapshot: Snapshot, server: str) -> bool:
     session = session_of(snapshot, server)
     if (session is not None and not is_leaving(snapshot, server)) or in_doubt(snapshot, server):
         return True
-    for name, stored in snapshot.ownerships.items():
+    for name, stored in owned_by(snapshot).get(server, {}).items():
         own = stored.record
-        if own.owner != server or proven_off(snapshot, server, own.boot_id):
+        if proven_off(snapshot, server, own.boot_id):
             continue
         release = snapshot.releases.get(name)
         if release is None or release.record.epoch != own.epoch:

@@ -74,7 +74,8 @@ def plan_machine(snapshot: Snapshot) -> tuple[Effect, ...]:
         cleared = _cleared_wall(snapshot)
         if any(action.wall <= cleared for action in snapshot.machine_actions):
             effects.append(ForgetMachineActions(cleared))
-    for name, group in sorted(snapshot.specs.groups.items()):
+    for name in sorted(snapshot.specs.groups.keys() & snapshot.verdicts.keys()):
+        group = snapshot.specs.groups[name]
         if (action := _final_action(snapshot, name, group)) is not None:
             effects.append(action)
     return tuple(effects)

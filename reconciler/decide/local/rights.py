@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from reconciler.decide.actions import Effect, LocalWant, Reason, ResetSelf, Want, Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.local.machine_actions import needed_here, plan_machine
+from reconciler.decide.memo import memoized
 from reconciler.decide.ownership.migration import hand_over
 from reconciler.decide.ownership.retry import resets_in_an_hour
 from reconciler.decide.records import (
@@ -44,6 +45,7 @@ class LocalPlan:
     effects: tuple[Effect, ...] = ()
 
 
+@memoized
 def is_isolated(snapshot: Snapshot) -> bool:
     """Return whether this server is cut off: its lease is unproven for the dead-man time, and it
     hears too few others to believe that the store is down for everybody. Only then groups under

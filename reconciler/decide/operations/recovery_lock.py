@@ -4,6 +4,7 @@ to `preempt` it.
 The coordinator uses it through `plan`. The recovery itself uses it to end when it is preempted.
 """
 
+from reconciler.decide.memo import memoized
 from reconciler.decide.records import Operation, OperationKind, OperationPhase
 from reconciler.decide.servers.membership import Standing, standing
 from reconciler.decide.snapshot import Snapshot
@@ -28,6 +29,7 @@ def group_of(snapshot: Snapshot, operation: Operation) -> str:
     return resource.spec.group if resource else ""
 
 
+@memoized
 def recovery_of(snapshot: Snapshot, group: str) -> str:
     """Describe the recovery that holds the group now. Only that of a healthy owner counts."""
     stored = snapshot.ownerships.get(group)

@@ -2,6 +2,7 @@
 
 from reconciler.decide.actions import Advice, Reason, Write
 from reconciler.decide.keys import Keys
+from reconciler.decide.memo import memoized
 from reconciler.decide.records import Operation, OperationPhase
 from reconciler.decide.snapshot import Snapshot, Stored
 
@@ -13,6 +14,7 @@ def in_order(snapshot: Snapshot) -> list[Stored[Operation]]:
     return [snapshot.operations[i] for i in sorted(snapshot.operations)]
 
 
+@memoized
 def open_operations(snapshot: Snapshot) -> list[Stored[Operation]]:
     return [stored for stored in in_order(snapshot) if stored.record.is_open]
 

@@ -5,8 +5,9 @@ from dataclasses import dataclass
 
 from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
+from reconciler.decide.memo import memoized
 from reconciler.decide.mirrors.hybrid import partner_depends
-from reconciler.decide.ownership.placement import Placing, rivals
+from reconciler.decide.ownership.placement import Owners, Placing, rivals
 from reconciler.decide.ownership.relations import Places
 from reconciler.decide.ownership.retry import HOUR_S, STEADY_S, counted
 from reconciler.decide.ownership.waits import Wait
@@ -62,7 +63,7 @@ class GroupCase:
     operation: Operation | None
     blocked: Mapping[str, str] | None
     barrier: str | None
-    planned: Mapping[str, str] | None = None  # owners after this decision, as far as it is made
+    planned: Owners | None = None  # owners after this decision, as far as it is made
     places: Places | None = None  # the same for groups that others must be with or apart from
 
     @property
@@ -111,7 +112,6 @@ def _last_failure(snapshot: Snapshot, record: Ownership) -> Failure | None:
     group, release = record.group, snapshot.releases.get(record.group)
     given_up = release.record if release and release.record.epoch == record.epoch else None
     ran_s = max(0.0, snapshot.wall - record.since_wall)
-    digest = snapshot.specs.digest_of(group)
     if given_up is not None and given_up.cause_code is CauseCode.FAILED:
         return Failure(
             server=given_up.server,
@@ -137,7 +137,7 @@ def _last_failure(snapshot: Snapshot, record: Ownership) -> Failure | None:
         reason=f"the group could not be stopped: {stuck}" if stuck else f"{record.owner} was lost",
         at_wall=snapshot.wall,
         kind=FailureKind.STUCK if stuck else FailureKind.LOST,
-        spec=digest,
+        spec=snapshot.specs.digest_of(group),
         ran_s=ran_s,
     )
 
@@ -192,9 +192,18 @@ def with_late_reset(snapshot: Snapshot, record: Ownership) -> tuple[float, ...]:
     is_noted = any(wall >= record.since_wall for wall in record.resets)
     if is_noted or not is_recent(record.since_wall, STEADY_S, snapshot.wall):
         return record.resets
-    found = (snapshot.group_status.get((name, record.group)) for name in snapshot.specs.servers)
-    before = (status for status in found if status and status.epoch == record.epoch - 1)
-    return (*record.resets, snapshot.wall) if any(s.stuck for s in before) else record.resets
+    was_stuck = (record.group, record.epoch - 1) in stuck_epochs(snapshot)
+    return (*record.resets, snapshot.wall) if was_stuck else record.resets
+
+
+@memoized
+def stuck_epochs(snapshot: Snapshot) -> set[tuple[str, int]]:
+    """Return each (group, epoch) that a server reports it cannot stop."""
+    return {
+        (group, status.epoch)
+        for (server, group), status in snapshot.group_status.items()
+        if status.stuck and server in snapshot.specs.servers
+    }
 
 
 def verdict_of(

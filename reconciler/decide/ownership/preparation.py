@@ -8,15 +8,23 @@ from reconciler.decide.ownership.placement import Placing, candidates, choose
 from reconciler.decide.records import Ownership, Wanted
 from reconciler.decide.snapshot import Snapshot
 
+MOST_CANDIDATES = 600
+"""Bounds the work of one prediction. Groups are granted by name, so the later ones have time."""
+
 
 def groups_to_prepare(snapshot: Snapshot) -> dict[str, str]:
     """Map each group that this server will probably get next to the stage of its owner: `doubted`,
     `releasing` or `released`. What could not be prepared at one stage may work at the next."""
-    found = {}
+    found, weighed = {}, 0
     for group, stored in sorted(snapshot.ownerships.items()):
         stage = _stage(snapshot, group, stored.record)
-        if stage is not None and likely_taker(snapshot, group, stored.record) == snapshot.me:
+        if stage is None:
+            continue
+        if likely_taker(snapshot, group, stored.record) == snapshot.me:
             found[group] = stage
+        weighed += len(snapshot.specs.servers_of(group))
+        if weighed >= MOST_CANDIDATES:
+            break
     return found
 
 

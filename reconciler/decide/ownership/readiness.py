@@ -10,14 +10,14 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def lacking(snapshot: Snapshot, group: str) -> dict[str, Lack]:
-    """Map each server that lacks something to the first such thing. A server that has not reported
-    in its present boot counts as ready."""
+    """Map each listed server that lacks something to the first such thing. A server that has not
+    reported in its present boot counts as ready."""
     owned = snapshot.ownerships.get(group)
     stopped = owned.record.stopped_resources if owned is not None else ()
     found: dict[str, Lack] = {}
-    for server, said in snapshot.readiness.items():
-        session = session_of(snapshot, server)
-        if session is None or session.record.boot_id != said.boot_id:
+    for server in snapshot.specs.servers_of(group):
+        said, session = snapshot.readiness.get(server), session_of(snapshot, server)
+        if said is None or session is None or session.record.boot_id != said.boot_id:
             continue
         for resource, lack in said.lacks_of(group):
             if resource not in stopped:

@@ -10,6 +10,7 @@ nothing of such a group before its pulse holds a deadline that is not longer.
 """
 
 from reconciler.decide.keys import Keys
+from reconciler.decide.memo import memoized
 from reconciler.decide.records import Ownership, Phase, Session
 from reconciler.decide.servers.membership import session_proven, unreadable
 from reconciler.decide.snapshot import Snapshot
@@ -111,6 +112,7 @@ def is_expired(snapshot: Snapshot, record: Ownership) -> bool:
     return at is not None and current and snapshot.now >= at
 
 
+@memoized
 def _keeps_something(snapshot: Snapshot, server: str) -> bool:
     return any(
         stored.record.owner == server and stored.record.on_store_loss != STOP
