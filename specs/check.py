@@ -16,6 +16,7 @@ from specs.monitor_rules import check_monitors
 from specs.proof_rules import check_proofs
 from specs.reference_rules import check_cycles, check_eligible, check_references
 from specs.relation_rules import check_relations
+from specs.size_rules import check_size
 from specs.spec_set import ObjectRef, SpecSet
 from specs.timing_rules import check_timing, check_watchdog
 from specs.typed_text_rules import check_typed_text
@@ -26,6 +27,8 @@ MOST_VOTERS = 5
 
 def check(specs: SpecSet) -> list[SpecProblem]:
     """Return errors and warnings in order of file and line. Errors must stop an apply."""
+    if too_large := list(check_size(specs)):
+        return too_large
     found = [
         *_cluster(specs),
         *_fencing(specs),

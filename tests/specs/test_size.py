@@ -1,8 +1,11 @@
 """A set of two thousand objects is loaded, checked and compared as a whole."""
 
+import pytest
+
 from specs.check import check
 from specs.diff import diff
 from specs.load import Source, load
+from specs.size_rules import LIMITS
 from tests.specs.catalogue import Catalogue
 from tests.specs.sets import ADDRESS, CLUSTER, GROUP, PROGRAM, joined, server
 
@@ -39,3 +42,10 @@ def test_a_fault_in_each_of_many_objects_is_reported_for_each() -> None:
     problems = check(load(sources, Catalogue()))
     assert [problem.code for problem in problems] == ["E0304"] * 50
     assert len({problem.file for problem in problems}) == 50
+
+
+def test_the_first_object_beyond_a_limit_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(LIMITS, "Group", 2)
+    assert check(load(large_set()[:3], Catalogue())) == []
+    (problem,) = check(load(large_set()[:5], Catalogue()))
+    assert (problem.file, problem.code) == ("2.yaml", "E0290")

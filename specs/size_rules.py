@@ -1,0 +1,17 @@
+"""Refuses a cluster that is larger than its agents can look after; see docs/performance.md."""
+
+from collections.abc import Iterator
+
+from specs.errors import SpecProblem
+from specs.spec_set import SpecSet
+
+LIMITS = {"Server": 250, "Group": 10_000, "Resource": 30_000, "Monitor": 30_000}
+
+
+def check_size(specs: SpecSet) -> Iterator[SpecProblem]:
+    """Yield one problem for each kind with too many objects, at the first one beyond the limit."""
+    for kind, limit in LIMITS.items():
+        found = [item for ref, item in specs.objects.items() if ref.kind == kind]
+        if len(found) > limit:
+            text = f"{len(found)} {kind.lower()}s, but a cluster has at most {limit}"
+            yield found[limit].problem(("metadata", "name"), f"{text}: split it up", "E0290")
