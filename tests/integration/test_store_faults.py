@@ -116,6 +116,27 @@ async def test_a_watch_moves_on_from_a_lost_member_without_losing_a_change(
     await watched.close()
 
 
+@pytest.mark.long
+async def test_a_watch_returns_to_the_own_member_and_does_not_notice_a_crash_of_the_other(
+    cluster: EtcdCluster, stores: list[EtcdStore]
+) -> None:
+    leader, prefix = await cluster.leader(), fresh() + "/"
+    store = open_store(cluster, stores, leader, StoreTiming(watch=WatchTiming(0.1, return_s=0.0)))
+    own, other, _ = store._endpoints.configured()
+    own.down_since = 1.0  # as when the agent has started before its member
+    watched = Watched(store, prefix)
+    await watched.until(lambda w: len(w.batches) > 1)
+    own.down_since, seen = None, len(watched.batches)
+    await watched.until(lambda w: len(w.batches) > seen + 2)
+    cluster.members[cluster.endpoints.index(other.url)].freeze()
+    await store.commit(claim(prefix + "a", b"1"))
+    await watched.until(lambda w: prefix + "a" in w.keys)
+    assert not any(batch.stale_reason for batch in watched.batches)
+    await store.members()
+    assert other.down_since is not None
+    await watched.close()
+
+
 async def test_without_quorum_nothing_is_pretended_and_all_returns(
     cluster: EtcdCluster, stores: list[EtcdStore]
 ) -> None:

@@ -43,6 +43,8 @@ class Member:
     def in_order(self) -> list["Member"]:
         return [self]
 
+    configured = in_order
+
     def wire(self) -> "Member":
         return self
 

@@ -84,7 +84,10 @@ class Members:
             header = await endpoint.wire().answers(self._endpoints.known_key, timeout_s)
             if header is not None:
                 self._watermark.same_cluster(header)
-        except AttemptFailed:
+        except AttemptFailed as failure:
+            # Members are asked at each suspicion: the calls of the failover then avoid a dead one.
+            if failure.is_member_away and endpoint in self._endpoints.configured()[1:]:
+                self._endpoints.put_last(endpoint)
             return False
         return True
 

@@ -30,16 +30,21 @@ class WatchTiming:
 
     After `progress_s` of silence the member is asked for a progress notification. After
     `stale_after_s` of silence the stream is given up. `relist_s` is the time between two full
-    listings.
+    listings. A stream stays at another member for `return_s` before it returns to the own one.
     """
 
     progress_s: float = 0.5
     stale_after_s: float = 2.0
     relist_s: float = 600.0
+    return_s: float = 2.0
 
 
 class _ListAgain(Exception):
     """The stream cannot or should not continue from its revision."""
+
+
+class _OwnMemberIsBack(Exception):
+    """The stream is at another server, whose crash would blind this one just when it must act."""
 
 
 class _Unanswered(Exception):
@@ -92,6 +97,8 @@ class Watch:
                 listed = False
             except _Unanswered:
                 self._begin_at_known = True
+            except _OwnMemberIsBack:
+                continue
             except Denied:
                 raise
             except (AttemptFailed, StoreError) as failure:
@@ -125,7 +132,9 @@ class Watch:
 
         It ends with `AttemptFailed`, `Denied` or an exception from above.
         """
-        endpoint = self._endpoints.in_order()[0]
+        endpoint, own = self._endpoints.in_order()[0], self._endpoints.configured()[0]
+        loop = asyncio.get_running_loop()
+        return_at = float("inf") if endpoint is own else loop.time() + self._timing.return_s
         begin = self._revision if self._begin_at_known else self._revision + 1
         self._begin_at_known = False
         try:
@@ -140,6 +149,8 @@ class Watch:
                     answer, reader = reader.result(), None
                     yield self._accept(answer)
                     ahead = answer.created and begin > self._revision
+                    if own.down_since is None and loop.time() >= return_at:
+                        raise _OwnMemberIsBack
             finally:
                 stream.cancel()
                 if reader is not None:
