@@ -70,6 +70,7 @@ missing_packages() {
   done
   if [ "$wish" = bench ]; then
     have fio || printf 'fio '
+    have keepalived || printf 'keepalived '
   fi
   case $wish in long | data | bench) have mkfs.ext4 || printf 'e2fsprogs ' ;; esac
   case $wish in test | long) ;; *) return 0 ;; esac
