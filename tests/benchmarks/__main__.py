@@ -1,4 +1,4 @@
-"""`python -m tests.benchmarks [NAME…] [--profile P] [--runs 5] [--soak MINUTES] [--json FILE]`.
+"""`python -m tests.benchmarks [NAME…] [--profile P] [--runs 5] [--soak MINUTES] [--page]`.
 
 Each benchmark runs in a lab of three servers with TLS, but for the engines of `mirror`. Outages
 are what a client sees that asks the floating address every 5 ms. Every run is printed as one JSON
@@ -14,11 +14,26 @@ from pathlib import Path
 from typing import Any
 
 from clusterctl.demo.story import Client, Lab
-from tests.benchmarks import idle, mirror, mirror_lab, place, report, scale, soak
+from tests.benchmarks import (
+    commands,
+    growth,
+    idle,
+    machine,
+    mirror,
+    mirror_lab,
+    page,
+    peers,
+    place,
+    report,
+    scale,
+    soak,
+)
 from tests.benchmarks.faults import FAULTS
 
 PROFILES = ("default", "fast-lan")
-OTHERS = ("apply", "idle", "mirror")
+CALM = ("idle", "status", "idle-200")
+ON_THE_PAGE = (*FAULTS, "peers", "apply", *CALM, "decide")
+ALL = (*ON_THE_PAGE, "mirror")
 GAP_MS = 12
 Run = dict[str, Any]
 
@@ -56,12 +71,21 @@ def _apply(runs: int) -> Iterator[Run]:
         yield {"benchmark": "apply", "run": number, "value": found.pop("ms"), **found}
 
 
-def _idle(seconds: float) -> Iterator[Run]:
+def _calm(names: list[str], seconds: float, runs: int) -> Iterator[Run]:
+    """The benchmarks that break nothing share one lab."""
     with place.lab_of("default", "") as lab:
-        for run in idle.measure(lab, seconds):
-            memory = run["agent_and_pulse_rss_mib"]
-            yield {"benchmark": "idle-cpu", "value": run["cpu_percent"], **run}
-            yield {"benchmark": "idle-memory", "value": memory, "server": run["server"]}
+        if "idle" in names:
+            for run in idle.measure(lab, seconds):
+                yield {"benchmark": "idle-cpu", "value": run["cpu_percent"], **run}
+                yield {"benchmark": "idle-memory", "value": run["agent_and_pulse_pss_mib"]}
+                yield {"benchmark": "idle-pulse", "value": run["parts"]["pulse"]["cpu"]}
+            yield {"benchmark": "idle-echo", "value": idle.echo_percent(seconds / 5)}
+        if "status" in names:
+            yield from commands.measure(lab, runs)
+        if "idle-200" in names:
+            for run in idle.measure(lab, seconds, 200):
+                yield {"benchmark": "idle-200-cpu", "value": run["cpu_percent"]}
+                yield {"benchmark": "idle-200-memory", "value": run["agent_and_pulse_pss_mib"]}
 
 
 def _soak(minutes: float) -> Iterator[Run]:
@@ -79,24 +103,34 @@ def _told(runs: Iterator[Run]) -> list[Run]:
     return found
 
 
-def main() -> int:
+def main(argv: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks")
-    parser.add_argument("names", nargs="*", choices=[*FAULTS, *OTHERS, []], metavar="NAME")
+    parser.add_argument("names", nargs="*", choices=[*ALL, []], metavar="NAME")
     parser.add_argument("--profile", choices=PROFILES, action="append")
     parser.add_argument("--runs", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=idle.SECONDS, help="of the idle cost")
     parser.add_argument("--soak", type=float, default=0.0, metavar="MINUTES")
     parser.add_argument("--json", type=Path, default=Path("build/bench.json"))
-    options = parser.parse_args()
-    names = options.names or ([] if options.soak else [*FAULTS, *OTHERS])
+    parser.add_argument("--page", action="store_true", help=f"write {page.PATH.name}; no mirrors")
+    options = parser.parse_args(argv)
+    usual = ON_THE_PAGE if options.page else () if options.soak else ALL
+    names = options.names or list(usual)
+    before = machine.busy_percent(1.0), machine.load()
     own_start_ms = place.own_start_ms()
-    runs: list[Run] = []
-    for profile in options.profile or PROFILES:
-        runs += _faults(profile, [name for name in names if name in FAULTS], options.runs)
+    runs: list[Run] = [{"benchmark": "own-start", "profile": "default", "value": own_start_ms}]
+    profiles = options.profile or (PROFILES[:1] if options.page else PROFILES)
+    faults = [name for name in names if name in FAULTS]
+    for profile in profiles:
+        runs += _faults(profile, faults, options.runs)
+    failed = len(profiles) * len(faults) * options.runs - (len(runs) - 1)
+    if "peers" in names:
+        runs += _told(peers.measure(options.runs))
     if "apply" in names:
-        runs += _told(_apply(min(options.runs, 3)))
-    if "idle" in names:
-        runs += _told(_idle(options.seconds))
+        runs += _told(_apply(max(1, options.runs // 2)))
+    if set(CALM) & set(names):
+        runs += _told(_calm(names, options.seconds, options.runs))
+    if "decide" in names:
+        runs += _told(growth.measure(options.runs))
     if "mirror" in names:
         runs += _told(mirror.measure(min(options.runs, 3)))
         runs += _told(mirror_lab.measure(options.runs))
@@ -106,11 +140,13 @@ def main() -> int:
     options.json.write_text(
         json.dumps({"own_start_ms": own_start_ms, "runs": runs}, indent=1) + "\n"
     )
-    sections = (report.summary(runs, own_start_ms), report.phases(runs), report.where_it_goes(runs))
+    sections = (report.summary(runs), report.phases(runs), report.where_it_goes(runs))
     print("\n\n".join("\n".join(section) for section in sections if section))
-    print(f"\nthe service's own start: {own_start_ms:g} ms; all runs: {options.json}")
-    return 0
+    print(f"\n{failed} runs failed; all runs: {options.json}")
+    if options.page:
+        page.PATH.write_text(page.text(runs, " ".join(argv), *before))
+    return 1 if failed else 0
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    sys.exit(main(sys.argv[1:]))

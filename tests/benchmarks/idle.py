@@ -1,15 +1,17 @@
 """What a server costs while nothing happens: 10 groups, all on one server, and 20 monitors."""
 
 import json
+import socket
+import time
 from pathlib import Path
 from typing import Any
 
 from clusterctl.demo.story import Lab
-from tests.benchmarks import machine, place
+from tests.benchmarks import machine, place, scale
 
 GROUPS, OWNER = 10, "n1"
-SECONDS = 60.0
-SETTLE_S = 15.0
+SECONDS = 15.0
+SETTLE_S = 5.0
 PARTS = {"reconciler.agent": "agent", "reconciler.pulse": "pulse", "reconciler.probe": "probe"}
 PARTS |= {"reconciler.runner": "runner", "etcd --config-file": "etcd"}
 COUNTED = ("agent", "pulse", "probe")
@@ -37,11 +39,15 @@ def specs() -> str:
     return "---\n".join(texts)
 
 
-def measure(lab: Lab, seconds: float = SECONDS) -> list[dict[str, Any]]:
+def measure(lab: Lab, seconds: float = SECONDS, groups: int = GROUPS) -> list[dict[str, Any]]:
     """One run for each server: {"server", "parts": {part: {cpu, rss, pss, wakes}}, sums}."""
-    place.apply(lab, specs())
-    for number in range(GROUPS):
-        lab.clusterctl("wait", f"group/g{number}", "--for", "online", "--timeout", "60s")
+    more = scale.small_groups(groups - GROUPS)
+    place.apply(lab, f"{specs()}---\n{more}" if more else specs())
+    end = time.monotonic() + scale.LIMIT_S
+    while sum(group["phase"] == "online" for group in place.status(lab)["groups"]) < groups:
+        if time.monotonic() > end:
+            raise TimeoutError(f"not all of {groups} groups came online")
+        time.sleep(1.0)
     machine.busy_percent(SETTLE_S)
     pids = {pid: part for server in place.SERVERS for pid, part in _processes(lab, server).items()}
     servers = {pid: s for s in place.SERVERS for pid in _processes(lab, s)}
@@ -62,13 +68,27 @@ def measure(lab: Lab, seconds: float = SECONDS) -> list[dict[str, Any]]:
                 "coordinator": server == coordinator,
                 "parts": parts,
                 "cpu_percent": round(sum(part["cpu"] for part in counted), 2),
-                "agent_and_pulse_rss_mib": round(
-                    sum(parts[name]["rss"] for name in ("agent", "pulse") if name in parts), 1
+                "agent_and_pulse_pss_mib": round(
+                    sum(parts[name]["pss"] for name in ("agent", "pulse") if name in parts), 1
                 ),
                 "load": machine.load(),
             }
         )
     return runs
+
+
+def echo_percent(seconds: float) -> float:
+    """The floor of a pulse: every 50 ms a datagram to and from two peers on two networks."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as link:
+        link.bind(("127.0.0.1", 0))
+        link.connect(link.getsockname())
+        used, end = time.thread_time(), time.monotonic() + seconds
+        while time.monotonic() < end:
+            time.sleep(0.05)
+            for _ in range(4):
+                link.send(bytes(300))
+                link.recv(1024)
+    return round(100 * (time.thread_time() - used) / seconds, 2)
 
 
 def _processes(lab: Lab, server: str) -> dict[int, str]:

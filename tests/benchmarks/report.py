@@ -12,25 +12,32 @@ Run = Mapping[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class Goal:
-    """`limit` in the unit of the runs; the service's own start (`starts` times) comes on top.
+    """`limit` in the unit of the runs, and on top `times` the median of the benchmark `beside`.
     `at_least`: more is better."""
 
     limit: float
-    starts: int = 0
+    beside: str = ""
+    times: float = 1.0
     at_least: bool = False
 
 
 GOALS: dict[tuple[str, str], Goal] = {
-    ("crash", "default"): Goal(400),
-    ("crash-head", "default"): Goal(900),
+    ("crash", "default"): Goal(0, "keepalived", 1.2),
+    ("crash-head", "default"): Goal(0, "keepalived", 1.8),
     ("crash", "fast-lan"): Goal(300),
     ("crash-head", "fast-lan"): Goal(500),
-    **{("kill", profile): Goal(100, 1) for profile in ("default", "fast-lan")},
+    **{("kill", profile): Goal(40, "own-start") for profile in ("default", "fast-lan")},
     **{("address", profile): Goal(50) for profile in ("default", "fast-lan")},
-    **{("move", profile): Goal(100, 1) for profile in ("default", "fast-lan")},
-    ("apply", "default"): Goal(15000),
-    ("idle-cpu", "default"): Goal(2.0),
-    ("idle-memory", "default"): Goal(110),
+    **{("move", profile): Goal(60, "own-start") for profile in ("default", "fast-lan")},
+    ("apply", "default"): Goal(4000),
+    ("status", "default"): Goal(250),
+    ("idle-cpu", "default"): Goal(1.5),
+    ("idle-memory", "default"): Goal(90),
+    ("idle-200-cpu", "default"): Goal(3),
+    ("idle-200-memory", "default"): Goal(180),
+    ("decide-full", "default"): Goal(1000),
+    ("decide-change", "default"): Goal(10),
+    ("decide-step", "default"): Goal(50),
     ("soak", "default"): Goal(0),
     ("mirror-sync-seq", "default"): Goal(0.6, at_least=True),
     ("mirror-sync-fsync", "default"): Goal(0.5, at_least=True),
@@ -45,10 +52,12 @@ GOALS: dict[tuple[str, str], Goal] = {
     ("mirror-resync-latency", "default"): Goal(3),
     ("mirror-memory", "default"): Goal(60),
 }
+RATIOS = {name: goal.beside for (name, _), goal in GOALS.items() if goal.beside}
+RATIOS |= {"idle-pulse": "idle-echo", "status": "status-alone"}
 OF_BASE = "x base line"
 UNITS = {
-    "idle-cpu": "% of a core",
-    "idle-memory": "MiB",
+    **dict.fromkeys(("idle-cpu", "idle-200-cpu", "idle-pulse", "idle-echo"), "% of a core"),
+    **dict.fromkeys(("idle-memory", "idle-200-memory"), "MiB"),
     "soak": "suspicions",
     "mirror-sync-seq": OF_BASE,
     "mirror-sync-fsync": OF_BASE,
@@ -63,29 +72,42 @@ UNITS = {
 }
 
 
-def outcome(goal: Goal | None, value: float, own_start_ms: float) -> tuple[str, str]:
-    """The goal as shown, and `hit` or `miss`."""
-    if goal is None:
+def outcome(goal: Goal | None, value: float, runs: Sequence[Run]) -> tuple[str, str]:
+    """The goal as shown, and `hit` or `miss`; nothing if what it depends on was not measured."""
+    if goal is None or (goal.beside and not _median(runs, goal.beside)):
         return "", ""
     if goal.at_least:
         return f">= {goal.limit:g}", "hit" if value >= goal.limit else "miss"
-    limit = goal.limit + goal.starts * own_start_ms
-    shown = f"{goal.limit:g}" + (f" + {goal.starts * own_start_ms:.0f}" if goal.starts else "")
-    return shown, "hit" if value <= limit else "miss"
+    limit = goal.limit + goal.times * _median(runs, goal.beside)
+    return f"{round(limit, 1):g}", "hit" if value <= limit else "miss"
 
 
-def summary(runs: Sequence[Run], own_start_ms: float) -> list[str]:
+def _median(runs: Sequence[Run], name: str) -> float:
+    return statistics.median([run["value"] for run in runs if run["benchmark"] == name] or [0.0])
+
+
+def summary(runs: Sequence[Run]) -> list[str]:
     """One row for each benchmark and profile. Crashes that met other roles are told apart."""
+    heads = ("BENCHMARK", "PROFILE", "RUNS", "MIN", "MEDIAN", "MAX", "UNIT", "RATIO", "GOAL", "")
+    return table(heads, _rows(runs))
+
+
+def missed(runs: Sequence[Run]) -> list[str]:
+    """The benchmarks whose median misses its goal."""
+    return sorted({row[0].split()[0] for row in _rows(runs) if row[-1] == "miss"})
+
+
+def _rows(runs: Sequence[Run]) -> list[tuple[str, ...]]:
     rows = []
     for name, profile, roles in sorted({_case(run) for run in runs}):
         values = [run["value"] for run in runs if _case(run) == (name, profile, roles)]
-        median = statistics.median(values)
-        shown, hit = outcome(GOALS.get((name, profile)), median, own_start_ms)
+        median, base = statistics.median(values), _median(runs, RATIOS.get(name, ""))
+        ratio = f"{median / base:.2f} x {RATIOS[name]}" if base else ""
+        judged = outcome(GOALS.get((name, profile)), median, runs)
         numbers = (f"{number:g}" for number in (min(values), round(median, 2), max(values)))
         unit = UNITS.get(name, "ms")
-        rows.append((name + roles, profile, str(len(values)), *numbers, unit, shown, hit))
-    heads = ("BENCHMARK", "PROFILE", "RUNS", "MIN", "MEDIAN", "MAX", "UNIT", "GOAL", "")
-    return table(heads, rows)
+        rows.append((name + roles, profile, str(len(values)), *numbers, unit, ratio, *judged))
+    return rows
 
 
 def _case(run: Run) -> tuple[str, str, str]:

@@ -27,6 +27,17 @@ def specs() -> str:
     return "---\n".join(texts)
 
 
+def small_groups(count: int) -> str:
+    """Groups `s0`, `s1` … of one program that only waits, spread over the servers."""
+    texts = []
+    for number in range(count):
+        name = f"s{number}"
+        spec = {"group": name, "type": "application", "command": ["sleep", "infinity"]}
+        texts.append(_object("Group", name, {"servers": [place.SERVERS[number % 3]]}))
+        texts.append(_object("Resource", name, spec))
+    return "---\n".join(texts)
+
+
 def apply_to_online(lab: Lab) -> dict[str, Any]:
     place.quiet()
     told = {"busy_percent": machine.busy_percent(0.5), "load": machine.load()}

@@ -1,0 +1,39 @@
+"""A fresh `clusterctl status` on a server, without and with the status service."""
+
+import json
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+from clusterctl.demo.story import Lab
+from clusterctl.quick_status.client import SOCKET
+
+
+def measure(lab: Lab, runs: int) -> Iterator[dict[str, Any]]:
+    printed = lab.lab("exec", "n1", "--", sys.executable, "-m", __name__, str(runs))
+    return map(json.loads, printed.splitlines())
+
+
+def _time(name: str, runs: int) -> None:
+    for _ in range(runs):
+        began = time.monotonic()
+        subprocess.check_output([sys.executable, "-m", "clusterctl", "status"])
+        print(json.dumps({"benchmark": name, "value": round((time.monotonic() - began) * 1000)}))
+
+
+def _on_the_server(runs: int) -> None:
+    _time("status-alone", runs)
+    with subprocess.Popen([sys.executable, "-m", "clusterctl.quick_status.service"]) as service:
+        try:
+            while service.poll() is None and not Path(SOCKET).exists():
+                time.sleep(0.05)
+            _time("status", runs)
+        finally:
+            service.kill()
+
+
+if __name__ == "__main__":
+    _on_the_server(int(sys.argv[1]))

@@ -1,0 +1,37 @@
+"""Processor time of the coordinator's decisions in a large cluster. It needs no lab."""
+
+import gc
+import time
+from collections.abc import Iterator
+from dataclasses import replace
+from itertools import pairwise
+from typing import Any
+
+from reconciler.decide.decide import decide_in_steps, decide_locally
+from reconciler.decide.settled import Settled
+from reconciler.decide.snapshot import Snapshot
+from tests.decide.large import large
+
+
+def measure(runs: int, servers: int = 1000, groups: int = 10_000) -> Iterator[dict[str, Any]]:
+    scene = large(servers, groups)
+    calm = scene.snapshot()
+    changed = replace(scene.status("n1", 2, group="g00000").snapshot(), specs=calm.specs)
+    death = replace(scene.silence("n2").fenced("n2").snapshot(), specs=calm.specs)
+    for _ in range(runs):
+        gc.collect()
+        settled = Settled()
+        cases = {"full": calm, "change": changed, "death": death}
+        steps = {name: _steps_ms(snapshot, settled) for name, snapshot in cases.items()}
+        for name, took in steps.items():
+            yield {"benchmark": f"decide-{name}", "value": round(sum(took), 1)}
+        began = time.process_time()
+        decide_locally(death)
+        longest = max((time.process_time() - began) * 1000, *map(max, steps.values()))
+        yield {"benchmark": "decide-step", "value": round(longest, 1)}
+
+
+def _steps_ms(snapshot: Snapshot, settled: Settled) -> list[float]:
+    now = time.process_time
+    marks = [now(), *(now() for _ in decide_in_steps(snapshot, settled)), now()]
+    return [(after - before) * 1000 for before, after in pairwise(marks)]
