@@ -1,4 +1,4 @@
-"""`cluster`: creates a cluster, and lets servers join and leave it."""
+"""`cluster`: creates a cluster, lets servers join and leave it, and shuts it down."""
 
 import asyncio
 import json
@@ -14,6 +14,12 @@ from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.maintenance.options import (
+    dry_run_option,
+    reason_option,
+    step_timeout_option,
+    wait_option,
+)
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -27,7 +33,7 @@ TOKEN_LIMIT = 16 * 1024
 
 @click.group()
 def command() -> None:
-    """Create a cluster, and let servers join and leave it."""
+    """Create a cluster, let servers join and leave it, or shut it down."""
 
 
 def _explained(function: Callable[P, R]) -> Callable[P, R]:
@@ -404,3 +410,42 @@ def _checked_cidr(text: str, where: str) -> str:
         return parse_cidr(text)
     except ValueError as error:
         raise Failure(f"{where}: {error}", ExitCode.USAGE) from error
+
+
+@command.command(cls=ClusterCommand)
+@click.option("--yes-i-mean", "said", metavar="CLUSTER", help="Repeat the cluster's name.")
+@click.option("--reboot", is_flag=True, help="Boot all servers again at once.")
+@click.option("--resume", "way", flag_value="resume", help="Go on with a shutdown that has halted.")
+@click.option(
+    "--cancel", "way", flag_value="cancel", help="Call it off, and start the groups again."
+)
+@step_timeout_option
+@reason_option
+@dry_run_option
+@wait_option
+@click.pass_obj
+def shutdown(
+    cli: CliContext,
+    /,
+    said: str | None,
+    way: str | None,
+    dry_run: bool,
+    wait: bool,
+    **settings: Any,
+) -> ExitCode:
+    """Stop all groups in their order, then power all servers off.
+
+    When the servers are switched on again, each group that ran starts where it ran.
+    """
+    from clusterctl.maintenance import procedures
+    from reconciler.decide.records.maintenance import ProcedureKind
+
+    kind = ProcedureKind.CLUSTER_SHUTDOWN
+    if way and dry_run:
+        raise click.UsageError(f"--dry-run does not go with --{way}")
+    if way == "cancel":
+        return procedures.cancel(cli, kind)
+    if way == "resume":
+        return procedures.resume(cli, kind, wait=wait)
+    order = procedures.Order(kind, settings, said=said, dry_run=dry_run, wait=wait)
+    return procedures.begin(cli, order)

@@ -5,6 +5,8 @@ import click
 from clusterctl.connection import CliContext
 from clusterctl.exit_codes import ExitCode
 from clusterctl.global_options import ClusterCommand
+from clusterctl.maintenance.options import move_back_option, seconds_until
+from clusterctl.maintenance.records import check_agents
 from clusterctl.objects import Ref
 from clusterctl.operations import OperationOptions, operate, operation_options
 from clusterctl.this_server import myself
@@ -23,6 +25,12 @@ from reconciler.decide.records import OperationKind
     is_flag=True,
     help="Drain only until the next boot. Groups that can run nowhere else are stopped.",
 )
+@click.option(
+    "--until",
+    metavar="WHEN",
+    help="End the drain by itself: after 2h, at 18:00, or at '2026-03-01 06:00' (local time).",
+)
+@move_back_option
 @operation_options
 @click.pass_obj
 def command(
@@ -30,6 +38,8 @@ def command(
     server: str | None,
     this_server: bool,
     for_shutdown: bool,
+    until: str | None,
+    move_back: bool,
     options: OperationOptions,
 ) -> ExitCode:
     """Move all groups away from SERVER. It gets none until `clusterctl undrain SERVER`."""
@@ -37,14 +47,21 @@ def command(
         raise click.UsageError("name a SERVER, or --this-server")
     if for_shutdown and not this_server:
         raise click.UsageError("--for-shutdown goes with --this-server")
+    if for_shutdown and (until is not None or move_back):
+        raise click.UsageError("--for-shutdown goes with neither --until nor --move-back")
+    for_s = seconds_until(until, cli.clock.wall()) if until is not None else None
     name = (server or "").removeprefix("server/")
     boot_id = None
     if this_server:
         name, boot_id = myself(cli)
+    if for_s or move_back:
+        check_agents(cli, "--until and --move-back")
     return operate(
         cli,
         OperationKind.DRAIN,
         Ref("Server", name),
         options,
         boot_id=boot_id if for_shutdown else None,
+        for_s=for_s,
+        move_back=move_back,
     )

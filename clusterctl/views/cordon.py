@@ -3,6 +3,7 @@
 
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Requester
+from reconciler.decide.records.maintenance import drain_end_words
 
 
 def cordon_words(server: str, records: StoredRecords) -> str:
@@ -11,7 +12,7 @@ def cordon_words(server: str, records: StoredRecords) -> str:
     if cordon is None:
         return ""
     if not cordon.boot_id:
-        word = "is drained and takes no groups"
+        word = f"is drained and takes no groups{drain_end_words(cordon)}"
     elif session is not None and session.boot_id != cordon.boot_id:
         return ""  # it was for that boot, and the server has started again since
     elif cordon.requester is Requester.FINAL_ACTION:

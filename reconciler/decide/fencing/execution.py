@@ -29,6 +29,7 @@ from reconciler.decide.servers.membership import (
     slot_open,
     unreadable,
 )
+from reconciler.decide.servers.pause import is_spared
 from reconciler.decide.snapshot import LocalFence, Snapshot, Specs, Stored
 from specs.guid import same_guid
 
@@ -104,6 +105,8 @@ def needless(snapshot: Snapshot, intent: FenceIntent) -> str:
             return f"{NOT_SENT}: the fence drill of {victim} has ended"
         used = why_in_use(snapshot, victim)
         return f"{NOT_SENT}: {used}" if used else ""
+    if is_spared(snapshot, victim):
+        return f"{NOT_SENT}: {victim} is not fenced during the pause"
     peer = snapshot.peers.peers.get(victim)
     if peer is None or peer.suspect or peer.silent or not can_judge(snapshot):
         return ""

@@ -38,6 +38,10 @@ from reconciler.decide.servers.membership import (
     standing,
     unreadable,
 )
+from reconciler.decide.servers.pause import (
+    is_spared,
+    still_unpaused,
+)
 from reconciler.decide.servers.store_life import in_doubt
 from reconciler.decide.snapshot import Snapshot, StoreMember
 from specs.scalars import parse_duration
@@ -174,6 +178,7 @@ def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> F
         and standing(snapshot, name) in (Standing.SUSPECT, Standing.SILENT, Standing.OFFLINE)
         and matters(snapshot, name)
         and _is_suspect(snapshot, name)
+        and not is_spared(snapshot, name)
         and not (cold and snapshot.peers.peers[name].heard_at is None)
     ]
     requested = fences_requested(snapshot)
@@ -199,6 +204,7 @@ def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> F
     victims = [n for n in suspects if suspicion(snapshot, n) is Suspicion.DEAD_OR_ISOLATED]
     victims += [n for n in cut_off(snapshot) if not _rests(snapshot, n)]
     victims += [n for n in deserters(snapshot) if n not in victims]
+    victims = [n for n in victims if not is_spared(snapshot, n)]
     victims += [n for n in requested if n not in victims]
     victims += [n for n in to_switch_off(snapshot) if n not in victims]
     if role is Role.DEPUTY and snapshot.coordinator is not None:
@@ -373,7 +379,7 @@ def _depends(
             (keys.drill(victim), drill.mod_revision),
             (keys.cordon(victim), cordon.mod_revision),
         )
-    return _signs_of_life(snapshot, keys, victim)
+    return (*_signs_of_life(snapshot, keys, victim), *still_unpaused(snapshot, keys))
 
 
 def _signs_of_life(snapshot: Snapshot, keys: Keys, victim: str) -> tuple[tuple[str, int], ...]:

@@ -14,6 +14,9 @@ from reconciler.decide.fencing.drills import drilled
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import FenceRecord
 from reconciler.decide.servers.membership import Standing, named_in_slot, standing, unreadable
+from reconciler.decide.servers.pause import (
+    pause_of,
+)
 from reconciler.decide.snapshot import Snapshot, Stored
 
 MOST_TRIES = 5
@@ -43,6 +46,8 @@ def plan_power_on(snapshot: Snapshot, keys: Keys, asked_off: list[str], room: in
             continue
         if named_in_slot(snapshot, server):
             continue  # it is being switched off right now
+        if pause_of(snapshot) is not None and not drilled(snapshot, server):
+            continue  # somebody may have their hands in it
         again_at = _again_at(stored)
         end = _end(snapshot, server, stored, asked_off)
         if end is None and snapshot.now < again_at:

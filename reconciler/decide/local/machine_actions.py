@@ -10,7 +10,9 @@ from enum import StrEnum
 from reconciler.decide.actions import ActOnMachine, Effect, ForgetMachineActions
 from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.records import CauseCode, OperationKind, OperationPhase, Wanted
+from reconciler.decide.records.maintenance import pause_words
 from reconciler.decide.servers.membership import Standing, session_proven, standing
+from reconciler.decide.servers.pause import pause_on
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import is_recent
 from specs.group import Group
@@ -40,6 +42,8 @@ def machine_obstacle(snapshot: Snapshot) -> str:
     """Explain why this server must not act on itself for a monitor or a group; "" if it may."""
     if not session_proven(snapshot):
         return "final actions need the store, and it has not confirmed this server's session"
+    if (pause := pause_on(snapshot, snapshot.me)) is not None:
+        return pause_words(pause)
     return needed_here(snapshot) or limit_reached(snapshot)
 
 

@@ -15,6 +15,8 @@ from reconciler.decide.operations.steps import open_operations
 from reconciler.decide.ownership.placement import Placing, candidates, choose
 from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.records import MonitorState, MonitorStatus, Phase
+from reconciler.decide.records.maintenance import Pause, pause_words
+from reconciler.decide.servers.pause import pause_of, pause_of_group
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import is_recent
 from specs.monitor import MonitorSpec
@@ -142,17 +144,26 @@ def groups_of(snapshot: Snapshot, spec: MonitorSpec) -> tuple[str, ...]:
     return (name,) if name in mine else ()
 
 
+def pause_before(snapshot: Snapshot, spec: MonitorSpec, monitor: str) -> Pause | None:
+    """Return the pause that withholds this monitor's recovery here."""
+    of_groups = (pause_of_group(snapshot, group) for group in groups_of(snapshot, spec))
+    return pause_of(snapshot, f"monitor/{monitor}") or next(filter(None, of_groups), None)
+
+
 def obstacles_to(
     snapshot: Snapshot,
     spec: MonitorSpec,
     *,
     restarts_left: bool = True,
     final_wall: float | None = None,
+    monitor: str = "",
 ) -> dict[Step, Obstacle]:
     """Explain for each step why it cannot be taken now; steps that can be taken are left out.
     `restarts_left`: the group's own `restarts` allow one more on this server. `final_wall`: when
     this monitor took its final action here last."""
     groups = groups_of(snapshot, spec)
+    if (pause := pause_before(snapshot, spec, monitor)) is not None:
+        return dict.fromkeys(Step, Obstacle(pause_words(pause), passes=True))
     if not groups and spec.target != "server":
         return dict.fromkeys(Step, Obstacle("the target does not run on this server", passes=True))
     found: dict[Step, Obstacle] = {}

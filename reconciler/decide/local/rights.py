@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from reconciler.decide.actions import Effect, LocalWant, Reason, ResetSelf, Want, Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.local.machine_actions import needed_here, plan_machine
+from reconciler.decide.local.paused import confirm_pauses
 from reconciler.decide.ownership.migration import hand_over
 from reconciler.decide.ownership.retry import resets_in_an_hour
 from reconciler.decide.records import (
@@ -21,6 +22,7 @@ from reconciler.decide.records import (
     Phase,
     Release,
 )
+from reconciler.decide.records.maintenance import pause_words
 from reconciler.decide.servers.agent_hold import plan_own_hold
 from reconciler.decide.servers.expiry import STOP, broken_terms
 from reconciler.decide.servers.membership import (
@@ -30,6 +32,7 @@ from reconciler.decide.servers.membership import (
     session_proven,
     unreadable,
 )
+from reconciler.decide.servers.pause import pause_of_group, pause_on
 from reconciler.decide.servers.store_life import RESTORED, doubt, first_epoch
 from reconciler.decide.snapshot import LocalGroup, Snapshot
 
@@ -139,6 +142,7 @@ def plan_local(snapshot: Snapshot, keys: Keys) -> LocalPlan:
     effects.extend(plan_machine(snapshot))
     held, stretched = plan_own_hold(snapshot, keys)
     releases.extend(held)
+    releases.extend(confirm_pauses(snapshot, keys))
     effects.extend(stretched)
     if snapshot.peers.condemned:
         effects.append(ResetSelf("this server was fenced by a poison pill"))
@@ -166,6 +170,8 @@ def why_no_reset(snapshot: Snapshot, group: str, local: LocalGroup) -> str:
     """
     if not _is_owner(snapshot, group):
         return ""
+    if (pause := pause_on(snapshot, snapshot.me)) is not None:
+        return pause_words(pause)
     if local.stuck_untried:
         return "the resources that cannot be stopped have never run"
     if resets_in_an_hour(snapshot, group, local.epoch) >= RESETS_AN_HOUR:
@@ -248,20 +254,23 @@ def _do_owned(
         return LocalWant(Want.RELEASE, epoch, RESTARTED)
     if proven_off(snapshot, snapshot.me, snapshot.boot_id):
         return LocalWant(Want.STOP, epoch, Cause("this server has been fenced"))
-    if local is not None and local.epoch == epoch and local.failure:
+    paused = pause_of_group(snapshot, group) is not None
+    dropped = snapshot.dropped_epochs.get(group, 0) >= epoch
+    if local is not None and local.epoch == epoch and local.failure and (dropped or not paused):
         return LocalWant(Want.RELEASE, epoch, Cause.failed(local.failure))
     # What stands still serves nobody, and goes on before it is stopped in order; until D at most.
     frozen = group in snapshot.peers.frozen
-    dropped = snapshot.dropped_epochs.get(group, 0) >= epoch
     if dropped or (record.releasing and not frozen):
         cause, to = record.because.or_else("released"), record.migrates_to
         return LocalWant(Want.RELEASE, epoch, cause, migrate_to=to)
-    if is_isolated(snapshot):
+    # A hold keeps the pulse from ending what runs under `keep`; with a pause the agent waits, too.
+    is_held = record.on_store_loss != STOP and snapshot.now < snapshot.peers.stretched_until
+    if is_isolated(snapshot) and not (paused and is_held):
         return LocalWant(Want.STOP, epoch, Cause("this server is isolated from the cluster"))
     if record.on_store_loss == STOP and is_unproven(snapshot) and not frozen:
         lost = Cause("the store is unreachable, and the group must not run without it")
         return LocalWant(Want.STOP, epoch, lost)
-    return LocalWant(Want.RUN, epoch, record.because, record.stopped_resources)
+    return LocalWant(Want.RUN, epoch, record.because, record.stopped_resources, paused=paused)
 
 
 def _release(

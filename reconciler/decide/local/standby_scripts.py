@@ -5,6 +5,7 @@ They have no influence on the group: they follow what the owner reports, and nob
 
 from reconciler.decide.records import Phase
 from reconciler.decide.servers.membership import Standing, standing
+from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.snapshot import Snapshot
 
 STANDBY_START, STANDBY_STOP = "standby-start", "standby-stop"
@@ -15,6 +16,8 @@ def standby_action(snapshot: Snapshot, group: str) -> tuple[str, int] | None:
     nothing is due: the group is ours, is starting, or its state is unknown."""
     stored = snapshot.ownerships.get(group)
     if stored is None or snapshot.me not in snapshot.specs.servers_of(group):
+        return None
+    if pause_of_group(snapshot, group) is not None:
         return None
     record = stored.record
     if record.owner is None:

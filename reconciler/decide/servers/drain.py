@@ -1,13 +1,15 @@
 """Servers that take no groups: drained by an operator, or being shut down in order.
 
-A cordon is kept in the store, not in specs, and ends by `undrain`, or with the boot that it is for.
+A cordon is kept in the store, not in specs, and ends by `undrain`, with the boot that it is for, or
+at its time (`maintenance.way_back`).
 """
 
 from reconciler.decide.actions import Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Cordon, Operation
+from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind, drain_end_words
 from reconciler.decide.servers.membership import session_of, unreadable
-from reconciler.decide.snapshot import Snapshot, Stored
+from reconciler.decide.snapshot import Snapshot
 
 
 def cordon_of(snapshot: Snapshot, server: str) -> Cordon | None:
@@ -60,6 +62,9 @@ def plan_cordon(snapshot: Snapshot, keys: Keys, operation: Operation) -> Write |
         requester=operation.requester,
         why=operation.why,
         since_wall=snapshot.wall,
+        groups=tuple(groups_on(snapshot, server)),
+        until_wall=snapshot.wall + operation.for_s if operation.for_s else 0.0,
+        move_back=operation.move_back,
     )
     if stored is not None:
         record = _joined(stored.record, record)
@@ -70,9 +75,12 @@ def plan_cordon(snapshot: Snapshot, keys: Keys, operation: Operation) -> Write |
 
 def _joined(there: Cordon, new: Cordon) -> Cordon:
     """Combine two cordons: a drained server stays drained when it reboots, and its reboot is no
-    crash."""
+    crash. Of two drains the later one says when and how they end."""
+    if not there.boot_id and not new.boot_id:
+        end = {"until_wall": new.until_wall, "move_back": new.move_back, "procedure": ""}
+        return there.model_copy(update=end)
     if not there.boot_id:
-        return there.model_copy(update={"last_boot": new.boot_id or there.last_boot})
+        return there.model_copy(update={"last_boot": new.boot_id})
     if not new.boot_id:
         return new.model_copy(update={"last_boot": there.boot_id})
     return there if there.boot_id == new.boot_id else new
@@ -83,7 +91,9 @@ def drain_result(snapshot: Snapshot, server: str) -> tuple[bool, str] | None:
     left = groups_on(snapshot, server)
     session = session_of(snapshot, server)
     if not left:
-        return True, f"{server} runs no groups and takes none"
+        cordon = cordon_of(snapshot, server)
+        end = drain_end_words(cordon) if cordon else ""
+        return True, f"{server} runs no groups and takes none{end}"
     if session is None:
         return False, f"{server} has no session and still owns {', '.join(left)}"
     verdicts = [snapshot.verdicts.get(name) for name in left]
@@ -103,5 +113,24 @@ def end_of_cordons(snapshot: Snapshot, keys: Keys) -> list[Write]:
     ]
 
 
-def undrain_write(keys: Keys, server: str, stored: Stored[Cordon] | None) -> Write | None:
-    return Write(keys.cordon(server), None, stored.mod_revision) if stored else None
+def plan_undrain(snapshot: Snapshot, keys: Keys, operation: Operation) -> tuple[Write | None, str]:
+    """Return the write that ends a drain, and the sentence for it. If groups are to go back, the
+    time of the drain is set to be over, which takes them back."""
+    server = operation.target.removeprefix("server/")
+    stored = snapshot.cordons.get(server)
+    if stored is None:
+        return None, f"{server} was not drained"
+    cordon, text = stored.record, f"{server} takes groups again"
+    if not (cordon.groups and (operation.move_back or cordon.move_back)):
+        return Write(keys.cordon(server), None, stored.mod_revision), text
+    end = {"until_wall": snapshot.wall, "move_back": True, "last_boot": "", "who": operation.who}
+    write = Write(keys.cordon(server), cordon.model_copy(update=end), stored.mod_revision)
+    return write, f"{text}, and gets back {', '.join(cordon.groups)} as soon as it can"
+
+
+def awaits_update(snapshot: Snapshot, server: str) -> bool:
+    """Return whether an update is going to drain this server: a group would have to move again."""
+    stored = snapshot.procedures.get(CLUSTER)
+    if stored is None or stored.record.kind is not ProcedureKind.UPDATE:
+        return False
+    return stored.record.is_open and server in stored.record.remaining

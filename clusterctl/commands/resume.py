@@ -1,0 +1,109 @@
+"""`resume`: says what the end of a pause would do, and ends it."""
+
+import asyncio
+import json
+import sys
+from dataclasses import replace
+
+import click
+
+from clusterctl.cluster_state import read_cluster_state
+from clusterctl.connection import CliContext, connected
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
+from clusterctl.global_options import ClusterCommand, output_option
+from clusterctl.maintenance.forecast import after_pause
+from clusterctl.maintenance.options import dry_run_option, paused_ref
+from clusterctl.maintenance.records import AGENTS, change, effective, snapshot_of, until
+from clusterctl.operations import require, who
+from clusterctl.render.table import clean
+from clusterctl.views.maintenance import pause_json
+from reconciler.decide.records.maintenance import (
+    CLUSTER,
+    Pause,
+    pause_name,
+    pause_words,
+    resume_command,
+)
+from reconciler.spec_revisions import UnknownRevision
+
+ENDS_WITHIN_S = 30.0
+
+
+@click.command(cls=ClusterCommand)
+@click.argument("target", default=CLUSTER, metavar="[cluster|group/NAME|monitor/NAME]")
+@click.option("-y", "--yes", is_flag=True, help="Resume although the cluster will then act.")
+@dry_run_option
+@output_option("text", "json")
+@click.pass_obj
+def command(cli: CliContext, target: str, yes: bool, dry_run: bool, output: str) -> ExitCode:
+    """Say what the cluster would do after the pause, and end the pause.
+
+    If it would start, stop, move or fence anything, this asks first. With --dry-run the exit code
+    is 1 then.
+    """
+    ref = paused_ref(target)
+    target = ref.short if ref else CLUSTER
+    pause, actions, others = asyncio.run(_look(cli, target))
+
+    def say(text: str) -> None:
+        click.echo(cli.style.plain(text), err=output == "json")
+
+    if pause is None:
+        say(f"{target} has no pause of its own" if others else f"{target} is not paused")
+    else:
+        say("after the pause:" if actions else "nothing will be started, stopped, moved or fenced")
+    for action in actions:
+        say(f"  {clean(action)}")
+    if pause is not None and not dry_run:
+        if actions and not yes and not (sys.stdin.isatty() and click.confirm("Resume?", err=True)):
+            text = "refused: the cluster would act, so the pause goes on"
+            raise Failure(text, ExitCode.REFUSED, f"{resume_command(pause)} --yes")
+        asyncio.run(_end(cli, pause))
+        say(cli.style.mark("done", f"{target} is resumed"))
+    for other in others:
+        say(clean(f"{pause_words(other)}; next: {resume_command(other)}"))
+    if output == "json":
+        shown = {"target": target, "resumed": pause is not None and not dry_run, "actions": actions}
+        click.echo(json.dumps({**shown, "otherPauses": [pause_json(one) for one in others]}))
+    return ExitCode.DIFFERENT if dry_run and actions else ExitCode.DONE
+
+
+async def _look(cli: CliContext, target: str) -> tuple[Pause | None, list[str], list[Pause]]:
+    """Return the target's pause, what its end would do, and the other pauses."""
+    async with connected(cli) as connection:
+        cluster, name = await read_cluster_state(connection), pause_name(target)
+        records = cluster.records
+        others = [pause for key, pause in sorted(records.pauses.items()) if key != name]
+        if connection.keys.pause(name) in records.unreadable:
+            return Pause(target=target), ["unknown: the pause cannot be read"], others
+        if (pause := records.pauses.get(name)) is None:
+            if (ref := paused_ref(target)) is not None:
+                await require(connection, ref)
+            return None, [], others
+        specs = earlier = effective(cli, cluster.stored)
+        unknown = []
+        try:
+            if pause.revision != cluster.revision:
+                earlier = effective(cli, await connection.repository.read(pause.revision))
+        except UnknownRevision:
+            unknown = [f"resources that have changed since revision {pause.revision} restart"]
+        paused = await snapshot_of(connection, specs, records)
+    resumed = replace(paused, pauses={k: one for k, one in paused.pauses.items() if k != name})
+    return pause, [*after_pause(records, paused, resumed, earlier), *unknown], others
+
+
+async def _end(cli: CliContext, seen: Pause) -> None:
+    name = pause_name(seen.target)
+
+    def ended(old: Pause | None) -> Pause:
+        if old is not None and (old.who, old.why, old.for_s) != (seen.who, seen.why, seen.for_s):
+            text = f"conflict: meanwhile {clean(pause_words(old))}"
+            raise Failure(text, ExitCode.CONFLICT, "clusterctl status")
+        return (old or seen).model_copy(update={"resumed_by": who()})
+
+    async with connected(cli) as connection:
+        await change(connection, connection.keys.pause(name), Pause, ended)
+        cluster = await until(connection, lambda now: name not in now.records.pauses, ENDS_WITHIN_S)
+    if name in cluster.records.pauses:
+        raise Failure("the pause ends as soon as a server coordinates", ExitCode.TIMEOUT, AGENTS)

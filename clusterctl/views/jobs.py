@@ -1,0 +1,68 @@
+"""Shows jobs: the last run of each, and the next."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from clusterctl.views.group import iso
+from clusterctl.views.stored import StoredRecords
+from reconciler.decide.records.jobs import JobRecord, JobRun, RunOutcome
+from reconciler.decide.wall_time import CLOCK_SKEW_S, date_and_time
+
+
+def last_run(job: JobRecord, records: StoredRecords) -> JobRun | None:
+    """Return the last run. One whose job was stopped does not run, whatever its record says."""
+    run, owned = job.last, records.groups.get(job.group)
+    if run is None or run.outcome is not RunOutcome.RUNNING:
+        return run
+    is_owned = owned is not None and (owned.owner, owned.epoch) == (run.server, run.epoch)
+    if owned is not None and is_owned and job.resource not in owned.stopped_resources:
+        return run
+    return run.model_copy(update={"outcome": RunOutcome.INTERRUPTED, "reason": "it was stopped"})
+
+
+def job_json(job: JobRecord, records: StoredRecords) -> dict[str, Any]:
+    run = last_run(job, records)
+    return {
+        "name": job.resource,
+        "group": job.group,
+        "schedule": job.schedule,
+        "next": iso(job.next_wall),
+        "missed": job.missed,
+        "lastRun": _run_json(run) if run else None,
+    }
+
+
+def _run_json(run: JobRun) -> dict[str, Any]:
+    return {
+        "tick": iso(run.tick_wall),
+        "server": run.server,
+        "started": iso(run.started_wall),
+        "ended": iso(run.ended_wall),
+        "outcome": run.outcome.value,
+        "exitCode": run.exit_code,
+        "reason": run.reason,
+        "output": run.output,
+    }
+
+
+def job_notes(records: StoredRecords, wall: float) -> Iterator[tuple[str, str, str]]:
+    """Yield (object, sentence, next command) for each job that did not do its work."""
+    for name, job in sorted(records.jobs.items()):
+        if text := _problem(job, last_run(job, records), wall):
+            yield f"resource/{name}", text, f"clusterctl describe resource/{name}"
+
+
+def _problem(job: JobRecord, run: JobRun | None, wall: float) -> str:
+    if job.through_wall > wall + CLOCK_SKEW_S:
+        text = (
+            f"a clock that was ahead has used up its ticks until {date_and_time(job.through_wall)}"
+        )
+        return f"{text}; to begin anew, give the job another name"
+    if job.missed:
+        return f"skipped since its last run: {job.missed} tick{'s' * (job.missed > 1)}"
+    if run is None:
+        return ""
+    name = f"its run of {date_and_time(run.tick_wall)} on {run.server}"
+    if run.outcome is RunOutcome.RUNNING and 0 < job.next_wall < wall - CLOCK_SKEW_S:
+        return f"{name} still goes on, and holds up the next one"
+    return f"{name} did not succeed: {run.reason}" if run.reason else ""

@@ -1,0 +1,142 @@
+"""Describes pauses, ways back, and the update, reboot or shutdown in progress."""
+
+from collections.abc import Iterator
+from typing import Any
+
+from clusterctl.views.group import iso
+from clusterctl.views.stored import StoredRecords
+from reconciler.decide.records.maintenance import (
+    CLUSTER,
+    FEATURE,
+    Pause,
+    Procedure,
+    ProcedureKind,
+    ProcedureState,
+    ProcedureStep,
+    pause_name,
+    pause_words,
+    resume_command,
+)
+
+_STEPS = {
+    ProcedureStep.CHECK: "checking the cluster",
+    ProcedureStep.STOP: "stopping the groups",
+    ProcedureStep.DRAIN: "draining",
+    ProcedureStep.COMMAND: "running the command",
+    ProcedureStep.QUORUM: "checking that the others can do without it",
+    ProcedureStep.POWER: "powering off",
+    ProcedureStep.VERIFY: "checking that it is well",
+}
+_STATES = {
+    ProcedureState.RUNNING: "is under way",
+    ProcedureState.HALTED: "has halted",
+    ProcedureState.CANCELLING: "is being cancelled",
+    ProcedureState.CANCELLED: "was cancelled",
+    ProcedureState.FAILED: "has failed",
+    ProcedureState.DONE: "is done",
+}
+
+
+def older_agents(records: StoredRecords) -> list[str]:
+    """Return the servers whose agents know nothing of maintenance."""
+    return sorted(name for name, one in records.sessions.items() if FEATURE not in one.features)
+
+
+def pause_for(records: StoredRecords, *targets: str) -> Pause | None:
+    """Return the pause of the cluster, or else of the first of these targets that has one."""
+    found = (records.pauses.get(pause_name(target)) for target in (CLUSTER, *targets))
+    return next(filter(None, found), None)
+
+
+def paused_mark(records: StoredRecords, target: str) -> str:
+    """Return what follows the state of a paused object in a table."""
+    return " (paused)" if pause_for(records, target) else ""
+
+
+def pause_json(pause: Pause) -> dict[str, Any]:
+    return {
+        "target": pause.target,
+        "until": iso(pause.until_wall),
+        "who": pause.who,
+        "why": pause.why,
+        "confirmedBy": sorted(pause.confirmed),
+    }
+
+
+def procedure_json(procedure: Procedure) -> dict[str, Any]:
+    return {
+        "kind": procedure.kind.value,
+        "state": procedure.state.value,
+        "step": procedure.step.value,
+        "since": iso(procedure.step_wall),
+        "server": procedure.server or None,
+        "done": list(procedure.done),
+        "remaining": list(procedure.remaining),
+        "reason": procedure.reason,
+        "output": procedure.result.output if procedure.result else "",
+        "who": procedure.who,
+        "why": procedure.why,
+    }
+
+
+def maintenance_json(records: StoredRecords) -> dict[str, Any]:
+    """Return the fields of `status -o json`."""
+    procedure = records.procedures.get(CLUSTER)
+    return {
+        "pauses": [pause_json(pause) for _, pause in sorted(records.pauses.items())],
+        "procedure": procedure_json(procedure) if procedure else None,
+    }
+
+
+def step_words(procedure: Procedure) -> str:
+    reboots = procedure.step is ProcedureStep.POWER and procedure.reboot
+    text = "rebooting" if reboots else _STEPS[procedure.step]
+    return f"{procedure.server}: {text}" if procedure.server else text
+
+
+def procedure_words(procedure: Procedure) -> str:
+    """Return a sentence about how far the procedure is."""
+    text = f"the {procedure.kind} by {procedure.who} {_STATES[procedure.state]}"
+    if procedure.kind is ProcedureKind.UPDATE:
+        text += f" ({len(procedure.done)} of {len(procedure.servers)} servers)"
+    if procedure.state is ProcedureState.RUNNING:
+        return f"{text}: {procedure.reason or step_words(procedure)}"
+    is_changed = procedure.step not in (ProcedureStep.CHECK, ProcedureStep.DRAIN)
+    if procedure.state is ProcedureState.CANCELLED and procedure.server and is_changed:
+        return f"{text}; {procedure.server} was left drained"
+    return f"{text}: {procedure.reason}" if procedure.reason else text
+
+
+def next_for(procedure: Procedure) -> str:
+    """Return the command that helps with a procedure which is not done."""
+    is_halted = procedure.state is ProcedureState.HALTED
+    if procedure.kind is ProcedureKind.UPDATE:
+        return "clusterctl update resume" if is_halted else "clusterctl update status"
+    return "clusterctl cluster shutdown --resume" if is_halted else "clusterctl status"
+
+
+def pause_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
+    """Yield (object, sentence, next command) for each pause, and for agents that pass over it."""
+    for _, pause in sorted(records.pauses.items()):
+        yield pause.target, pause_words(pause), resume_command(pause)
+    for server in older_agents(records) if records.pauses else ():
+        yield f"server/{server}", "its agent is too old to obey a pause", "clusterctl agent status"
+
+
+def maintenance_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
+    """Yield (object, sentence, next command) for all maintenance that has not ended."""
+    yield from pause_notes(records)
+    procedure = records.procedures.get(CLUSTER)
+    if procedure is not None:
+        cordon = records.cordons.get(procedure.server)
+        if procedure.is_open:
+            yield CLUSTER, procedure_words(procedure), next_for(procedure)
+            return
+        if procedure.reason and cordon is not None and cordon.procedure == procedure.id:
+            yield f"server/{procedure.server}", procedure_words(procedure), ""
+    for group, way in sorted(records.returns.items()):
+        if way.start:
+            text = f"starts again on {way.server} when the servers are back"
+            yield f"group/{group}", text, "clusterctl barrier bypass"
+        else:
+            yield f"group/{group}", f"goes back to {way.server} as soon as that can run it", ""

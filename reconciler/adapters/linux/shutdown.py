@@ -1,0 +1,28 @@
+"""Shuts this server down in order, because an operator asked for it."""
+
+from pathlib import Path
+
+from reconciler.adapters.linux.command import failed, run
+from reconciler.ports.host import HostError
+from reconciler.ports.machine import Machine, ResetRefused
+
+TIMEOUT_S = 120.0
+_SYSTEMD = Path("/run/systemd/system")
+
+
+async def shut_down(machine: Machine, reboot: bool) -> None:
+    """Ask systemd for it. Without systemd, write all data out and end the machine.
+
+    Raises `HostError`.
+    """
+    has_systemd = _SYSTEMD.is_dir()  # noqa: ASYNC240 - /run is in memory
+    command = ("systemctl", "reboot" if reboot else "poweroff") if has_systemd else ("sync",)
+    code, output = await run(command, TIMEOUT_S)
+    if code > 0:  # the shutdown itself may end it by a signal
+        raise failed(f"{' '.join(command)} exited with code {code}", output)
+    if has_systemd:
+        return
+    try:
+        await (machine.reset if reboot else machine.power_off)("an operator asked for it")
+    except ResetRefused as error:
+        raise HostError(str(error)) from error

@@ -1,0 +1,42 @@
+"""Tells this server when to run the command of an update, and when to reboot or power off.
+
+Invariant: it does so only in the boot that was drained for it, while no group runs here.
+"""
+
+from reconciler.decide.records import Phase
+from reconciler.decide.records.maintenance import (
+    CLUSTER,
+    Procedure,
+    ProcedureState,
+    ProcedureStep,
+)
+from reconciler.decide.servers.drain import groups_on, is_leaving
+from reconciler.decide.servers.membership import session_proven
+from reconciler.decide.servers.pause import pause_of
+from reconciler.decide.servers.store_life import doubt, generation
+from reconciler.decide.snapshot import Snapshot, Stored
+
+
+def own_turn(snapshot: Snapshot) -> Stored[Procedure] | None:
+    """Return the procedure if its present step is for this boot to take, or to report on."""
+    stored = snapshot.procedures.get(CLUSTER)
+    if stored is None or doubt(snapshot) is not None:
+        return None
+    procedure = stored.record
+    is_mine = procedure.boots.get(snapshot.me) == snapshot.boot_id
+    is_due = procedure.step in (ProcedureStep.COMMAND, ProcedureStep.POWER)
+    return stored if is_mine and is_due and procedure.is_open and not procedure.result else None
+
+
+def may_begin(snapshot: Snapshot, procedure: Procedure) -> bool:
+    """Return whether this server may begin its step now."""
+    me = snapshot.me
+    runs = any(local.phase is not Phase.OFFLINE for local in snapshot.local_groups.values())
+    return (
+        procedure.state is ProcedureState.RUNNING
+        and procedure.generation == generation(snapshot)
+        and session_proven(snapshot)
+        and is_leaving(snapshot, me)
+        and not (runs or groups_on(snapshot, me))
+        and pause_of(snapshot) is None
+    )

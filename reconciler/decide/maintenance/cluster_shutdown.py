@@ -1,0 +1,121 @@
+"""Shuts the whole cluster down: CHECK -> STOP -> DRAIN -> POWER.
+
+Groups stop while all servers still run, so nothing fails over and both sides of each mirrored disk
+end equal. Each group gets a way back, which starts it after the next cold start.
+
+Invariant: no server ends itself before every group is released.
+"""
+
+from collections.abc import Iterator
+
+from reconciler.decide.actions import Write
+from reconciler.decide.maintenance.progress import Progress
+from reconciler.decide.maintenance.requests import AT_ONCE, request, requested_groups
+from reconciler.decide.mirrors.hybrid import followed
+from reconciler.decide.ownership.waits import runs
+from reconciler.decide.records import OperationKind, Wanted
+from reconciler.decide.records.maintenance import (
+    ProcedureState,
+    ProcedureStep,
+    WayBack,
+    pause_words,
+)
+from reconciler.decide.servers.drain import groups_on
+from reconciler.decide.servers.membership import Standing, standing
+from reconciler.decide.servers.pause import pause_on
+from reconciler.decide.snapshot import Snapshot
+
+
+def plan_shutdown(progress: Progress) -> list[Write]:
+    """Return the next step of the procedure."""
+    procedure = progress.procedure
+    is_back = sum(map(progress.has_rebooted, procedure.boots)) * 2 > len(procedure.boots)
+    if is_back:  # also if it had halted, and somebody pulled the plugs
+        return progress.end(ProcedureState.DONE)
+    if procedure.state is ProcedureState.CANCELLING:
+        freed = [write for server in procedure.boots for write in progress.undrain(server)]
+        return freed[:AT_ONCE] or progress.end(ProcedureState.CANCELLED)
+    if procedure.state is ProcedureState.HALTED:
+        return []
+    steps = {ProcedureStep.STOP: _stop, ProcedureStep.DRAIN: _drain, ProcedureStep.POWER: _power}
+    return progress.before_any_step() or steps.get(procedure.step, _check)(progress)
+
+
+def doubts_before_shutdown(snapshot: Snapshot) -> Iterator[str]:
+    """Yield why not every group could be stopped in order."""
+    for server in sorted(snapshot.specs.servers):
+        if (pause := pause_on(snapshot, server)) is not None:
+            yield pause_words(pause)
+        owned = [group for group in groups_on(snapshot, server) if runs(snapshot, group)]
+        if owned and (where := standing(snapshot, server)) is not Standing.ONLINE:
+            yield f"{server} owns group {owned[0]} and is {where.value}"
+
+
+def next_to_stop(snapshot: Snapshot, running: set[str]) -> list[str]:
+    """Return the running groups that need not wait for another one. `stopAfter` counts first, then
+    the reverse of `after`."""
+    specs = {name: snapshot.specs.groups[name].spec for name in running}
+    free = {g for g in running if not any(e.group in running for e in specs[g].stop_after)}
+    needed = {entry.group for spec in specs.values() for entry in spec.after}
+    return sorted((free - needed) or free or running)
+
+
+def running_groups(snapshot: Snapshot) -> set[str]:
+    return {g for g in snapshot.specs.groups if runs(snapshot, g) and not followed(snapshot, g)}
+
+
+def _check(progress: Progress) -> list[Write]:
+    if doubt := next(doubts_before_shutdown(progress.snapshot), ""):
+        return progress.wait(doubt)
+    return progress.go(ProcedureStep.STOP, boots=progress.boots_of(progress.procedure.servers))
+
+
+def _stop(progress: Progress) -> list[Write]:
+    snapshot = progress.snapshot
+    if doubt := next(doubts_before_shutdown(snapshot), ""):
+        return progress.wait(doubt)
+    running = running_groups(snapshot)
+    if not running:
+        boots = progress.boots_of(progress.procedure.servers)
+        return progress.go(ProcedureStep.DRAIN, boots=boots)
+    due, requested = next_to_stop(snapshot, running), requested_groups(snapshot)
+    wanted = (g for g in due if snapshot.ownerships[g].record.wanted is Wanted.ONLINE)
+    new = [group for group in wanted if group not in requested][:AT_ONCE]
+    writes = [write for group in new for write in _stop_until_cold_start(progress, group)]
+    return progress.guarded(writes) or progress.wait(f"group {due[0]} has not stopped yet")
+
+
+def _stop_until_cold_start(progress: Progress, group: str) -> list[Write]:
+    snapshot, keys, who = progress.snapshot, progress.keys, progress.procedure.who
+    owned, earlier = snapshot.ownerships[group].record, snapshot.returns.get(group)
+    way = WayBack(group=group, server=owned.owner or "", epoch=owned.epoch, start=True, who=who)
+    asked = {"who": who, "why": "shutdown of the cluster", "preempt": True}
+    return [
+        request(snapshot, keys, OperationKind.STOP, group, **asked),
+        Write(keys.way_back(group), way, earlier.mod_revision if earlier else 0),
+    ]
+
+
+def _drain(progress: Progress) -> list[Write]:
+    """Mark every server as shutting down, so that none is fenced, and none gets a group."""
+    servers = sorted(progress.procedure.boots)
+    if any(map(progress.has_rebooted, servers)):
+        return progress.go(ProcedureStep.STOP)
+    drains = [w for s in servers for w in progress.drain(s, ending=True, this_boot=True)]
+    if drains:
+        return progress.guarded(drains[:AT_ONCE])
+    for server in servers:
+        if left := groups_on(progress.snapshot, server):
+            return progress.wait(f"group {left[0]} has not stopped yet")
+    return progress.go(ProcedureStep.POWER)
+
+
+def _power(progress: Progress) -> list[Write]:
+    procedure = progress.procedure
+    if procedure.result is not None:
+        return progress.halt(procedure.result.problem)
+    if late := sorted(set(procedure.boots) - set(procedure.begun)):
+        return progress.wait(f"the agent of {late[0]} has not confirmed yet")
+    if any(map(progress.has_rebooted, procedure.boots)):
+        return []  # the cold start has begun, maybe days later
+    return progress.wait("the servers still run")

@@ -1,0 +1,101 @@
+"""Finds reasons not to take a server out now. Each function yields sentences, the worst first."""
+
+from collections.abc import Iterable, Iterator
+
+from reconciler.decide.mirrors.eligibility import missing_copies
+from reconciler.decide.mirrors.hybrid import followed
+from reconciler.decide.ownership.placement import Placing, candidates
+from reconciler.decide.ownership.readiness import lacking
+from reconciler.decide.ownership.relations import online_on
+from reconciler.decide.records import MonitorState, Wanted
+from reconciler.decide.servers.drain import groups_on
+from reconciler.decide.servers.membership import Standing, slot_open, standing
+from reconciler.decide.servers.pause import pause_of
+from reconciler.decide.snapshot import Snapshot
+
+_UNWELL = (MonitorState.SUSPECT, MonitorState.FAULTY, MonitorState.PARKED)
+
+
+def about_servers(snapshot: Snapshot, servers: Iterable[str]) -> Iterator[str]:
+    """Yield what is wrong with these servers, their members of the store, and their monitors."""
+    for server in servers:
+        if (where := standing(snapshot, server)) is not Standing.ONLINE:
+            yield f"{server} is {where.value}"
+        if any(m.server == server and m.answered_at is None for m in snapshot.store_members):
+            yield f"the store member on {server} does not answer"
+        for monitor in sorted(snapshot.specs.monitors):
+            status = snapshot.monitor_status.get((server, monitor))
+            if status and status.state in _UNWELL and not pause_of(snapshot, f"monitor/{monitor}"):
+                yield f"monitor {monitor} is {status.state.value} on {server}: {status.reason}"
+
+
+def about_readiness(snapshot: Snapshot, server: str) -> Iterator[str]:
+    """Yield why the server could not take over a group that is wanted online."""
+    said, session = snapshot.readiness.get(server), snapshot.sessions.get(server)
+    if said is not None and session is not None and said.boot_id != session.record.boot_id:
+        yield f"{server} has not said yet whether it is ready"
+    for group in _wanted(snapshot, snapshot.specs.groups):
+        if server not in snapshot.specs.servers_of(group):
+            continue
+        if (lack := lacking(snapshot, group).get(server)) is not None:
+            yield f"{server} is not ready for group {group}: {lack}"
+
+
+def about_copies(snapshot: Snapshot) -> Iterator[str]:
+    """Yield which mirrored disks have not caught up."""
+    for group in _wanted(snapshot, snapshot.specs.groups):
+        behind = missing_copies(snapshot, group, snapshot.specs.servers_of(group))
+        yield from (f"{server} lacks data of {missing}" for server, missing in behind.items())
+
+
+def about_groups(snapshot: Snapshot, groups: Iterable[str]) -> Iterator[str]:
+    """Yield which of these groups are wanted online, and do not run whole."""
+    for group in _wanted(snapshot, groups):
+        server = online_on(snapshot, group)
+        if server is None or snapshot.ownerships[group].record.releasing:
+            yield f"group {group} is not online"
+        elif retries := snapshot.group_status[server, group].retries:
+            yield f"resource {retries[0].resource} cannot start: {retries[0].reason}"
+
+
+def about_quorum(snapshot: Snapshot, server: str) -> Iterator[str]:
+    """Yield why the other servers could not go on without this one."""
+    if slot_open(snapshot):
+        yield "a server is being fenced"
+    members, servers = snapshot.store_members, snapshot.specs.servers
+    answering = sum(m.server != server and m.answered_at is not None for m in members)
+    if answering * 2 <= len(members):
+        yield f"the store would lose its quorum without {server} (others that answer: {answering})"
+    online = sum(name != server and standing(snapshot, name) is Standing.ONLINE for name in servers)
+    if online * 2 <= len(servers):
+        yield f"the other servers would be no majority without {server} (online: {online})"
+
+
+def about_moves(snapshot: Snapshot, server: str) -> Iterator[str]:
+    """Yield which groups of the server have nowhere to go."""
+    for group in leading_groups(snapshot, server):
+        if not destinations(snapshot, group, server):
+            yield f"no other server can run group {group}; --stop-groups would stop it meanwhile"
+
+
+def leading_groups(snapshot: Snapshot, server: str) -> list[str]:
+    """Return the server's groups without those that go where another one makes them go."""
+    here = [group for group in groups_on(snapshot, server) if group in snapshot.specs.groups]
+    leaders = snapshot.specs.relations.leader
+    return [g for g in here if not followed(snapshot, g) and leaders.get(g) not in here]
+
+
+def destinations(snapshot: Snapshot, group: str, server: str) -> set[str]:
+    """Return the servers that are ready to take the group when this one is drained."""
+    verdict = snapshot.verdicts.get(group)
+    placing = Placing(previous=server, failures=verdict.record.failures if verdict else ())
+    fit = {found.server for found in candidates(snapshot, group, placing) if found.eligible}
+    return fit - {server, *lacking(snapshot, group)}
+
+
+def _wanted(snapshot: Snapshot, groups: Iterable[str]) -> Iterator[str]:
+    for group in sorted(groups):
+        owned = snapshot.ownerships.get(group)
+        is_own = group in snapshot.specs.groups and not followed(snapshot, group)
+        if is_own and owned is not None and owned.record.wanted is Wanted.ONLINE:
+            yield group

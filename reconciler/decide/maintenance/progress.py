@@ -1,0 +1,128 @@
+"""Moves a procedure on: it takes its next step, waits, halts or ends, and drains its servers."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from typing import Any
+
+from reconciler.decide.actions import Reason, Write
+from reconciler.decide.keys import Keys
+from reconciler.decide.records import Cordon, Requester
+from reconciler.decide.records.maintenance import (
+    CLUSTER,
+    Procedure,
+    ProcedureKind,
+    ProcedureState,
+    ProcedureStep,
+)
+from reconciler.decide.servers.drain import cordon_of, groups_on
+from reconciler.decide.servers.membership import session_of
+from reconciler.decide.servers.store_life import generation
+from reconciler.decide.snapshot import Snapshot, Stored
+from specs.scalars import format_duration
+
+RESUMABLE = (ProcedureKind.UPDATE, ProcedureKind.CLUSTER_SHUTDOWN)
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """The open procedure in one decision. Methods return the writes that they stand for."""
+
+    snapshot: Snapshot
+    keys: Keys
+    stored: Stored[Procedure]
+
+    @property
+    def procedure(self) -> Procedure:
+        return self.stored.record
+
+    @property
+    def waited_s(self) -> float:
+        """How long the present step has lasted."""
+        return self.snapshot.wall - self.procedure.step_wall
+
+    def before_any_step(self) -> list[Write]:
+        """Halt a procedure out of a backup; start the clock of one that was begun or resumed."""
+        if self.procedure.generation != generation(self.snapshot):
+            return self.halt("the store was restored from a backup")
+        return [] if self.procedure.step_wall else self._write(step_wall=self.snapshot.wall)
+
+    def go(self, step: ProcedureStep, **changes: Any) -> list[Write]:
+        procedure = self.procedure
+        event = Reason.of(
+            "procedure_advanced",
+            kind=procedure.kind.value,
+            step=step.value,
+            server=changes.get("server", procedure.server),
+            who=procedure.who,
+        )
+        fresh = {"step_wall": self.snapshot.wall, "reason": "", "begun": (), "result": None}
+        return self._write(event, step=step, **fresh, **changes)
+
+    def wait(self, reason: str, limit_s: float | None = None) -> list[Write]:
+        """Say what the step waits for, and halt when it has lasted too long."""
+        limit_s = limit_s or self.procedure.step_timeout_s
+        if self.waited_s >= limit_s:
+            return self.halt(f"after {format_duration(limit_s)}, {reason}")
+        return [] if reason == self.procedure.reason else self._write(reason=reason)
+
+    def halt(self, reason: str, **changes: Any) -> list[Write]:
+        """Wait for a person. The work on a single server is simply asked for again."""
+        procedure = self.procedure
+        state = ProcedureState.HALTED if procedure.kind in RESUMABLE else ProcedureState.FAILED
+        event = Reason.of(
+            "procedure_halted", kind=procedure.kind.value, server=procedure.server, reason=reason
+        )
+        return self._write(event, state=state, reason=reason, **changes)
+
+    def end(self, state: ProcedureState, **changes: Any) -> list[Write]:
+        event = Reason.of("procedure_ended", kind=self.procedure.kind.value, result=state.value)
+        return self._write(event, state=state, reason="", step_wall=self.snapshot.wall, **changes)
+
+    def _write(self, event: Reason | None = None, **changes: Any) -> list[Write]:
+        record = self.procedure.model_copy(update=changes)
+        return [Write(self.keys.procedure(CLUSTER), record, self.stored.mod_revision, event)]
+
+    def guarded(self, writes: list[Write]) -> list[Write]:
+        """Return writes that fail if somebody has changed the procedure, as by cancelling it."""
+        return [*writes, *self._write()] if writes else []
+
+    # -- servers -----------------------------------------------------------------------------
+
+    def boots_of(self, servers: Iterable[str]) -> dict[str, str]:
+        """Return the present boot of each of these servers that has a session."""
+        sessions = (session_of(self.snapshot, server) for server in servers)
+        return {s.record.server: s.record.boot_id for s in sessions if s is not None}
+
+    def has_rebooted(self, server: str) -> bool:
+        return self.boots_of([server]).get(server) not in (None, self.procedure.boots.get(server))
+
+    def drain(self, server: str, *, ending: bool = False, this_boot: bool = False) -> list[Write]:
+        """Drain a server. `ending`: it may fall silent, and stops what has nowhere to go.
+        `this_boot`: its next boot takes groups again. An operator's own drain outlasts all this."""
+        procedure = self.procedure
+        cordon = cordon_of(self.snapshot, server) or Cordon(
+            server=server,
+            who=procedure.who,
+            requester=Requester.PERSON,
+            why=procedure.why or procedure.kind.value,
+            since_wall=self.snapshot.wall,
+            groups=tuple(groups_on(self.snapshot, server)),
+            procedure=procedure.id,
+        )
+        if ending:
+            field = "boot_id" if this_boot and cordon.procedure == procedure.id else "last_boot"
+            cordon = cordon.model_copy(update={field: procedure.boots[server]})
+        return self._put_cordon(server, cordon)
+
+    def undrain(self, server: str) -> list[Write]:
+        """Take back what `drain` did."""
+        stored = self.snapshot.cordons.get(server)
+        if stored is None or stored.record.procedure == self.procedure.id:
+            return self._put_cordon(server, None)
+        return self._put_cordon(server, stored.record.model_copy(update={"last_boot": ""}))
+
+    def _put_cordon(self, server: str, cordon: Cordon | None) -> list[Write]:
+        stored = self.snapshot.cordons.get(server)
+        if cordon == (stored.record if stored else None):
+            return []
+        return [Write(self.keys.cordon(server), cordon, stored.mod_revision if stored else 0)]

@@ -1,0 +1,229 @@
+"""Takes servers out one at a time, for `update run`, `server reboot` and `server shutdown`.
+
+    CHECK -> DRAIN -> COMMAND -> QUORUM -> POWER -> VERIFY -> CHECK (the next server, or the end)
+
+Only an update has a COMMAND, and without a reboot it goes from there to VERIFY. Whoever coordinates
+takes the next step, so the procedure outlives the terminal and the server that it was typed on.
+
+Invariants: the next server is not touched before the last one is back and well. A server that was
+changed and is not seen well stays drained.
+"""
+
+from collections.abc import Iterator
+from itertools import chain
+
+from reconciler.decide.actions import Write
+from reconciler.decide.maintenance import doubts
+from reconciler.decide.maintenance.progress import Progress
+from reconciler.decide.maintenance.way_back import ways_back
+from reconciler.decide.mirrors.hybrid import followed
+from reconciler.decide.ownership.waits import runs
+from reconciler.decide.records.maintenance import (
+    Procedure,
+    ProcedureKind,
+    ProcedureState,
+    ProcedureStep,
+    pause_words,
+)
+from reconciler.decide.servers.drain import groups_on, is_leaving
+from reconciler.decide.servers.membership import Standing, standing
+from reconciler.decide.servers.pause import pause_of, pause_on
+from reconciler.decide.snapshot import Snapshot
+
+MEMBERS_FRESH_S = 1.5
+BEGIN_S = 30.0
+"""A server that has not begun its step by then must not do so later: the checks are too old."""
+
+UNTOUCHED = (ProcedureStep.CHECK, ProcedureStep.DRAIN)
+
+
+def plan_rolling(progress: Progress) -> list[Write]:
+    """Return the next step of the procedure."""
+    procedure, snapshot = progress.procedure, progress.snapshot
+    if procedure.state is ProcedureState.CANCELLING:
+        freed = progress.undrain(procedure.server) if procedure.step in UNTOUCHED else []
+        return [*freed, *progress.end(ProcedureState.CANCELLED)]
+    if procedure.state is ProcedureState.HALTED:
+        return []
+    if first := progress.before_any_step():
+        return first
+    if (pause := pause_of(snapshot)) is not None:
+        return progress.halt(pause_words(pause))
+    if procedure.step is not ProcedureStep.CHECK and procedure.server not in snapshot.cordons:
+        return _halt_and_begin_anew(progress, f"somebody has undrained {procedure.server}")
+    steps = {
+        ProcedureStep.DRAIN: _drain,
+        ProcedureStep.COMMAND: _command,
+        ProcedureStep.QUORUM: _quorum,
+        ProcedureStep.POWER: _power,
+        ProcedureStep.VERIFY: _verify,
+    }
+    return steps.get(procedure.step, _check)(progress)
+
+
+def next_server(snapshot: Snapshot, procedure: Procedure) -> str | None:
+    """Return the server with the fewest groups that would have to move a second time, because no
+    server that is done can take them."""
+    remaining = [server for server in procedure.remaining if server in snapshot.specs.servers]
+
+    def second_moves(server: str) -> int:
+        groups = doubts.leading_groups(snapshot, server)
+        return sum(doubts.destinations(snapshot, g, server) <= set(remaining) for g in groups)
+
+    return min(
+        remaining, key=lambda s: (second_moves(s), len(groups_on(snapshot, s))), default=None
+    )
+
+
+def doubts_before(snapshot: Snapshot, procedure: Procedure, server: str | None) -> Iterator[str]:
+    """Yield why this server must not be taken out now, or (None) why the procedure is not done.
+
+    An update needs a cluster that is well. A single server may be rebooted to make it so.
+    """
+    if procedure.kind is ProcedureKind.UPDATE:
+        yield from doubts.about_servers(snapshot, sorted(snapshot.specs.servers))
+        yield from doubts.about_groups(snapshot, snapshot.specs.groups)
+        yield from doubts.about_copies(snapshot)
+    if server is None:
+        return
+    if (pause := pause_on(snapshot, server)) is not None:
+        yield pause_words(pause)
+    if (where := standing(snapshot, server)) is not Standing.ONLINE:
+        yield f"{server} is {where.value}"
+    yield from doubts.about_quorum(snapshot, server)
+    if not procedure.stop_groups:
+        yield from doubts.about_moves(snapshot, server)
+
+
+def _check(progress: Progress) -> list[Write]:
+    procedure, snapshot = progress.procedure, progress.snapshot
+    server = next_server(snapshot, procedure)
+    if doubt := next(doubts_before(snapshot, procedure, server), ""):
+        return progress.wait(doubt)
+    if server is None:
+        homes = procedure.homes if procedure.move_back else {}
+        back = ways_back(snapshot, progress.keys, homes, procedure.who)
+        return back or progress.end(ProcedureState.DONE)
+    step = progress.go(ProcedureStep.DRAIN, server=server, boots=progress.boots_of([server]))
+    return [*progress.drain(server), *step]
+
+
+def _drain(progress: Progress) -> list[Write]:
+    """Wait until the groups run elsewhere. Only then stop those that have nowhere to go."""
+    procedure, snapshot = progress.procedure, progress.snapshot
+    server = procedure.server
+    if problem := next(_drain_problems(progress), ""):
+        return _halt_and_begin_anew(progress, problem)
+    here, ending = groups_on(snapshot, server), is_leaving(snapshot, server)
+    moved = set(snapshot.cordons[server].record.groups) & set(procedure.homes) - set(here)
+    waits = chain(
+        (f"group {g} is still on {server}" for g in here if ending or not _stays(snapshot, g)),
+        doubts.about_groups(snapshot, (g for g in moved if not ending or runs(snapshot, g))),
+    )
+    if reason := next(waits, ""):
+        is_late = progress.waited_s >= procedure.step_timeout_s
+        return _halt_and_begin_anew(progress, reason) if is_late else progress.wait(reason)
+    if not ending:
+        return progress.guarded(progress.drain(server, ending=True))
+    if procedure.kind is ProcedureKind.UPDATE:
+        return progress.go(ProcedureStep.COMMAND, attempt=procedure.attempt + 1)
+    return progress.go(ProcedureStep.QUORUM)
+
+
+def _drain_problems(progress: Progress) -> Iterator[str]:
+    procedure, snapshot = progress.procedure, progress.snapshot
+    server = procedure.server
+    if progress.has_rebooted(server):
+        yield f"{server} has started again meanwhile"
+    if (pause := pause_on(snapshot, server)) is not None:
+        yield pause_words(pause)
+    for group in snapshot.cordons[server].record.groups:
+        verdict = snapshot.verdicts.get(group)
+        for failure in verdict.record.failures if verdict else ():
+            if failure.at_wall >= procedure.step_wall:
+                yield f"group {group} failed on {failure.server}: {failure.reason}"
+    for group in groups_on(snapshot, server):
+        if _stays(snapshot, group) and not (procedure.stop_groups or followed(snapshot, group)):
+            yield f"no other server can run group {group}"
+
+
+def _stays(snapshot: Snapshot, group: str) -> bool:
+    verdict = snapshot.verdicts.get(group)
+    return verdict is not None and verdict.record.stranded
+
+
+def _halt_and_begin_anew(progress: Progress, reason: str) -> list[Write]:
+    """Halt, and let the server take groups again: it may be the only one that can run them."""
+    halted = progress.halt(reason, step=ProcedureStep.CHECK, server="", boots={}, result=None)
+    return [*progress.undrain(progress.procedure.server), *halted]
+
+
+def _command(progress: Progress) -> list[Write]:
+    procedure = progress.procedure
+    server, result = procedure.server, procedure.result
+    if result is not None and result.problem:
+        return progress.halt(f"on {server}, {result.problem}")
+    if result is not None:
+        return progress.go(ProcedureStep.QUORUM if procedure.reboot else ProcedureStep.VERIFY)
+    if progress.has_rebooted(server):
+        return progress.halt(f"{server} has started again before the command ended")
+    if server in procedure.begun:
+        return progress.wait(f"the command still runs on {server}", procedure.command_timeout_s)
+    # After `update resume` it may be another boot than the one that was drained.
+    return progress.drain(server, ending=True) or _wait_for_begin(progress)
+
+
+def _wait_for_begin(progress: Progress) -> list[Write]:
+    if progress.waited_s < BEGIN_S:
+        return []
+    procedure = progress.procedure
+    return progress.halt(f"the agent of {procedure.server} has not begun step {procedure.step}")
+
+
+def _quorum(progress: Progress) -> list[Write]:
+    """Look at the other servers once more: the command may have taken an hour."""
+    snapshot, server = progress.snapshot, progress.procedure.server
+    if doubt := next(doubts.about_quorum(snapshot, server), ""):
+        return progress.wait(doubt)
+    if not _members_are_fresh(snapshot):
+        return []
+    return [*progress.drain(server, ending=True), *progress.go(ProcedureStep.POWER)]
+
+
+def _members_are_fresh(snapshot: Snapshot) -> bool:
+    """Return whether the store's members were just asked, as they are every few seconds."""
+    times = (m.answered_at for m in snapshot.store_members if m.answered_at is not None)
+    return any(snapshot.now - at <= MEMBERS_FRESH_S for at in times)
+
+
+def _power(progress: Progress) -> list[Write]:
+    procedure, snapshot = progress.procedure, progress.snapshot
+    server = procedure.server
+    if progress.has_rebooted(server):
+        return progress.go(ProcedureStep.VERIFY)
+    if procedure.result is not None:
+        return progress.halt(f"on {server}, {procedure.result.problem}")
+    if server not in procedure.begun:
+        return _wait_for_begin(progress)
+    if procedure.reboot:
+        return progress.wait(f"{server} is not back yet")
+    if standing(snapshot, server) not in (Standing.SILENT, Standing.OFFLINE):
+        return progress.wait(f"{server} is still heard")
+    until_boot = progress.drain(server, ending=True, this_boot=True)
+    return [*until_boot, *progress.end(ProcedureState.DONE, done=(server,))]
+
+
+def _verify(progress: Progress) -> list[Write]:
+    procedure, snapshot = progress.procedure, progress.snapshot
+    server = procedure.server
+    if progress.waited_s < procedure.settle_s:
+        return []
+    found = chain(
+        doubts.about_servers(snapshot, [server]), doubts.about_readiness(snapshot, server)
+    )
+    if doubt := next(found, ""):
+        return progress.wait(doubt, procedure.settle_s + procedure.step_timeout_s)
+    if not _members_are_fresh(snapshot):
+        return []
+    step = progress.go(ProcedureStep.CHECK, server="", boots={}, done=(*procedure.done, server))
+    return [*progress.undrain(server), *step]

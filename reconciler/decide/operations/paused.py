@@ -1,0 +1,22 @@
+"""Refuses requests that would start, stop or move what is paused: somebody may be working on it."""
+
+from reconciler.decide.actions import Advice
+from reconciler.decide.operations.recovery_lock import GROUP_KINDS, group_of
+from reconciler.decide.records import Operation, OperationKind, OperationPhase
+from reconciler.decide.records.maintenance import pause_words, resume_command
+from reconciler.decide.servers.pause import pause_of_group, pause_on
+from reconciler.decide.snapshot import Snapshot
+
+
+def refusal_by_pause(snapshot: Snapshot, operation: Operation) -> Advice | None:
+    """Explain why a pause refuses this request; None if it may begin, or has begun. The drain of a
+    server that is shutting down cannot wait."""
+    if operation.phase is not OperationPhase.PENDING:
+        return None
+    pause = None
+    drains = operation.kind is OperationKind.DRAIN and not operation.boot_id
+    if operation.kind in GROUP_KINDS:
+        pause = pause_of_group(snapshot, group_of(snapshot, operation))
+    elif drains or operation.kind is OperationKind.FENCE_DRILL:
+        pause = pause_on(snapshot, operation.target.removeprefix("server/"))
+    return Advice(pause_words(pause), resume_command(pause)) if pause is not None else None

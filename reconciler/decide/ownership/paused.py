@@ -1,0 +1,54 @@
+"""Withholds what the coordinator would do with a paused group, and says what is withheld."""
+
+from dataclasses import replace
+
+from reconciler.decide.actions import Write
+from reconciler.decide.ownership.case import GroupCase, GroupPlan, quiet, verdict_of
+from reconciler.decide.ownership.waits import runs
+from reconciler.decide.records import Ownership, Phase, Wanted
+from reconciler.decide.records.maintenance import Pause, resume_command
+from reconciler.decide.servers.drain import is_leaving
+from reconciler.decide.servers.membership import Standing, standing
+from reconciler.decide.servers.pause import is_spared, pause_of_group, still_unpaused
+
+
+def unless_paused(case: GroupCase, plan: GroupPlan) -> GroupPlan:
+    """Return the plan as far as a pause allows it. Without one, its write fails if a pause is
+    stored first."""
+    snapshot, write = case.snapshot, plan.ownership
+    pause = pause_of_group(snapshot, case.name)
+    if pause is None:
+        if write is None:
+            return plan
+        depends = (*write.depends, *still_unpaused(snapshot, case.keys, case.name))
+        return replace(plan, ownership=replace(write, depends=depends))
+    if write is not None and (allowed := _allowed(case, write)) is not None:
+        return replace(plan, ownership=allowed)
+    is_running, owner = runs(snapshot, case.name), case.owner or ""
+    is_silent = is_running and standing(snapshot, owner) in (Standing.SILENT, Standing.OFFLINE)
+    if is_silent and is_spared(snapshot, owner):
+        return _blocked(case, pause, f"{owner} is silent, and is not fenced during the pause")
+    if write is None:
+        return replace(plan, leaves=False)
+    if is_running:
+        return GroupPlan(verdict=quiet(case))
+    return _blocked(case, pause, "the group runs nowhere, and is not started during the pause")
+
+
+def _allowed(case: GroupCase, write: Write) -> Write | None:
+    """Return the write if it starts and stops nothing, or if the owner is being shut down: the
+    group ends then anyway, and should do so in order."""
+    old, new = case.record, write.record
+    if old is None or not isinstance(new, Ownership) or new.epoch != old.epoch:
+        return None
+    if new.owner is None:
+        return write if old.wanted is Wanted.OFFLINE else None
+    if new.releasing == old.releasing:
+        return write if runs(case.snapshot, case.name) else None
+    if is_leaving(case.snapshot, new.owner):
+        return replace(write, record=new.model_copy(update={"migrates_to": ""}))
+    return None
+
+
+def _blocked(case: GroupCase, pause: Pause, text: str) -> GroupPlan:
+    return GroupPlan(verdict=verdict_of(case, Phase.BLOCKED, (text,), (), resume_command(pause)))

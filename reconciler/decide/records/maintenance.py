@@ -1,0 +1,171 @@
+"""Records maintenance: pauses, groups that are to go back, and the one procedure in progress.
+
+Agents of the first release know none of these areas, and pass over them.
+"""
+
+from enum import StrEnum
+
+from pydantic import Field
+
+from reconciler.decide.records.base import Record
+from reconciler.decide.records.servers import Cordon
+from reconciler.decide.wall_time import date_and_time
+
+FEATURE = "maintenance"
+"""Stands in the session of an agent that obeys these records."""
+
+CLUSTER = "cluster"
+"""The target of a pause of everything, and the name under which the procedure is stored."""
+
+
+class Pause(Record):
+    """run/pauses/<name>: the cluster takes no action of its own on `target`.
+
+    `target` is "cluster", "group/web" or "monitor/http". The pause is in force for as long as the
+    record exists. The coordinator sets `until_wall` by its own clock, and deletes the record then,
+    or once `resumed_by` is set. `confirmed` are the servers that have finished what they had begun.
+    `revision` is that of the specs when it began: later changes wait for its end.
+    """
+
+    target: str
+    for_s: float = 0.0
+    until_wall: float = 0.0
+    who: str = ""
+    why: str = ""
+    confirmed: tuple[str, ...] = ()
+    revision: int = 0
+    resumed_by: str = ""
+
+
+def pause_name(target: str) -> str:
+    """Return the last part of the key of this target's pause."""
+    return target.replace("/", ".")
+
+
+def pause_words(pause: Pause) -> str:
+    """Return a sentence such as `group/web is paused until 2026-03-01 16:40:05 UTC (by ann)`."""
+    subject = "the cluster" if pause.target == CLUSTER else pause.target
+    until = f" until {date_and_time(pause.until_wall)}" if pause.until_wall else ""
+    why = f": {pause.why}" if pause.why else ""
+    return f"{subject} is paused{until}" + (f" (by {pause.who}{why})" if pause.who else "")
+
+
+def resume_command(pause: Pause) -> str:
+    return "clusterctl resume" + ("" if pause.target == CLUSTER else f" {pause.target}")
+
+
+def drain_end_words(cordon: Cordon) -> str:
+    """Return a clause that tells when and how the drain ends; "" if nothing is planned."""
+    until = f" until {date_and_time(cordon.until_wall)}" if cordon.until_wall else ""
+    returns = cordon.move_back and cordon.groups
+    return until + (f"; afterwards it gets back {', '.join(cordon.groups)}" if returns else "")
+
+
+class WayBack(Record):
+    """run/returns/<group>: the group goes back to `server` as soon as that can run it.
+
+    It is void once the group has another epoch than `epoch`. With `start` the group was stopped for
+    a shutdown of the cluster, and starts elsewhere if `server` does not come back.
+    """
+
+    group: str
+    server: str
+    epoch: int
+    start: bool = False
+    who: str = ""
+    since_wall: float = 0.0
+
+
+class ProcedureKind(StrEnum):
+    UPDATE = "update"
+    SERVER_REBOOT = "server reboot"
+    SERVER_SHUTDOWN = "server shutdown"
+    CLUSTER_SHUTDOWN = "cluster shutdown"
+
+
+class ProcedureState(StrEnum):
+    """HALTED waits for a person. CANCELLING is set by one, and the coordinator then tidies up."""
+
+    RUNNING = "running"
+    HALTED = "halted"
+    CANCELLING = "cancelling"
+    CANCELLED = "cancelled"
+    FAILED = "failed"
+    DONE = "done"
+
+
+class ProcedureStep(StrEnum):
+    """The steps, in their order. The servers concerned take COMMAND and POWER themselves."""
+
+    CHECK = "check"
+    STOP = "stop"
+    DRAIN = "drain"
+    COMMAND = "command"
+    QUORUM = "quorum"
+    POWER = "power"
+    VERIFY = "verify"
+
+
+class CommandResult(Record):
+    """How the command of an update ended on a server. `problem` is "" after a success."""
+
+    problem: str = ""
+    output: str = ""
+
+
+class Procedure(Record):
+    """run/procedures/cluster: an update, a reboot or a shutdown. There is one at a time.
+
+    `server` is the one of `servers` whose turn it is. `boots` names the boot of each server that is
+    worked on: no other boot runs the command or ends itself. A server adds itself to `begun` before
+    it takes a step, so that it takes none twice. `attempt` counts the runs of the command.
+
+    `homes` maps each group to the server that ran it at the beginning. `reason` tells what the
+    step waits for, or why the procedure has halted or failed. `generation` is that of the store: a
+    procedure out of a backup does not go on by itself.
+    """
+
+    id: str
+    kind: ProcedureKind
+    servers: tuple[str, ...]
+    reboot: bool = False
+    stop_groups: bool = False
+    move_back: bool = False
+    step_timeout_s: float = 900.0
+    command_timeout_s: float = 7200.0
+    settle_s: float = 10.0
+    who: str = ""
+    why: str = ""
+    generation: int = 0
+    homes: dict[str, str] = Field(default_factory=dict)
+
+    state: ProcedureState = ProcedureState.RUNNING
+    step: ProcedureStep = ProcedureStep.CHECK
+    step_wall: float = 0.0
+    reason: str = ""
+    server: str = ""
+    done: tuple[str, ...] = ()
+    boots: dict[str, str] = Field(default_factory=dict)
+    begun: tuple[str, ...] = ()
+    attempt: int = 0
+    result: CommandResult | None = None
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the procedure has not ended, so that no other one can begin."""
+        ended = (ProcedureState.CANCELLED, ProcedureState.FAILED, ProcedureState.DONE)
+        return self.state not in ended
+
+    @property
+    def remaining(self) -> tuple[str, ...]:
+        return tuple(server for server in self.servers if server not in self.done)
+
+
+class UpdateCommand(Record):
+    """spec/update: what servers run as root for the update with this id.
+
+    It lies outside of run/, because every agent may write there.
+    """
+
+    id: str
+    command: tuple[str, ...]

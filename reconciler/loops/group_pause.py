@@ -1,0 +1,41 @@
+"""Watches the resources of a paused group, and changes none of them."""
+
+from collections.abc import Callable
+
+from reconciler.loops.group_freeze import GroupFreeze
+from reconciler.loops.group_slots import GroupSlots
+from reconciler.ports.driver import KeepsUp, Permit, ResourceState
+
+
+class GroupPause:
+    """The pause of one group on this server. `is_on` while its runner only watches."""
+
+    def __init__(
+        self, here: GroupSlots, freeze: GroupFreeze, permit: Callable[[int], Permit]
+    ) -> None:
+        self._here, self._freeze, self._permit = here, freeze, permit
+        self.is_on = False
+
+    async def look(self, epoch: int) -> bool:
+        """Observe every resource, and return whether all are active.
+
+        What is active needs no start after the pause, whoever started it. It needs its upkeep,
+        though, which an agent that was restarted meanwhile has not begun.
+        """
+        slots = list(self._here.slots.values())
+        for slot in slots:
+            if (await self._freeze.look_at(slot)).state is ResourceState.ACTIVE:
+                slot.end_drift(epoch, repaired=False)
+                if isinstance(slot.driver, KeepsUp):
+                    await slot.driver.keep_up(self._permit(epoch))
+        return all(slot.state is ResourceState.ACTIVE for slot in slots)
+
+    def reasons(self) -> list[str]:
+        """Return a sentence for everything that is not as wanted."""
+        if not self.is_on:
+            return []
+        return [
+            f"{name} is {slot.state.value}, and is left so during the pause"
+            for name, slot in sorted(self._here.slots.items())
+            if slot.state is not ResourceState.ACTIVE and not slot.is_left
+        ]
