@@ -15,6 +15,9 @@ from clusterctl.fence_rules import dies_with_its_fencing, doubt_of, mistakes, wi
 from clusterctl.mirrors import mirrors_in
 from clusterctl.views.cordon import cordon_words, undrain
 from clusterctl.views.liveness import HEARD
+from clusterctl.views.maintenance import (
+    pause_notes,
+)
 from clusterctl.views.mirror import MirrorState
 from clusterctl.views.readiness import differences, reports, unready
 from clusterctl.views.server import server_view
@@ -163,6 +166,11 @@ def _cordons(context: CheckContext) -> Iterator[Check]:
             yield Check("takes-groups", name, Result.WARN, text, undrain(name))
         else:
             yield Check("takes-groups", name, Result.PASS, "takes groups")
+
+
+def _pauses(context: CheckContext) -> Iterator[Check]:
+    for subject, text, command in pause_notes(context.records):
+        yield Check("pause", subject.rpartition("/")[2], Result.WARN, text, command)
 
 
 def _fencing(context: CheckContext) -> Iterator[Check]:
@@ -508,6 +516,7 @@ CHECKS: tuple[Callable[[CheckContext], Iterator[Check]], ...] = (
     _space,
     _coordinator,
     _cordons,
+    _pauses,
     _fencing,
     _fence_devices,
     _power_supplies,

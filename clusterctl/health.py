@@ -1,7 +1,7 @@
 """Judges the whole cluster: what needs attention, worst first. Pure; `status` prints it."""
 
 from collections.abc import Sequence, Set
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import IntEnum
 from typing import Any
@@ -9,7 +9,13 @@ from typing import Any
 from clusterctl.cluster_state import ClusterState
 from clusterctl.views.cordon import cordon_words, undrain
 from clusterctl.views.group import GroupView, has_stopped, owner_lives
+from clusterctl.views.jobs import job_json, job_notes
 from clusterctl.views.liveness import HEARD
+from clusterctl.views.maintenance import (
+    maintenance_json,
+    maintenance_notes,
+    pause_for,
+)
 from clusterctl.views.mirror import MirrorState, mirror_view
 from clusterctl.views.server import ServerView, server_view
 from clusterctl.views.stored import StoredRecords
@@ -63,6 +69,7 @@ class Health:
     attention: tuple[Attention, ...]
     coordinator: str | None
     revision: int
+    records: StoredRecords = field(default_factory=StoredRecords)
 
     @property
     def severity(self) -> Severity:
@@ -108,6 +115,8 @@ class Health:
             },
             "servers": [{"name": view.name, **view.to_json()} for view in self.servers],
             "groups": [{"name": view.name, **view.to_json()} for view in self.groups],
+            "jobs": [job_json(job, self.records) for _, job in sorted(self.records.jobs.items())],
+            **maintenance_json(self.records),
             "attention": [item.to_json() for item in self.attention],
         }
 
@@ -126,6 +135,8 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
         *(item for view in groups for item in _of_group(view, view.name in in_specs, records)),
         *(item for view in servers for item in _of_server(view, away)),
         *_of_cordons(cluster),
+        *(Attention(Severity.WARNING, *note) for note in maintenance_notes(records)),
+        *(Attention(Severity.WARNING, *note) for note in job_notes(records, cluster.wall)),
         *_of_operations(records),
         *(item for ref in cluster.refs("Monitor") for item in _of_monitor(cluster, ref.name)),
         *(item for name in sorted(cluster.records.mirrors) for item in _of_mirror(cluster, name)),
@@ -137,6 +148,7 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
         attention=tuple(sorted(found, key=lambda item: (-item.severity, item.subject))),
         coordinator=records.coordinator.server if records.coordinator else None,
         revision=cluster.revision,
+        records=records,
     )
 
 
@@ -178,7 +190,7 @@ def _blocking(server: ServerView, groups: Sequence[Attention]) -> Attention:
 
 def _held_by(view: GroupView, records: StoredRecords) -> str:
     """Return the group's owner if that is lost and nothing proves it stopped, else ""."""
-    owned = records.groups.get(view.name)
+    owned = None if pause_for(records) else records.groups.get(view.name)
     if owned is None or owner_lives(owned, records) or has_stopped(owned, records):
         return ""
     return "" if server_view(owned.owner or "", records).heard_by else owned.owner or ""

@@ -15,6 +15,7 @@ import sys
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import structlog
@@ -29,6 +30,8 @@ from reconciler.adapters.linux.local_state import FileLocalState
 from reconciler.adapters.linux.machine import LinuxMachine
 from reconciler.adapters.linux.notify import READY, STOPPING, notify
 from reconciler.adapters.linux.probes import LinuxProbes
+from reconciler.adapters.linux.runners import LinuxRunners
+from reconciler.adapters.linux.shutdown import shut_down
 from reconciler.adapters.peers.pulse_peers import PulsePeers
 from reconciler.adapters.power import RegisteredPower
 from reconciler.binding import LeftoverDriver, bind
@@ -44,7 +47,9 @@ from reconciler.loops.consents import StoreConsents
 from reconciler.loops.crm_tools import CrmTools
 from reconciler.loops.facts import FactsLoop
 from reconciler.loops.followers import Follow
+from reconciler.loops.job_records import StoreJobRecords
 from reconciler.loops.mirror_records import StoreMirrorRecords
+from reconciler.loops.procedure import ProcedureLoop
 from reconciler.loops.pulse_setup import PulseSetup
 from reconciler.loops.readiness import StartChecks
 from reconciler.loops.specs import RepositorySpecs
@@ -147,11 +152,16 @@ class Agent:
                 tasks.create_task(self.peers.run())
                 tasks.create_task(self.events.publish(self.store))
                 tasks.create_task(self.pulse_setup.run())
+                tasks.create_task(self._take_part_in_procedures())
                 tasks.create_task(self._end_when_replaced())
                 tasks.create_task(self._facts().run())
                 tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
                 tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())
                 tasks.create_task(self.loops.run())
+
+    async def _take_part_in_procedures(self) -> None:
+        with closing(LinuxRunners(self.config.run_directory / "update")) as runners:
+            await ProcedureLoop(self.state, runners, partial(shut_down, self.state.machine)).run()
 
     def _configure_pulse(self, specs: Specs) -> None:
         self.pulse_setup.configure(specs)
@@ -253,6 +263,7 @@ class Agent:
             elsewhere=lambda: elsewhere(self.state.snapshot(), resource.metadata.name),
             records=StoreMirrorRecords(self.state),
             consents=StoreConsents(self.state),
+            jobs=StoreJobRecords(self.state),
         )
 
     async def _sample(self, monitor: Monitor, specs: Specs) -> Sample:

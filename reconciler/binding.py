@@ -172,6 +172,10 @@ class BoundDriver:
         at = self._prepared_at
         return at is not None and self.place.clock.now() - at <= PREPARED_FOR_S
 
+    async def keep_up(self, permit: Permit) -> None:
+        if self._upkeep is None:
+            await self._begin_upkeep(permit)
+
     async def _begin_upkeep(self, permit: Permit) -> None:
         await self.close()
         self._upkeep_epoch = permit.epoch

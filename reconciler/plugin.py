@@ -27,6 +27,7 @@ from reconciler.ports.driver import Observation, Permit
 from reconciler.ports.events import Events
 from reconciler.ports.host import Host
 from reconciler.ports.inventory import Need, StartCheck
+from reconciler.ports.jobs import JobRecords
 from reconciler.ports.mirrors import MirrorRecords, NoRecords
 from reconciler.ports.power import FenceDevice
 from reconciler.ports.probes import Probes, Sample
@@ -61,6 +62,7 @@ class StartLevel(IntEnum):
     SHARE = 40
     CONFIG = 50
     WORKLOAD = 60
+    JOB = 70
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,6 +88,7 @@ class Place:
     elsewhere: Callable[[], Elsewhere] = Elsewhere
     records: MirrorRecords = NoRecords()  # noqa: RUF009 - it has no state
     consents: Consents = NoConsents()  # noqa: RUF009 - it has no state
+    jobs: JobRecords | None = None
 
     async def look_for(self, *needs: Need) -> StartCheck:
         """Look for what a resource needs from this server, for its `readiness`. What lies on a disk

@@ -70,7 +70,7 @@ def better_leader_by_records(
     changed.
     """
     owners = {record.owner for record in records.groups.values() if record.owner is not None}
-    if leader not in owners or records.fence_slot is not None:
+    if leader not in owners or records.fence_slot is not None or "cluster" in records.pauses:
         return None
     if any(name not in records.sessions for name in voters):
         return None

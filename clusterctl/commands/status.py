@@ -13,10 +13,14 @@ from clusterctl.failure import explained
 from clusterctl.global_options import ClusterCommand, output_option
 from clusterctl.health import WORDS, Health, Severity, cluster_health
 from clusterctl.quorum import QuorumLost
+from clusterctl.render.jobs import job_lines
 from clusterctl.render.rows import fencing
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, since, table
 from clusterctl.views.liveness import HEARD
+from clusterctl.views.maintenance import (
+    paused_mark,
+)
 from reconciler.ports.store import NoLeader
 
 _CHECK = {
@@ -100,6 +104,7 @@ def status_lines(name: str, cluster: ClusterState, found: Health, style: Style) 
         *_servers(cluster, found, style),
         "",
         *_groups(cluster, found, style),
+        *job_lines(cluster.records, cluster.wall, style),
     ]
 
 
@@ -110,7 +115,7 @@ def _headline(name: str, found: Health, style: Style) -> str:
     return "  ".join(
         (
             f"Cluster {name}",
-            style.mark(word, word.upper()),
+            style.mark(word, word.upper()) + paused_mark(found.records, "cluster"),
             f"{online}/{len(found.servers)} servers",
             f"store {answer}/{len(found.members)}",
             f"specs r{found.revision}",
@@ -165,7 +170,7 @@ def _groups(cluster: ClusterState, found: Health, style: Style) -> list[str]:
     rows = [
         (
             view.name,
-            style.mark(view.phase),
+            style.mark(view.phase) + paused_mark(cluster.records, f"group/{view.name}"),
             view.owner or "-",
             since(view.since_wall, cluster.wall),
             str(view.epoch),

@@ -8,6 +8,12 @@ from clusterctl.objects import Ref
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, since
 from clusterctl.views.group import operation_json
+from clusterctl.views.jobs import job_json
+from clusterctl.views.maintenance import (
+    pause_for,
+    pause_json,
+    paused_mark,
+)
 from reconciler.decide.records import Drill
 
 Row = tuple[str, ...]
@@ -52,7 +58,18 @@ def document(cluster: ClusterState, ref: Ref) -> dict[str, Any]:
     """Return the object as `-o json` promises it: apiVersion, kind, metadata, spec, status."""
     if ref.kind == "Operation":
         return _operation_document(cluster, ref.name)
-    return {**cluster.spec_json(ref), "status": _STATUS[ref.kind](cluster, ref.name)}
+    status = _STATUS[ref.kind](cluster, ref.name)
+    if (pause := pause_for(cluster.records, _pause_target(cluster, ref))) is not None:
+        status["pause"] = pause_json(pause)
+    if ref.kind == "Resource" and (job := cluster.records.jobs.get(ref.name)) is not None:
+        status["job"] = job_json(job, cluster.records)
+    return {**cluster.spec_json(ref), "status": status}
+
+
+def _pause_target(cluster: ClusterState, ref: Ref) -> str:
+    if ref.kind == "Resource" and cluster.specs:
+        return f"group/{cluster.specs.resources[ref.name].spec.group}"
+    return ref.short
 
 
 def _cluster(cluster: ClusterState, name: str, _style: Style) -> tuple[Row, Row]:
@@ -126,7 +143,7 @@ def _group(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
     view = cluster.group(name)
     cells = (
         name,
-        style.mark(view.phase),
+        style.mark(view.phase) + paused_mark(cluster.records, f"group/{name}"),
         view.owner or "-",
         since(view.since_wall, cluster.wall),
         str(view.epoch),
@@ -141,7 +158,8 @@ def _resource(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]
         name,
         spec.type if spec else "-",
         spec.group if spec else "-",
-        style.mark(status["state"]),
+        style.mark(status["state"])
+        + paused_mark(cluster.records, _pause_target(cluster, Ref("Resource", name))),
         status["server"] or "-",
     )
     reason = reason_of((status["reason"],))
@@ -165,7 +183,8 @@ def _monitor(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
         name,
         spec.type if spec else "-",
         spec.target if spec else "-",
-        style.mark("warning") if view.warned else style.mark(view.state.value),
+        style.mark("warning" if view.warned else view.state.value)
+        + paused_mark(cluster.records, f"monitor/{name}"),
         ",".join(view.on) or "-",
     )
     worst = view.warned or view.worst

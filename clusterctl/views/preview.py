@@ -162,7 +162,7 @@ def _whole(records: StoredRecords, group: str, now: Ownership | None) -> float |
 
 def _settled(records: StoredRecords, specs: Specs, wall: float) -> dict[str, Ownership]:
     """Return the ownership of each group once all automatic steps have happened."""
-    snapshot = _as_coordinator(records, specs, wall)
+    snapshot = coordinators_view(records, specs, wall)
     if snapshot is None:
         return dict(records.groups)
     keys = Keys(specs.cluster.metadata.name)
@@ -214,7 +214,7 @@ def _online(
     return found
 
 
-def _as_coordinator(records: StoredRecords, specs: Specs, wall: float) -> Snapshot | None:
+def coordinators_view(records: StoredRecords, specs: Specs, wall: float) -> Snapshot | None:
     """Return the coordinator's snapshot, as if every server with a session were heard and
     healthy."""
     leader = records.coordinator.server if records.coordinator else ""

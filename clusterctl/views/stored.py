@@ -31,6 +31,8 @@ from reconciler.decide.records import (
     Verdict,
 )
 from reconciler.decide.records.agent_metadata import Attributes
+from reconciler.decide.records.jobs import JobRecord
+from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
 from reconciler.decide.records.table import OF_SERVERS, ON_SERVERS, RUN
@@ -53,6 +55,10 @@ class StoredRecords:
     store_life: StoreLife | None = None
     cordons: Mapping[str, Cordon] = field(default_factory=dict)
     holds: Mapping[str, Hold] = field(default_factory=dict)
+    pauses: Mapping[str, Pause] = field(default_factory=dict)
+    returns: Mapping[str, WayBack] = field(default_factory=dict)
+    procedures: Mapping[str, Procedure] = field(default_factory=dict)
+    jobs: Mapping[str, JobRecord] = field(default_factory=dict)
     identities: Mapping[str, Identity] = field(default_factory=dict)
     drills: Mapping[str, Drill] = field(default_factory=dict)
     mirrors: Mapping[str, MirrorRecord] = field(default_factory=dict)

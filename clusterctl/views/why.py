@@ -11,11 +11,15 @@ from typing import Any
 from clusterctl.views.cordon import cordon_words, undrain
 from clusterctl.views.group import GroupView, group_view, iso
 from clusterctl.views.liveness import fence_reason
+from clusterctl.views.maintenance import (
+    pause_for,
+)
 from clusterctl.views.monitor import monitor_view
 from clusterctl.views.server import server_view
 from clusterctl.views.stored import StoredRecords
 from clusterctl.views.timeline import Step, chain_of_group, chain_of_monitor, chain_of_server
 from reconciler.decide.records import Candidate, EventRecord, Ownership, Phase, Proof
+from reconciler.decide.records.maintenance import pause_words
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +86,8 @@ def explain_group(name: str, records: StoredRecords, events: Sequence[EventRecor
     because = view.reasons or ((view.cause,) if view.cause else ())
     if not troubled and view.cause and view.cause not in because:
         because = (view.cause, *because)
+    if (pause := pause_for(records, f"group/{name}")) is not None:
+        because = (pause_words(pause), *because)
     by = granted.server if granted else (ownership.decided_by if ownership else "")
     at = granted.at_wall if granted else (ownership.since_wall if ownership else 0.0)
     return Explanation(

@@ -172,6 +172,7 @@ class LocalWant:
     partial: bool = False
     cleared: str = ""
     migrate_to: str = ""
+    paused: bool = False  # with RUN: leave everything as it is
 
 
 @dataclass(frozen=True, slots=True)

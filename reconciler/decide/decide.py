@@ -21,6 +21,7 @@ from reconciler.decide.fencing.plan import FencingPlan, fences_requested, plan_f
 from reconciler.decide.fencing.power_on import PowerOnPlan, plan_power_on
 from reconciler.decide.keys import Keys
 from reconciler.decide.local.rights import plan_local
+from reconciler.decide.maintenance.plan import maintenance_due, plan_maintenance
 from reconciler.decide.mirrors.after_restore import settle_mirrors
 from reconciler.decide.operations.cancel import plan_cancels
 from reconciler.decide.operations.drill_requests import drills_end
@@ -37,6 +38,7 @@ from reconciler.decide.ownership.case import (
     unreadable_case,
     with_late_reset,
 )
+from reconciler.decide.ownership.paused import unless_paused
 from reconciler.decide.ownership.placement import owners
 from reconciler.decide.ownership.plan import plan_deleted, plan_group
 from reconciler.decide.ownership.preparation import groups_to_prepare
@@ -138,7 +140,7 @@ def _as_coordinator(
     operations = plan_operations(known, keys, fenced, cancels.ended)
     known = _with_holds(known, operations.writes)
     barrier = None if operations.bypass else barrier_reason(known)
-    wake = [*fencing.wake_at, *drills_end(known)]
+    wake = [*fencing.wake_at, *drills_end(known), *maintenance_due(known)]
     if barrier is not None:
         wake.append(_barrier_end(known))
     # A slot that is freed right here leaves nothing to say about what is blocked until next time.
@@ -168,6 +170,7 @@ def _as_coordinator(
     cares = (end_of_cordons, end_of_holds, settle_mirrors)
     ended = (write for care in cares for write in care(known, keys))
     writes.extend(w for w in ended if w.key not in changed)
+    writes.extend(plan_maintenance(known, keys, barrier, writes, WRITES_PER_DECISION))
     power_on = PowerOnPlan()
     if not fencing.results and not any(isinstance(w.record, FenceRecord) for w in writes):
         room = WRITES_PER_DECISION - len(writes)
@@ -253,7 +256,7 @@ def _group(
         return GroupPlan(verdict=blocked_by), case
     if (forgotten := forget_owner(snapshot, keys, name)) is not None:
         return GroupPlan(ownership=forgotten, keep_verdict=True), case
-    return plan_group(case), case
+    return unless_paused(case, plan_group(case)), case
 
 
 def _without(planned: dict[str, str], group: str) -> dict[str, str]:

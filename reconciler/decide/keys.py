@@ -76,6 +76,22 @@ class Keys:
     def cordon(self, server: str) -> str:
         return f"{self.root}run/cordons/{server}"
 
+    def pause(self, name: str) -> str:
+        return f"{self.root}run/pauses/{name}"
+
+    def way_back(self, group: str) -> str:
+        return f"{self.root}run/returns/{group}"
+
+    def procedure(self, scope: str) -> str:
+        return f"{self.root}run/procedures/{scope}"
+
+    @property
+    def update_command(self) -> str:
+        return f"{self.root}spec/update"
+
+    def job(self, resource: str) -> str:
+        return f"{self.root}run/jobs/{resource}"
+
     def mirror(self, resource: str) -> str:
         return f"{self.root}run/mirrors/{resource}"
 

@@ -37,6 +37,8 @@ from reconciler.decide.records import (
     Verdict,
 )
 from reconciler.decide.records.agent_metadata import Attributes
+from reconciler.decide.records.jobs import JobRecord
+from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
 from specs.cluster import Cluster, Timing
@@ -163,6 +165,7 @@ class LocalGroup:
     left: tuple[str, ...] = ()
     fails_everywhere: bool = False
     migrated_to: str = ""
+    paused: bool = False  # its runner only watches
 
 
 @dataclass(frozen=True, slots=True)
@@ -271,6 +274,10 @@ class Snapshot:
     store_life: Stored[StoreLife] | None = None
     cordons: Mapping[str, Stored[Cordon]] = field(default_factory=dict)
     holds: Mapping[str, Stored[Hold]] = field(default_factory=dict)
+    pauses: Mapping[str, Stored[Pause]] = field(default_factory=dict)
+    returns: Mapping[str, Stored[WayBack]] = field(default_factory=dict)
+    procedures: Mapping[str, Stored[Procedure]] = field(default_factory=dict)
+    jobs: Mapping[str, Stored[JobRecord]] = field(default_factory=dict)
     identities: Mapping[str, Stored[Identity]] = field(default_factory=dict)
     drills: Mapping[str, Stored[Drill]] = field(default_factory=dict)
     mirrors: Mapping[str, Stored[MirrorRecord]] = field(default_factory=dict)

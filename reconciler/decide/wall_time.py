@@ -15,3 +15,8 @@ def is_recent(at_wall: float, window_s: float, now_wall: float) -> bool:
 def clock_time(wall: float) -> str:
     """Return a time as operators read it: `16:40:05 UTC`."""
     return datetime.fromtimestamp(wall, UTC).strftime("%H:%M:%S UTC")
+
+
+def date_and_time(wall: float) -> str:
+    """Return a time that may be on another day: `2026-03-01 16:40:05 UTC`."""
+    return datetime.fromtimestamp(wall, UTC).strftime("%Y-%m-%d %H:%M:%S UTC")

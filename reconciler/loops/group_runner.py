@@ -18,6 +18,7 @@ from reconciler.decide.snapshot import LocalGroup
 from reconciler.decide.wall_time import clock_time
 from reconciler.loops.act import wait_for
 from reconciler.loops.group_freeze import GroupFreeze
+from reconciler.loops.group_pause import GroupPause
 from reconciler.loops.group_slots import GroupSlots, MakeDriver
 from reconciler.loops.group_start import GroupStart
 from reconciler.loops.resource_slot import UNKNOWN_PAUSE_S, ResourceSlot, first_change
@@ -51,6 +52,7 @@ class GroupRunner:
         self._want: LocalWant | None = None
         self._revision = 0
         self._kick = asyncio.Event()
+        self._resumed = asyncio.Event()  # set while the group is not paused
         self._restarts: list[float] = []
         self.failure, self.stuck = "", ""
         self._fails_everywhere = False
@@ -64,6 +66,7 @@ class GroupRunner:
         self._here = GroupSlots(group, state, make_driver, adopted or {})
         self._start = GroupStart(state, self._here, self.permit)
         self._start.adopt(came_up or {})
+        self._pause = GroupPause(self._here, self._freeze, self.permit)
         self._later: tuple[str, ...] = ()  # new resources that start while the others run
         self._beside: asyncio.Task[None] | None = None  # the task that starts them
         self._alarm = asyncio.Event()  # that task is done, or a retry is due
@@ -90,6 +93,7 @@ class GroupRunner:
                 self._start.retries.clear()
             self._stop_tries = 0
             self._want, self._revision = want, revision
+            (self._resumed.clear if want.paused else self._resumed.set)()
             self._kick.set()
 
     @property
@@ -130,7 +134,7 @@ class GroupRunner:
 
         Return False if it is not settled.
         """
-        if not self.is_settled:
+        if not self.is_settled or self._is_paused():
             return False
         self._fail(reason)
         return True
@@ -205,6 +209,9 @@ class GroupRunner:
                 if self.failure:
                     return
                 await self._freeze.until_thawed()
+                if self._is_paused():
+                    await self._only_watch()
+                    continue
                 if has_waited and self._why_not(want.epoch) is None:
                     has_waited = False
                     await self._look_again()
@@ -222,6 +229,33 @@ class GroupRunner:
             except ResourceError as error:
                 self._fail(str(error), everywhere=error.everywhere)
                 return
+
+    def _is_paused(self) -> bool:
+        return self._want is not None and self._want.paused
+
+    async def _only_watch(self) -> None:
+        """Report what people do to a paused group.
+
+        The last look comes after the pause, so that nothing is done for what they have put right.
+        """
+        self._pause.is_on = True
+        try:
+            while True:
+                is_last = not self._is_paused()
+                is_whole = await self._pause.look(self._epoch)
+                if is_whole and not self._settled:
+                    self._settled_at = self._state.clock.now()
+                self._settled, self._asked = is_whole, None
+                is_adopted = self.phase is Phase.STARTING and self._start.was_online
+                self._set_phase(Phase.ONLINE if is_adopted else self.phase)
+                if is_last:
+                    return
+                await self._state.clock.sleep(PERMIT_RETRY_S)
+                if self._is_paused():
+                    await first_change(self.slots, (self._resumed,), self._state)
+        finally:
+            self._pause.is_on = False
+            self._publish()
 
     async def _begin_epoch(self, want: LocalWant) -> None:
         """Stop everything that an older epoch left here, before the new epoch starts anything.
@@ -364,6 +398,8 @@ class GroupRunner:
         """Look at a resource. Return whether it must be started again, or the group has failed."""
         slot = self.slots[name]
         observation = await self._freeze.look_at(slot)
+        if self._is_paused():
+            return True
         if observation.state is ResourceState.UNKNOWN:
             await self._state.clock.sleep(self._state.jitter(UNKNOWN_PAUSE_S))
         if observation.state is ResourceState.ACTIVE:
@@ -544,6 +580,7 @@ class GroupRunner:
             left=self._left,
             fails_everywhere=bool(self.failure) and self._fails_everywhere,
             migrated_to=self._migrated_to,
+            paused=self._pause.is_on,
         )
         if self._state.local_groups.get(self.group) != local:
             self._state.local_groups[self.group] = local
@@ -551,7 +588,7 @@ class GroupRunner:
 
     def status(self) -> GroupStatus:
         """Return what this server reports about the group. The status loop publishes it."""
-        left = [slot.left for _, slot in sorted(self.slots.items())]
+        left = [slot.left for _, slot in sorted(self.slots.items())] + self._pause.reasons()
         retries = self._start.retries.status()
         waits = [
             f"{r.resource} cannot start: {r.reason}; tried again at {clock_time(r.next_wall)}"

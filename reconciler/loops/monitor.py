@@ -265,7 +265,11 @@ class MonitorRun:
         mine = [runners[g] for g in groups_of(snapshot, self._spec) if g in runners]
         left = all(runner.restarts_left > 0 for runner in mine)
         return obstacles_to(
-            snapshot, self._spec, restarts_left=left, final_wall=self.status.final_wall
+            snapshot,
+            self._spec,
+            restarts_left=left,
+            final_wall=self.status.final_wall,
+            monitor=self.name,
         )
 
     def _report(

@@ -65,11 +65,16 @@ class ReadinessLoop:
         self._read, self._publish = read, publish
         self._wake = state.new_spec_wake()
         state.on_inquiry = self._wake.set
+        state.on_update, self._is_outdated = self._check_anew, False
         self._known: dict[str, _Known] = {}
         self._stamps: dict[str, str] = {}
         self._answers: dict[str, dict[str, tuple[Lack, ...]]] = {}
         self._failing: dict[str, str] = {}
         self._free = asyncio.Semaphore(AT_ONCE)
+
+    def _check_anew(self) -> None:
+        self._is_outdated = True
+        self._wake.set()
 
     async def run(self) -> None:
         """Run for ever. A resource that cannot be checked ends nothing."""
@@ -78,6 +83,8 @@ class ReadinessLoop:
             self._wake.clear()
             specs = self._state.specs
             await self._answer(specs)
+            if self._is_outdated:
+                self._known, self._is_outdated, due = {}, False, float("-inf")
             if specs is not None and (clock.now() >= due or specs.revision != revision):
                 await self._look(specs)
                 due, revision = clock.now() + LOOK_EVERY_S, specs.revision

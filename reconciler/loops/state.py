@@ -102,6 +102,7 @@ class AgentState:
         self.store_members: tuple[StoreMember, ...] = ()
         self.on_challenge: Callable[[], None] = lambda: None
         self.on_inquiry: Callable[[], None] = lambda: None
+        self.on_update: Callable[[], None] = lambda: None  # programs may have come and gone
         self._wakes: list[asyncio.Event] = []
         self._spec_wakes: list[asyncio.Event] = []
         self.cache = StoreCache(keys, store, clock, events, self.wake, self._on_record)

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from specs.resource import Resource
 
@@ -114,4 +114,13 @@ class Driver(Protocol):
 
     async def close(self) -> None:
         """End the upkeep of an active resource without stopping it."""
+        ...
+
+
+@runtime_checkable
+class KeepsUp(Protocol):
+    """A driver that has work to do while its resource is active."""
+
+    async def keep_up(self, permit: Permit) -> None:
+        """Begin that work for a resource that was found active, unless it is being done."""
         ...

@@ -11,6 +11,7 @@ from reconciler.decide.records import (
     Session,
     Verdict,
 )
+from reconciler.decide.records.maintenance import Pause
 from tests.simulation.facts import (
     Applied,
     Copied,
@@ -105,6 +106,10 @@ SESSION = Stored(1, ("run", "sessions", "n1"), None, Coordinator(server="n1", in
 # invariant -> (history that keeps it, what is added to break it)
 CASES: dict[str, tuple[History, History]] = {
     "no_double_active": ([up(1), down(2), up(3, "n2", 2)], [up(4)]),
+    "pause_kept": (
+        [up(1), Stored(2, ("run", "pauses", "cluster"), None, Pause(target="cluster"))],
+        [stored(3, ONE, TWO)],
+    ),
     "serves_once": (
         [up(1), up(2, "n2", 2), Still(2.9, "n1", "a", "a-0", True), tick(9)],
         [Still(10, "n1", "a", "a-0", False), tick(10.9), tick(11.1)],

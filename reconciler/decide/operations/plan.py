@@ -13,6 +13,7 @@ from reconciler.decide.operations.drill_requests import drill_step
 from reconciler.decide.operations.fence_requests import confirm_step, fence_step
 from reconciler.decide.operations.group_order import others_before, wait_step
 from reconciler.decide.operations.mirror_requests import mirror_step
+from reconciler.decide.operations.paused import refusal_by_pause
 from reconciler.decide.operations.recovery_lock import GROUP_KINDS, recovery_before
 from reconciler.decide.operations.steps import (
     CLOSED,
@@ -38,7 +39,7 @@ from reconciler.decide.records import (
     Wanted,
 )
 from reconciler.decide.servers.agent_hold import hold_step
-from reconciler.decide.servers.drain import drain_result, plan_cordon, undrain_write
+from reconciler.decide.servers.drain import drain_result, plan_cordon, plan_undrain
 from reconciler.decide.servers.membership import unreadable
 from reconciler.decide.snapshot import Snapshot, Stored
 
@@ -90,7 +91,10 @@ def plan_operations(
         operation = stored.record
         if operation.id in cancelled:
             continue
-        if recovery_before(snapshot, operation):
+        step: Write | None
+        if (paused := refusal_by_pause(snapshot, operation)) is not None:
+            step = finish(snapshot, keys, stored, False, paused)
+        elif recovery_before(snapshot, operation):
             step = waiting_for(keys, stored, recovery_before(snapshot, operation))
         elif operation.kind in GROUP_KINDS:
             first = operation.target not in started
@@ -327,7 +331,7 @@ def stopped_resources(snapshot: Snapshot, group: str, record: Ownership) -> tupl
         resource = snapshot.specs.resources.get(name)
         if scope != "resource" or resource is None or resource.spec.group != group:
             continue
-        if recovery_before(snapshot, operation):
+        if recovery_before(snapshot, operation) or refusal_by_pause(snapshot, operation):
             continue
         if operation.kind is OperationKind.STOP:
             stopped.add(name)
@@ -346,8 +350,7 @@ def _drain_step(
     if server not in snapshot.specs.servers:
         return finish(snapshot, keys, stored, False, f"there is no server {server}"), []
     if operation.kind is OperationKind.UNDRAIN:
-        end = undrain_write(keys, server, snapshot.cordons.get(server))
-        text = f"{server} takes groups again" if end else f"{server} was not drained"
+        end, text = plan_undrain(snapshot, keys, operation)
         return finish(snapshot, keys, stored, True, text), [end] if end else []
     if operation.phase is OperationPhase.PENDING:
         cordon = plan_cordon(snapshot, keys, operation)

@@ -17,7 +17,7 @@ from reconciler.decide.ownership.relations import Places, drawbacks, places_of, 
 from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.records import Candidate, Failure, MonitorState
 from reconciler.decide.servers.agent_hold import hold_of
-from reconciler.decide.servers.drain import cordon_of
+from reconciler.decide.servers.drain import awaits_update, cordon_of
 from reconciler.decide.servers.membership import Standing, named_in_slot, session_of, standing
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import clock_time
@@ -137,6 +137,7 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
             int(away and spec.failover.across_server_groups == "prefer-same"),
             len(against),
             int(shared is not None),
+            int(awaits_update(snapshot, server)),
             load if placing.failover else 0,
             place,
         )
@@ -149,6 +150,7 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
                 f"but {faulty}" if faulty else "",
                 *(f"but {drawback}" for drawback in against),
                 f"but shared with group {shared}" if shared else "",
+                "but not updated yet" if awaits_update(snapshot, server) else "",
             )
             if text
         )

@@ -45,6 +45,9 @@ from reconciler.decide.servers.membership import (
     standing,
     unreadable,
 )
+from reconciler.decide.servers.pause import (
+    pause_of_group,
+)
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
 
@@ -91,7 +94,7 @@ def plan_deleted(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
             }
         )
         return ownership_write(snapshot, keys, name, new, Reason.of("group_removed", group=name))
-    if record.releasing:
+    if record.releasing or pause_of_group(snapshot, name):
         return None
     new = record.model_copy(update={"releasing": True, "wanted": Wanted.OFFLINE})
     return ownership_write(snapshot, keys, name, new, Reason.of("group_stop_requested", group=name))

@@ -25,6 +25,7 @@ class Session(Record):
     watchdog_s: float = 0.0
     dead_man_s: float = 0.0
     reads_schema: int = 1
+    features: tuple[str, ...] = ()  # what this agent obeys, and older ones pass over
 
 
 class StoreLife(Record):
@@ -55,6 +56,9 @@ class Cordon(RequestedRecord):
     With a `boot_id` this is only for that boot, which is being shut down; otherwise it lasts until
     `undrain`. `last_boot` means that an operator drained the server, and this boot of it is being
     shut down meanwhile.
+
+    `groups` ran there when the drain began. The drain ends by itself at `until_wall` (0: never),
+    and with `move_back` they return then. `procedure` is the update or reboot that made it.
     """
 
     server: str
@@ -62,6 +66,10 @@ class Cordon(RequestedRecord):
     last_boot: str = ""
     why: str = ""
     since_wall: float = 0.0
+    groups: tuple[str, ...] = ()
+    until_wall: float = 0.0
+    move_back: bool = False
+    procedure: str = ""
 
     @property
     def ending_boot(self) -> str:

@@ -10,6 +10,8 @@ from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.records.base import Record
 from reconciler.decide.records.fences import Drill, FenceIntent, FenceRecord, Identity
 from reconciler.decide.records.groups import MirrorRecord, Ownership, Release, Verdict
+from reconciler.decide.records.jobs import JobRecord
+from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.operations import Operation
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
@@ -35,6 +37,10 @@ RUN: Mapping[str, type[Record]] = {
     "answers": Answer,
     "cordons": Cordon,
     "holds": Hold,
+    "pauses": Pause,
+    "returns": WayBack,
+    "procedures": Procedure,
+    "jobs": JobRecord,
     "identities": Identity,
     "drills": Drill,
     "mirrors": MirrorRecord,

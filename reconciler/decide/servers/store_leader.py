@@ -7,6 +7,9 @@ about half a second); a planned hand-over is a gap of milliseconds while nothing
 from collections.abc import Collection
 
 from reconciler.decide.servers.membership import Standing, slot_open, standing
+from reconciler.decide.servers.pause import (
+    pause_of,
+)
 from reconciler.decide.snapshot import Snapshot
 
 LOOK_EVERY_S = 5.0
@@ -32,7 +35,7 @@ def better_leader(snapshot: Snapshot) -> str | None:
     if leader not in owners or not members_known(snapshot) or slot_open(snapshot):
         return None
     voters = [m.server for m in snapshot.store_members if m.answered_at is not None]
-    if len(voters) < len(snapshot.store_members):
+    if len(voters) < len(snapshot.store_members) or pause_of(snapshot):
         return None
     if any(standing(snapshot, name) is not Standing.ONLINE for name in voters):
         return None

@@ -6,6 +6,7 @@ from reconciler.events.catalogue import (
     coordinator,
     fencing,
     groups,
+    maintenance,
     mirrors,
     monitors,
     peers,
@@ -23,6 +24,7 @@ SECTIONS: Mapping[str, tuple[EventType, ...]] = {
     "Servers as others hear them": peers.EVENTS,
     "Fencing": fencing.EVENTS,
     "Coordinator and operations": coordinator.EVENTS,
+    "Maintenance and jobs": maintenance.EVENTS,
     "Store and sessions": store.EVENTS,
     "This server": server.EVENTS,
 }
