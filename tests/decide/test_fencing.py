@@ -183,7 +183,11 @@ def test_an_intent_that_arrives_late_spares_a_server_that_came_back_meanwhile() 
     scene = dying().challenge("n3", age=0.2)
     write = next(w for w in scene.decide().writes if w.key == KEYS.fence_slot)
     session = scene.tables["sessions"]["n3"].mod_revision
-    assert write.depends == ((KEYS.session("n3"), session), (KEYS.answer("n3"), 0))
+    assert write.depends == (
+        (KEYS.session("n3"), session),
+        (KEYS.answer("n3"), 0),
+        (KEYS.pause("cluster"), 0),
+    )
 
 
 def test_a_member_that_answered_before_its_server_was_switched_off_counts_no_more() -> None:
