@@ -1,18 +1,17 @@
 """Forecasts what an apply would do to running groups: it makes the agents' own decisions on today's
 records with the new specs, until nothing changes any more.
 
-Called by `clusterctl diff`. Sessions stand for heartbeats here, so this is a forecast, never a
-proof.
+Sessions stand for heartbeats here, so this is a forecast, never a proof.
 """
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
+from enum import StrEnum
 from typing import Any, TypeVar
 
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.decide import decide
 from reconciler.decide.hearing import PathView, PeersView, PeerView
-from reconciler.decide.keys import Keys
 from reconciler.decide.local.ordering import Ordered, OrderError, dependencies
 from reconciler.decide.records import (
     GroupStatus,
@@ -22,6 +21,7 @@ from reconciler.decide.records import (
     Release,
     ResourceStatus,
     Verdict,
+    Wanted,
 )
 from reconciler.decide.records.table import RUN, in_snapshot
 from reconciler.decide.snapshot import OwnSession, Snapshot, Specs, Stored
@@ -33,19 +33,48 @@ R = TypeVar("R", bound=Record)
 
 LONG_AGO = -1e6
 ROUNDS = 12
+GROUP_ROUNDS = 150_000
+"""One decision changes only a few groups. Rounds go on until so many groups were planned in all."""
 DEFAULT_LEVEL = 60
 LEFT_OUT = ("operations", "challenges", "answers", "inquiries")
 """Areas of run/ that a forecast ignores: requests under way, and questions to servers in doubt."""
 
 
+class ImpactKind(StrEnum):
+    START = "start"
+    STOP = "stop"
+    RESTART = "restart"
+    MOVE = "move"
+    GROW = "grow"
+    STAY = "stay"  # it keeps running, or stays stopped, although its specs suggest otherwise
+    NOWHERE = "nowhere"  # it should run, but no server can start it
+    UNKNOWN = "unknown"
+
+
 @dataclass(frozen=True, slots=True)
 class Impact:
     """The expected effect on a group. `about_ms` estimates the outage of its services from their
-    last starts and stops; None when there are no measurements."""
+    last starts and stops; None when there are no measurements.
+
+    The other fields say for programs what `text` says. No `resources` means the whole group.
+    """
 
     group: str
     text: str
     about_ms: float | None = None
+    kind: ImpactKind = field(default=ImpactKind.UNKNOWN, compare=False)
+    stops_on: str | None = field(default=None, compare=False)
+    starts_on: str | None = field(default=None, compare=False)
+    resources: tuple[str, ...] = field(default=(), compare=False)
+
+
+@dataclass(frozen=True, slots=True)
+class _Settled:
+    """The records after all automatic steps, or after as many as there was time for."""
+
+    owned: Mapping[str, Ownership]
+    verdicts: Mapping[str, Verdict]
+    is_final: bool = True
 
 
 def preview(records: StoredRecords, old: Specs, new: Specs, wall: float) -> tuple[Impact, ...]:
@@ -54,29 +83,70 @@ def preview(records: StoredRecords, old: Specs, new: Specs, wall: float) -> tupl
     before, after = _settled(records, old, wall), _settled(records, new, wall)
     found: list[Impact] = []
     for group in sorted({*old.groups, *new.groups}):
-        now = records.groups.get(group)
-        was, will = before.get(group), after.get(group)
-        moved = _moved(group, now, was, will)
-        if moved is not None:
-            found.append(replace(moved, about_ms=_whole(records, group, now)))
-        elif now is not None and now.owner is not None:
+        now, will = records.groups.get(group), after.owned.get(group)
+        here = now.owner if now else None
+        moved = _moved(group, now, before.owned.get(group), after)
+        changes = (
+            old.groups.get(group) != new.groups.get(group)
+            or old.resources_of(group) != new.resources_of(group)
+            or old.servers_of(group) != new.servers_of(group)
+        )
+        if not after.is_final and changes and not (moved and moved.starts_on):
+            found.append(Impact(group, "no forecast: too many groups change", stops_on=here))
+        elif moved is not None:
+            away = _whole(records, group, now) if moved.starts_on else None
+            found.append(replace(moved, about_ms=away))
+        elif now is not None and here is not None:
             found.extend(_restarted(records, group, now, old, new))
+            if changes and will and will.owner == here and here not in new.servers_of(group):
+                text = f"stays on {here} for now: none of its new servers can take it"
+                found.append(Impact(group, text, kind=ImpactKind.STAY))
+        elif changes and group in new.groups and records.sessions:
+            found.extend(_unowned(group, new, after))
     return tuple(found)
 
 
 def _moved(
-    group: str, now: Ownership | None, was: Ownership | None, will: Ownership | None
+    group: str, now: Ownership | None, was: Ownership | None, after: _Settled
 ) -> Impact | None:
+    will = after.owned.get(group)
     here = now.owner if now else None
     there = will.owner if will else None
-    if there == (was.owner if was else None) or there == here:
+    if now and was and will and here and here == there and will.epoch > was.epoch == now.epoch:
+        kind, text = ImpactKind.RESTART, f"restarts on {here}"
+    elif there == (was.owner if was else None) or there == here:
         return None
-    if here is None:
-        return Impact(group, f"starts on {there}")
-    if there is None:
-        why = f": {will.cause}" if will is not None and will.cause else ""
-        return Impact(group, f"stops on {here} and starts nowhere{why}")
-    return Impact(group, f"moves from {here} to {there}")
+    elif here is None:
+        kind, text = ImpactKind.START, f"starts on {there}"
+    elif there is None:
+        kind, text = ImpactKind.STOP, f"stops on {here} and starts nowhere{_why(group, after)}"
+    else:
+        kind, text = ImpactKind.MOVE, f"moves from {here} to {there}"
+    return Impact(group, text, kind=kind, stops_on=here, starts_on=there)
+
+
+def _unowned(group: str, new: Specs, after: _Settled) -> Iterator[Impact]:
+    """Yield why a group that does not run now will not run afterwards either, unless an operator
+    has stopped it."""
+    will = after.owned.get(group)
+    if will is not None and (will.owner is not None or will.wanted is Wanted.OFFLINE):
+        return
+    manual = new.groups[group].spec.startup == "manual"
+    kind = ImpactKind.STAY if manual else ImpactKind.NOWHERE
+    yield Impact(group, f"starts nowhere{_why(group, after)}", kind=kind)
+
+
+def _why(group: str, after: _Settled) -> str:
+    verdict, will = after.verdicts.get(group), after.owned.get(group)
+    if verdict is None or not verdict.reasons:
+        return f": {will.cause}" if will is not None and will.cause else ""
+    said = "; ".join(verdict.reasons)
+    unfit = [
+        f"{one.server}: {one.reason}"
+        for one in verdict.candidates
+        if not one.eligible and one.reason not in said
+    ]
+    return f": {said}" + (f" ({'; '.join(unfit)})" if unfit else "")
 
 
 def _restarted(
@@ -84,18 +154,29 @@ def _restarted(
 ) -> list[Impact]:
     """Return the resources that stop or start in place, with their dependents."""
     before, after = old.resources_of(group), new.resources_of(group)
+    report = records.group_status.get((now.owner or "", group))
+    waiting = {retry.resource for retry in report.retries} if report else set()
     stopped = set(now.stopped_resources)
+    running = set(before) - stopped - waiting
     changed = {n for n in before if n in after and disturbs(before[n], after[n])}
-    again = [n for n in _with_dependents(changed, after) if n in before and n not in stopped]
+    gone = running - set(after)
+    ending = _with_dependents((changed & running) | gone, before)
+    again = [name for name in ending if name in running and name in after]
+
+    def impact(kind: ImpactKind, names: list[str], away: float | None = None) -> Impact:
+        stops_on = None if kind is ImpactKind.START else now.owner
+        starts_on = None if kind is ImpactKind.STOP else now.owner
+        text = f"{_they(names, kind.value)} on {now.owner}"
+        return Impact(group, text, away, kind, stops_on, starts_on, tuple(names))
+
     found = []
-    if gone := sorted(set(before) - set(after)):
-        found.append(Impact(group, f"{_they(gone, 'stop')} on {now.owner}"))
+    if gone:
+        found.append(impact(ImpactKind.STOP, sorted(gone)))
     if again:
-        away = _away_ms(records, group, now, again)
-        found.append(Impact(group, f"{_they(again, 'restart')} on {now.owner}", away))
-    found += [Impact(group, text) for text in _grown(before, after, again)]
-    if fresh := sorted(set(after) - set(before)):
-        found.append(Impact(group, f"{_they(fresh, 'start')} on {now.owner}"))
+        found.append(impact(ImpactKind.RESTART, again, _away_ms(records, group, now, again)))
+    found += [Impact(group, text, kind=ImpactKind.GROW) for text in _grown(before, after, again)]
+    if fresh := sorted(((set(after) - set(before)) | (changed & waiting)) - stopped):
+        found.append(impact(ImpactKind.START, fresh))
     return found
 
 
@@ -160,13 +241,13 @@ def _whole(records: StoredRecords, group: str, now: Ownership | None) -> float |
 # -- deciding ahead ------------------------------------------------------------------------------
 
 
-def _settled(records: StoredRecords, specs: Specs, wall: float) -> dict[str, Ownership]:
+def _settled(records: StoredRecords, specs: Specs, wall: float) -> _Settled:
     """Return the ownership of each group once all automatic steps have happened."""
     snapshot = _as_coordinator(records, specs, wall)
     if snapshot is None:
-        return dict(records.groups)
-    keys = Keys(specs.cluster.metadata.name)
-    for number in range(2, ROUNDS + 2):
+        return _Settled(records.groups, records.verdicts)
+    count, is_final = len(specs.groups) + 1, False
+    for number in range(2, 2 + ROUNDS + min(count, GROUP_ROUNDS // count)):
         owned, verdicts = dict(snapshot.ownerships), dict(snapshot.verdicts)
         releases = dict(snapshot.releases)
         for write in decide(snapshot).writes:
@@ -185,8 +266,8 @@ def _settled(records: StoredRecords, specs: Specs, wall: float) -> dict[str, Own
                     cause=record.cause,
                 )
                 releases[name] = Stored(release, number, snapshot.now)
-        known = {keys.group(n): s.record for n, s in snapshot.ownerships.items()}
-        if {keys.group(n): s.record for n, s in owned.items()} == known:
+        known = (_plain(snapshot.ownerships), _plain(snapshot.verdicts), _plain(snapshot.releases))
+        if is_final := (_plain(owned), _plain(verdicts), _plain(releases)) == known:
             break
         snapshot = replace(
             snapshot,
@@ -195,7 +276,11 @@ def _settled(records: StoredRecords, specs: Specs, wall: float) -> dict[str, Own
             verdicts=verdicts,
             group_status={**snapshot.group_status, **_online(owned, snapshot)},
         )
-    return {name: stored.record for name, stored in snapshot.ownerships.items()}
+    return _Settled(_plain(snapshot.ownerships), _plain(snapshot.verdicts), is_final)
+
+
+def _plain(records: Mapping[str, Stored[R]]) -> dict[str, R]:
+    return {name: stored.record for name, stored in records.items()}
 
 
 def _online(

@@ -116,7 +116,8 @@ def test_the_forecast_of_a_diff_knows_it() -> None:
         **tables,
     )
     only_n2 = scene.group("web", servers=["n2"]).snapshot().specs
-    assert preview(records, snapshot.specs, only_n2, scene.wall) == ()
+    (stays,) = preview(records, snapshot.specs, only_n2, scene.wall)
+    assert (stays.kind, stays.stops_on, stays.starts_on) == ("stay", None, None)
     both = StoredRecords(
         **{
             **{f: getattr(records, f) for f in ("coordinator", "groups", *tables)},
