@@ -192,7 +192,9 @@ class SpecRepository:
         )
         return await self._flip(record, objects, change)
 
-    async def rollback(self, to: int, *, author: str = "", message: str = "") -> int:
+    async def rollback(
+        self, to: int, *, author: str = "", message: str = "", expected_head: HeadInfo | None = None
+    ) -> int:
         """A new revision with the objects of `to`. Raises `UnknownRevision` and `Conflict`."""
         old = await self._revision(to)
         record = old.model_copy(
@@ -207,7 +209,13 @@ class SpecRepository:
         wanted = await self._read(to)
         texts = (t for item in wanted.objects.values() for t in (item.text, *item.files.values()))
         objects = {digest_of(data): data for data in map(str.encode, texts)}
-        return await self._flip(record, objects, lambda _state: manifest)
+
+        def change(state: _State) -> Manifest:
+            if expected_head is not None and state.revision != expected_head.revision:
+                raise Conflict(f"somebody applied revision {state.revision} in between")
+            return manifest
+
+        return await self._flip(record, objects, change)
 
     async def _flip(
         self,
