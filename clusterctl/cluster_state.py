@@ -7,6 +7,7 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 import click
@@ -47,9 +48,10 @@ class ClusterState:
             return [Ref(kind, name) for name in sorted(self.records.operations)]
         found = {Ref(*name.split("/", 1)) for name in self.stored.objects}
         if kind == "Group":
-            found |= {Ref(kind, name) for name in self._derived()}
+            found |= {Ref(kind, name) for name in self._derived}
         return sorted(ref for ref in found if ref.kind == kind)
 
+    @cached_property
     def _derived(self) -> dict[str, str]:
         """Map each group that the cluster derived for the following side of a hybrid disk to its
         original group."""
@@ -64,7 +66,7 @@ class ClusterState:
 
     def text(self, ref: Ref) -> str:
         """Return the object's YAML exactly as written. Raises `KeyError`."""
-        if ref.kind == "Group" and (origin := self._derived().get(ref.name)) is not None:
+        if ref.kind == "Group" and (origin := self._derived.get(ref.name)) is not None:
             return f"# made by the cluster to follow the hybrid disk of group/{origin}\n"
         return self.stored.objects[str(ref)].text
 
@@ -90,7 +92,7 @@ class ClusterState:
 
         if self.specs is None:
             raise KeyError(str(ref))
-        if ref.kind == "Group" and (origin := self._derived().get(ref.name)) is not None:
+        if ref.kind == "Group" and (origin := self._derived.get(ref.name)) is not None:
             main = self.specs.objects[ObjectRef(ref.kind, origin)].model.to_json()
             return {**main, "metadata": {"name": ref.name}}
         return self.specs.objects[ObjectRef(ref.kind, ref.name)].model.to_json()
