@@ -4,10 +4,11 @@ The rules of a single document are in its model.
 """
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from specs.address_rules import check_addresses
 from specs.disk_rules import check_disks
-from specs.errors import Severity, SpecProblem
+from specs.errors import MAX_PROBLEMS, Severity, SpecProblem
 from specs.heartbeat_rules import check_heartbeat_paths
 from specs.hybrid_rules import check_hybrid_disks
 from specs.migration_rules import check_migrations
@@ -49,8 +50,12 @@ def check(specs: SpecSet) -> list[SpecProblem]:
 
 
 def errors_of(problems: list[SpecProblem]) -> list[SpecProblem]:
-    """Return only the problems that must stop an apply."""
-    return [problem for problem in problems if problem.severity is Severity.ERROR]
+    """Return only the problems that must stop an apply, `MAX_PROBLEMS` at most."""
+    errors = [problem for problem in problems if problem.severity is Severity.ERROR]
+    if rest := errors[MAX_PROBLEMS:]:
+        message = f"{len(rest)} more problems from here on are not listed"
+        errors[MAX_PROBLEMS:] = [replace(rest[0], path="", message=message, code="E0010")]
+    return errors
 
 
 def _cluster(specs: SpecSet) -> Iterator[SpecProblem]:

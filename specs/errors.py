@@ -6,6 +6,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import StrEnum
 
+MAX_PROBLEMS = 1000
+
 
 class Severity(StrEnum):
     ERROR = "error"
@@ -123,6 +125,8 @@ CODES: dict[str, str] = {
     "E0402": "no network carries heartbeats",
     "E0403": "a heartbeat path that cannot work",
     "E0502": "a proof that this group cannot rest on",
+    "W0001": "a file in a directory looks like a spec, but is not read",
+    "W0003": "comments or annotations in an old code page",
     "W0303": "a server has no address in a network",
     "W0401": "timings that work but are unwise",
     "W0402": "a device name that may change",

@@ -74,5 +74,4 @@ def _exists(
     item: LoadedObject, path: Path, kind: str, name: str, specs: SpecSet
 ) -> Iterator[SpecProblem]:
     if ObjectRef(kind, name) not in specs.objects:
-        known = [ref.name for ref in specs.objects if ref.kind == kind]
-        yield item.problem(path, f"there is no {kind} {name!r}{suggestion(name, known)}", "E0201")
+        yield item.problem(path, specs.why_missing(ObjectRef(kind, name)), "E0201")

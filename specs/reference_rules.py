@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from graphlib import CycleError, TopologicalSorter
 
-from specs.errors import SpecProblem, suggestion
+from specs.errors import SpecProblem
 from specs.spec_set import LoadedObject, ObjectRef, SpecSet
 from specs.yaml_text import Path
 
@@ -83,10 +83,8 @@ def _circle(graph: Mapping[str, list[str]]) -> list[str]:
 def _one(
     item: LoadedObject, path: Path, name: str, specs: SpecSet, kind: str
 ) -> Iterator[SpecProblem]:
-    if ObjectRef(kind, name) in specs.objects:
-        return
-    known = [ref.name for ref in specs.objects if ref.kind == kind]
-    yield item.problem(path, f"there is no {kind} {name!r}{suggestion(name, known)}", "E0201")
+    if ObjectRef(kind, name) not in specs.objects:
+        yield item.problem(path, specs.why_missing(ObjectRef(kind, name)), "E0201")
 
 
 def _each(

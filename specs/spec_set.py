@@ -1,6 +1,7 @@
 """Defines a loaded set of objects, which the checks, the differ, the store and the loops work
 on."""
 
+from bisect import bisect
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -9,7 +10,7 @@ from typing import Literal, Self, TypeVar, cast
 
 from specs.cluster import Cluster
 from specs.document import Document
-from specs.errors import Severity, SpecProblem
+from specs.errors import Severity, SpecProblem, nearest, suggestion
 from specs.fields import path_text
 from specs.group import Group
 from specs.monitor import Monitor
@@ -21,6 +22,9 @@ from specs.yaml_text import Path, Positions
 KINDS: dict[str, type[Document]] = {
     model.KIND: model for model in (Cluster, Server, ServerGroup, Group, Resource, Monitor)
 }
+
+_MOST_COMPARED = 100
+_NEIGHBOURS = 8
 
 D = TypeVar("D", bound=Document)
 
@@ -130,6 +134,24 @@ class SpecSet:
         for resource in self.resources.values():
             found.setdefault(resource.spec.group, []).append(resource)
         return {group: tuple(resources) for group, resources in found.items()}
+
+    @cached_property
+    def _names(self) -> Mapping[str, list[str]]:
+        return {kind: sorted(self._named(model)) for kind, model in KINDS.items()}
+
+    def why_missing(self, ref: ObjectRef) -> str:
+        """Say that there is no such object, and which one may be meant.
+
+        Of many names only the alphabetical neighbours are compared: one forgotten rename can leave
+        a dangling name for each of them.
+        """
+        names = self._names.get(ref.kind, [])
+        if len(names) <= _MOST_COMPARED:
+            hint = suggestion(ref.name, names)
+        else:
+            at = bisect(names, ref.name)
+            hint = nearest(ref.name, names[max(0, at - _NEIGHBOURS) : at + _NEIGHBOURS])
+        return f"there is no {ref.kind} {ref.name!r}{hint}"
 
     def resources_of(self, group: str) -> tuple[Resource, ...]:
         """Return the group's resources, sorted by name."""
