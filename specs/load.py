@@ -4,7 +4,6 @@ their places.
 Called by `clusterctl`, by the spec repository for stored texts, and for the agent's configuration.
 """
 
-import codecs
 import json
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
@@ -15,9 +14,10 @@ from pydantic import BaseModel, Field, ValidationError, create_model
 from specs.catalogue import TypeCatalogue, TypeFamily, canonical_name, model_for
 from specs.document import API_VERSION, Document
 from specs.empty_keys import empty_keys
-from specs.errors import SpecErrors, SpecProblem, nearest, suggestion
+from specs.encoding import decode
+from specs.errors import MAX_PROBLEMS, SpecErrors, SpecProblem, nearest, suggestion
 from specs.fields import path_text
-from specs.lists import objects_in
+from specs.lists import json_objects, objects_in
 from specs.messages import described, problems_of
 from specs.monitor import MonitorSpec
 from specs.resource import ResourceSpec
@@ -39,7 +39,6 @@ __all__ = [
 ]
 
 M = TypeVar("M", bound=BaseModel)
-MAX_PROBLEMS = 1000
 _FAMILIES: dict[str, TypeFamily] = {"Resource": "resource", "Monitor": "monitor"}
 
 
@@ -51,15 +50,17 @@ class _AnyMonitor(MonitorSpec, extra="ignore"):
     """Stands in for a monitor type that is not installed."""
 
 
-def load(sources: Sequence[Source], types: TypeCatalogue) -> SpecSet:
+def load(
+    sources: Sequence[Source], types: TypeCatalogue, warnings: list[SpecProblem] | None = None
+) -> SpecSet:
     """Return the set of all objects in the sources, in any order and spread over any files.
 
     Raises `SpecErrors` with all problems of all sources. Without sources the set is empty; sources
-    without any object are an error.
+    without any object are an error. What had to be guessed is added to `warnings`.
     """
     loaded: dict[ObjectRef, LoadedObject] = {}
     problems: list[SpecProblem] = []
-    for source, document in _all_documents(sources, problems):
+    for source, document in _all_documents(sources, problems, warnings):
         for item in _load_document(source, document, types, problems):
             first = loaded.setdefault(item.ref, item)
             if first is not item:
@@ -99,12 +100,12 @@ def load_one(source: Source, model: type[M]) -> M:
 
 
 def _all_documents(
-    sources: Sequence[Source], problems: list[SpecProblem]
+    sources: Sequence[Source], problems: list[SpecProblem], warnings: list[SpecProblem] | None
 ) -> Iterator[tuple[Source, Text]]:
     """Yield all documents. This stops early after too many problems, because a wrong file can have
     one on each line."""
     for source in sources:
-        for document in _documents(source, problems):
+        for document in _documents(source, problems, warnings):
             if len(problems) > MAX_PROBLEMS:
                 message = f"more than {MAX_PROBLEMS} problems; the rest was not read"
                 problems.append(SpecProblem(source.name, document.line, 1, "", message, "E0010"))
@@ -112,32 +113,21 @@ def _all_documents(
             yield source, document
 
 
-def _documents(source: Source, problems: list[SpecProblem]) -> Iterator[Text]:
+def _documents(
+    source: Source, problems: list[SpecProblem], warnings: list[SpecProblem] | None = None
+) -> Iterator[Text]:
     if len(source.text) > MAX_FILE_BYTES:
         message = f"larger than {MAX_FILE_BYTES // 2**20} MiB"
         problems.append(SpecProblem(source.name, 0, 0, "", message, "E0002"))
         return
-    encoding = next((name for mark, name in _MARKS if source.text.startswith(mark)), "utf-8")
     try:
-        text = source.text.decode(encoding)
-    except UnicodeDecodeError as error:
-        before = source.text[: error.start]
-        line, column = before.count(b"\n") + 1, error.start - before.rfind(b"\n")
-        binary = b"\0" in source.text or encoding != "utf-8"
-        what = "is this a binary file?" if binary else "save it as UTF-8, not in an old code page"
-        message = f"not UTF-8 text; {what}"
-        problems.append(SpecProblem(source.name, line, column, "", message, "E0003"))
+        text = decode(source, warnings)
+    except SpecErrors as error:
+        problems.extend(error.problems)
         return
-    yield from split(text, stored=source.stored)
+    for document in split(text, stored=source.stored):
+        yield from (document,) if source.stored else json_objects(document)
 
-
-_MARKS = (
-    (codecs.BOM_UTF8, "utf-8-sig"),
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
-"""Byte order marks, which Windows writes at the beginning of a text. UTF-32 begins like UTF-16."""
 
 _CACHED = 8192
 # An agent loads the whole set after each apply, and nearly all of its texts are the same as before.

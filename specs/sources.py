@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path, PurePosixPath
 from typing import BinaryIO
 
-from specs.errors import SpecErrors, SpecProblem
+from specs.errors import Severity, SpecErrors, SpecProblem
 from specs.script import MAX_SCRIPT_BYTES, ReadFile
 
 MAX_FILE_BYTES = 8 * 2**20
@@ -21,7 +21,11 @@ _MAYBE = re.compile(r"\.(json|ya?ml\.txt|json\.txt)$", re.IGNORECASE)
 """Files of other tools have such names, too, so only those that name our API are read. Some editors
 on Windows append .txt to every name."""
 
+_NO_SPEC = re.compile(r"([~#]|\.(bak|orig|rej|old|sw.|tmp|md|rst|adoc|sh|py))$|^README", re.I)
+"""Backups, manuals and scripts may quote specs. Nobody expects them to be applied."""
+
 _OURS = b"clusterctl/v"
+_GLANCE_BYTES = 64 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,9 +42,11 @@ class Source:
     stored: bool = False
 
 
-def read_sources(paths: Sequence[str], stdin: BinaryIO | None) -> list[Source]:
+def read_sources(
+    paths: Sequence[str], stdin: BinaryIO | None, warnings: list[SpecProblem] | None = None
+) -> list[Source]:
     """Read files, directories (YAML files and our JSON below them, sorted) and `-` for standard
-    input.
+    input. Files that look like specs but are left out are added to `warnings`.
 
     Raises `SpecErrors` with every path that cannot be read, is larger than 8 MiB or has no file.
     """
@@ -49,7 +55,7 @@ def read_sources(paths: Sequence[str], stdin: BinaryIO | None) -> list[Source]:
     seen: set[str] = set()
     for given in paths:
         try:
-            for name in _expanded(given):
+            for name in _expanded(given, [] if warnings is None else warnings):
                 # The same file given twice, or inside a directory that is given too, is one file.
                 identity = name if name == "-" else os.path.realpath(name)
                 if identity not in seen:
@@ -68,7 +74,7 @@ def read_sources(paths: Sequence[str], stdin: BinaryIO | None) -> list[Source]:
     return sources
 
 
-def _expanded(given: str) -> Iterator[str]:
+def _expanded(given: str, warnings: list[SpecProblem]) -> Iterator[str]:
     if given == "-" or not Path(given).is_dir():
         yield given
         return
@@ -77,10 +83,12 @@ def _expanded(given: str) -> Iterator[str]:
         # Hidden directories belong to tools (.git), not to the set.
         below[:] = sorted(name for name in below if not name.startswith("."))
         below[:] = [name for name in below if _is_new(Path(directory, name), seen)]
-        for name in sorted(files):
-            if not name.startswith(".") and _is_spec(Path(directory, name)):
+        for path in (Path(directory, name) for name in sorted(files) if not name.startswith(".")):
+            if _is_spec(path):
                 found = True
-                yield str(Path(directory, name))
+                yield str(path)
+            elif why := _why_left_out(path):
+                warnings.append(SpecProblem(str(path), 0, 0, "", why, "W0001", Severity.WARNING))
     if not found:
         message = "no *.yaml or *.yml file in this directory"
         raise SpecErrors(SpecProblem(given, 0, 0, "", message, "E0009"))
@@ -100,10 +108,25 @@ def _is_spec(path: Path) -> bool:
     skipped, its objects could be removed."""
     if _YAML.search(path.name):
         return stat.S_ISREG(path.stat().st_mode)
-    if not _MAYBE.search(path.name) or not path.is_file():
+    return bool(_MAYBE.search(path.name)) and _names_our_api(path, MAX_FILE_BYTES + 1)
+
+
+def _names_our_api(path: Path, within: int) -> bool:
+    if not stat.S_ISREG(path.stat().st_mode):
         return False
     with path.open("rb") as file:
-        return _OURS in file.read(MAX_FILE_BYTES + 1).replace(b"\0", b"")  # also in UTF-16
+        # Also in UTF-16, and in JSON that writes a backslash before each slash.
+        return _OURS in file.read(within).translate(None, b"\0\\")
+
+
+def _why_left_out(path: Path) -> str:
+    """Return why a file is not read although somebody may expect that, or ""."""
+    try:
+        if _NO_SPEC.search(path.name) or not _names_our_api(path, _GLANCE_BYTES):
+            return ""
+    except OSError as error:
+        return f"left out: {(error.strerror or str(error)).lower()}"
+    return "left out, although it looks like a spec: let its name end with .yaml"
 
 
 def _raise(error: OSError) -> None:

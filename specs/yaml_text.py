@@ -1,5 +1,4 @@
-"""Parses YAML 1.2 text into plain data, and remembers the place of each value. Only the loader uses
-it.
+"""Parses YAML 1.2 text into plain data, and remembers the place of each value.
 
 It works on ruamel's events instead of its constructors. That is several times faster, keeps every
 position, and leaves nothing to expand, recurse or execute. Comments survive because the exact text
@@ -8,6 +7,7 @@ of each document is kept beside its data.
 
 import math
 import re
+import unicodedata
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from typing import Any
@@ -42,6 +42,7 @@ _TAB_CHARACTERS = 2_000_000
 _INDICATOR = re.compile(r":$|(?:^|\s)[-?]$")
 """Indicators that a value follows."""
 
+_LOOK_ALIKE = re.compile(r"[ a-zA-Z0-9_.-]*:?([\xa0\u2002-\u200b\u2013\u2014\u202f\u3000\uff1a])")
 _VERSION = re.compile(r"^%YAML[ \t]+1\.2[ \t]*\r?\n")
 _MARKER = re.compile(r"^(---|\.\.\.)(?=[ \t\r\n]|$)")
 _UNPRINTABLE = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x84\x86-\x9f\ud800-\udfff\ufffe\uffff]")
@@ -172,6 +173,11 @@ def parse(document: Text, *, stored: bool = False) -> Parsed:
     return Parsed(builder.root, Positions(builder.places), faults, frozenset(builder.empty))
 
 
+def without_tabs(text: str) -> str:
+    """Return a document with a blank for each tab that only separates words."""
+    return _read(text, 0, one=True).text if "\t" in text else text
+
+
 def _has_directives(text: str) -> bool:
     """Return whether the text has directives, except the one that states the default."""
     text = _VERSION.sub("", text)
@@ -183,9 +189,24 @@ def _without_tab(text: str, at: int) -> str | None:
     they indent, or are part of a text."""
     before = text[text.rfind("\n", 0, at) + 1 : at].rstrip()
     rest = text[at:].lstrip("\t ")
-    if not before or not (rest[:1] in ("", "#", "\r", "\n") or _INDICATOR.search(before)):
+    if not (rest[:1] in ("", "#", "\r", "\n") or _INDICATOR.search(before) or _is_colon(rest)):
         return None
     return text[:at] + " " * (len(text) - at - len(rest)) + rest
+
+
+def _is_colon(rest: str) -> bool:
+    return rest[:2].rstrip() == ":"
+
+
+def _look_alike(text: str, line: int) -> tuple[int, int, str] | None:
+    """Return line, column and name of a character that only looks like YAML's syntax. The parser
+    stumbles over it in that line or in the next one."""
+    lines = text.split("\n")[: line + 1]
+    for number in range(max(0, len(lines) - 2), len(lines)):
+        if found := _LOOK_ALIKE.match(lines[number]):
+            name = f"U+{ord(found[1]):04X} {unicodedata.name(found[1])}"
+            return number, found.start(1), f"{name} is not YAML: type this line again in ASCII"
+    return None
 
 
 def _read(text: str, line_offset: int, *, one: bool) -> "_Builder":
@@ -198,6 +219,7 @@ def _read(text: str, line_offset: int, *, one: bool) -> "_Builder":
         changed = None if builder.tab is None else _without_tab(text, builder.tab)
         tries -= 1
         if changed is None or not tries:
+            builder.text = text
             return builder
         text = changed
 
@@ -214,13 +236,9 @@ def _feed(builder: "_Builder", text: str) -> None:
         if "'\\t'" in str(error.problem) and error.problem_mark:
             builder.tab = error.problem_mark.index
             message = "a tab: indent with spaces, and put a text that holds tabs in quotes"
-        builder.fault(
-            mark.line if mark else 0,
-            mark.column if mark else 0,
-            (),
-            f"not YAML: {message}",
-            "E0004",
-        )
+        line, column = (mark.line, mark.column) if mark else (0, 0)
+        line, column, message = _look_alike(text, line) or (line, column, f"not YAML: {message}")
+        builder.fault(line, column, (), message, "E0004")
         builder.root = None
     except (YAMLError, RecursionError, *_LEAKED):
         line, column = builder.last
@@ -264,6 +282,7 @@ class _Builder:
     anchors: dict[str, tuple[Any, int, int]] = field(default_factory=dict)
     empty: set[Path] = field(default_factory=set)
     tab: int | None = None
+    text: str = ""
     expanded: int = 0
     stopped: bool = False
     last: tuple[int, int] = (0, 0)
@@ -358,6 +377,8 @@ class _Builder:
         elif _UNPRINTABLE.search(text):
             self.fault(*mark, frame.path, "unprintable character in a key", "E0008")
             text = _UNPRINTABLE.sub("?", text)
+        elif plain and not text[:1].isascii() and (odd := _look_alike(text, 0)):
+            self.stop(odd[2], "E0004")  # indented with no-break spaces, as web pages do
         frame.key, frame.key_mark = text, mark
         frame.weight += len(text) + 1
 
@@ -411,6 +432,9 @@ class _Builder:
         key_line, key_column = frame.key_mark[0] + 1 + self.line_offset, frame.key_mark[1] + 1
         if key in frame.data:
             message = f"given twice, first on line {self.places[path][0]}"
+            if path == ("apiVersion",):  # every key of the next object would be named as well
+                message += ": is a line with --- missing between two objects?"
+                self.stopped = True
             self.fault(*frame.key_mark, path, message, "E0005")
             return
         if data is None and mark[0] != frame.key_mark[0]:
