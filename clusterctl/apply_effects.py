@@ -1,14 +1,16 @@
 """Tells what an apply does to groups: the forecast that `diff` shows, and what stays down
 afterwards."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 from clusterctl.changes import Proposal
 from clusterctl.views.group import group_view
 from clusterctl.views.preview import Impact, preview
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.effective_specs import specs_of
+from reconciler.decide.ownership.withheld import stopped_with
 from reconciler.decide.records import Phase, Wanted
+from reconciler.decide.snapshot import Specs
 from specs.spec_set import ObjectRef
 
 
@@ -21,23 +23,6 @@ def forecast(proposal: Proposal, records: StoredRecords, wall: float) -> tuple[I
     return preview(records, old, new, wall)
 
 
-def forecast_lines(effects: Sequence[Impact], *, changed: bool) -> list[str]:
-    """Return one line for each impact, or a line that says that there is none."""
-    if not changed:
-        return []
-    if not effects:
-        return ["effect: nothing that runs is interrupted"]
-    return [f"effect: group/{one.group}: {one.text}{_about(one)}" for one in effects]
-
-
-def _about(effect: Impact) -> str:
-    if effect.about_ms is None:
-        return ""
-    seconds = effect.about_ms / 1000
-    shown = f"{seconds:.1f} s" if seconds >= 1 else f"{effect.about_ms:.0f} ms"
-    return f" (down for about {shown}, as last measured)"
-
-
 def what_stays_down(
     given: Iterable[ObjectRef], proposal: Proposal, records: StoredRecords
 ) -> tuple[str, ...]:
@@ -45,15 +30,27 @@ def what_stays_down(
     the reason. A failed group starts afresh when it changes; a group that an operator stopped
     does not."""
     found = []
+    old, new = specs_of(proposal.old, 0), specs_of(proposal.new, 0)
     for name in sorted({group for ref in given if (group := _group_of(ref, proposal))}):
         view = group_view(name, records)
         if view.wanted == Wanted.OFFLINE and view.phase is Phase.OFFLINE:
             why = "; ".join(view.reasons)
             found.append(f"group/{name} stays stopped: {why}; next: clusterctl start group/{name}")
-        elif view.phase in (Phase.FAILED, Phase.BLOCKED) and not _begins_anew(name, proposal):
+        elif view.phase in (Phase.FAILED, Phase.BLOCKED) and not _begins_anew(name, old, new):
             why = "; ".join(view.reasons)
             found.append(f"group/{name} is still {view.phase}: {why}; next: {view.next_command}")
+        found += [
+            f"resource/{one} stays stopped; next: clusterctl start resource/{one}"
+            for one in _stopped_by_people(name, records)
+            if f"Resource/{one}" in proposal.texts
+            and proposal.new.resources[one].spec.group == name
+        ]
     return tuple(found)
+
+
+def _stopped_by_people(group: str, records: StoredRecords) -> tuple[str, ...]:
+    owned = records.groups.get(group)
+    return stopped_with(owned, ()) if owned is not None else ()
 
 
 def _group_of(ref: ObjectRef, proposal: Proposal) -> str:
@@ -62,6 +59,5 @@ def _group_of(ref: ObjectRef, proposal: Proposal) -> str:
     return ref.name if ref.kind == "Group" and ref.name in proposal.new.groups else ""
 
 
-def _begins_anew(group: str, proposal: Proposal) -> bool:
-    old, new = specs_of(proposal.old, 0), specs_of(proposal.new, 0)
+def _begins_anew(group: str, old: Specs | None, new: Specs | None) -> bool:
     return old is None or new is None or old.digest_of(group) != new.digest_of(group)

@@ -1,10 +1,10 @@
 """Turns files into the set of specs that would result: validated as a whole, compared and guarded.
 
-Used by apply, diff, delete and rollback, so that all four report the same errors and refusals.
+Every command that changes specs uses it, so that all report the same errors and refusals.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, TypeVar
 
 from clusterctl.exit_codes import ExitCode
@@ -26,6 +26,8 @@ if TYPE_CHECKING:
     from specs.load import TypeCatalogue
 
 TRIES = 5
+MARKS = {"added": "+", "removed": "-", "changed": "~"}
+_STOPPABLE = ("Group", "Resource")
 
 Result = TypeVar("Result")
 
@@ -110,7 +112,6 @@ def propose(
     Raises `SpecErrors` with all problems of the resulting set, and `Failure` (4) if another source
     owns an object.
     """
-    old = load_stored(stored, types)
     kept = stored.objects
     texts = {
         str(ref): item.text
@@ -121,6 +122,10 @@ def propose(
     }
     if not force:
         _refuse_foreign(stored, texts, source)
+    # Parsing is most of the work, and the unchanged objects were just read from the files.
+    same = {str(ref): item for ref, item in given.objects.items() if str(ref) not in texts}
+    others = replace(stored, objects={n: item for n, item in kept.items() if n not in same})
+    old = load_stored(others, types).merged(SpecSet.of(same.values()))
     removed = frozenset(
         ref
         for ref in old.objects
@@ -171,6 +176,10 @@ def _checked(
     if errors:
         raise SpecErrors(*errors)
     warnings = tuple(p for p in problems if p.severity is Severity.WARNING)
+    if any(warning.file in stored.objects for warning in warnings):
+        # An object that is not in the files is mentioned only if this change causes the warning.
+        known = {problem for problem in check(old) if problem.file in stored.objects}
+        warnings = tuple(warning for warning in warnings if warning not in known)
     return Proposal(stored, old, new, texts, removed, diff(old, new), warnings)
 
 
@@ -178,7 +187,7 @@ def _refuse_foreign(stored: StoredSet, names: Iterable[str], source: str) -> Non
     kept = stored.objects
     foreign = [(name, kept[name].source) for name in sorted(names) if name in kept]
     lines = [
-        f"{_short(name)} belongs to source {owner!r}, but you apply as {source!r}"
+        f"{short(name)} belongs to source {owner!r}, but you apply as {source!r}"
         for name, owner in foreign
         if owner != source
     ]
@@ -191,30 +200,54 @@ def _refuse_foreign(stored: StoredSet, names: Iterable[str], source: str) -> Non
         )
 
 
-def _short(name: str) -> str:
-    kind, _, rest = name.partition("/")
+def short(ref: ObjectRef | str) -> str:
+    """Return `Group/web` as people type it: `group/web`."""
+    kind, _, rest = str(ref).partition("/")
     return f"{kind.lower()}/{rest}"
 
 
 def guard_removals(
-    proposal: Proposal, records: StoredRecords, *, at_most_half: bool = False
+    proposal: Proposal,
+    records: StoredRecords,
+    *,
+    at_most_half: bool = False,
+    stopping: bool = False,
 ) -> None:
     """Raise `Failure` (5) if an object that would be removed, or would leave its group, is still
-    running. With `at_most_half`, also refuse to remove more than half of all objects at once."""
+    running. With `at_most_half`, also refuse to remove more than half of all objects at once.
+    `stopping` means that the caller stops everything in `stops_needed` first."""
     refusals: list[tuple[str, str]] = []
     for ref in sorted(proposal.leaving):
         refusal = _still_used(ref, proposal, records)
-        if refusal is not None:
+        if refusal is not None and not (stopping and ref.kind in _STOPPABLE):
             refusals.append(refusal)
     if refusals:
         lines = "\n".join(f"refused: {text}" for text, _ in refusals)
         raise Failure(lines, ExitCode.REFUSED, refusals[0][1])
-    if at_most_half and len(proposal.removed) * 2 > len(proposal.old.objects):
+    if at_most_half:
+        guard_half(proposal)
+
+
+def guard_half(proposal: Proposal) -> None:
+    """Raise `Failure` (5) if more than half of all objects would be removed."""
+    if len(proposal.removed) * 2 > len(proposal.old.objects):
         raise Failure(
             f"refused: this removes {len(proposal.removed)} of {len(proposal.old.objects)} objects",
             ExitCode.REFUSED,
             "check with clusterctl diff --prune, then add --yes",
         )
+
+
+def stops_needed(proposal: Proposal, records: StoredRecords) -> tuple[ObjectRef, ...]:
+    """Return the groups, and the resources of other groups, that must stop before the change."""
+    leaving = sorted(ref for ref in proposal.leaving if ref.kind in _STOPPABLE)
+    used = [ref for ref in leaving if _still_used(ref, proposal, records)]
+    groups = {ref.name for ref in used if ref.kind == "Group"}
+    return tuple(
+        ref
+        for ref in used
+        if ref.kind == "Group" or proposal.old.resources[ref.name].spec.group not in groups
+    )
 
 
 def refuse_running_group(ref: ObjectRef, records: StoredRecords) -> None:
@@ -270,10 +303,9 @@ def _resource_used(
 
 def change_lines(changes: Sequence[ObjectChange]) -> list[tuple[str, str]]:
     """Return (mark, text) for each line: `+`, `-` or `~` and the object, then its fields."""
-    marks = {"added": "+", "removed": "-", "changed": "~"}
     lines = []
     for change in changes:
-        mark = marks[change.kind]
+        mark = MARKS[change.kind]
         lines.append((mark, f"{mark} {change.ref.kind.lower()}/{change.ref.name}"))
         for field in change.fields:
             effect = "" if field.impact == "none" else f"   (interrupts the {field.impact})"

@@ -2,74 +2,72 @@
 
 import asyncio
 import json
-import sys
+from collections.abc import Sequence
+from dataclasses import replace
 
 import click
 
+from clusterctl.changes import changes_json
 from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.global_options import ClusterCommand, output_option
-from clusterctl.render.style import Tone
+from clusterctl.planning.outage import read_estimates
+from clusterctl.planning.plan import Request, make_plan
+from clusterctl.planning.revisions import changes_between
+from clusterctl.render.plan import apply_command, painted_changes, plan_lines, remarks
+from clusterctl.spec_files import RevisionNumber, path_options, read_specs, source_option
+from specs.diff import ObjectChange
 
-_TONES = {"+": Tone.OK, "-": Tone.FAILED, "~": Tone.WARNING}
+_Shown = tuple[Sequence[ObjectChange], list[str], str]
+"""The changes, the lines that show them, and the command that would apply them."""
 
 
 @click.command(cls=ClusterCommand)
-@click.option("-f", "--file", "paths", multiple=True, metavar="PATH", help="File, directory or -.")
-@click.argument("more", nargs=-1, metavar="[PATH]...")
+@path_options
+@click.option("--rev", metavar="A[..B]", help="Compare two revisions; B is the current by default.")
 @click.option("--prune", is_flag=True, help="Show what apply --prune would remove.")
-@click.option("--source", default="cli", show_default=True, help="Who owns the objects applied.")
+@source_option
 @output_option("text", "json")
 @click.pass_obj
 def command(
-    cli: CliContext,
-    paths: tuple[str, ...],
-    more: tuple[str, ...],
-    prune: bool,
-    source: str,
-    output: str,
+    cli: CliContext, paths: tuple[str, ...], rev: str | None, prune: bool, source: str, output: str
 ) -> ExitCode:
     """Compare files with the cluster. Order, comments and omitted defaults do not matter."""
-    from specs.load import load
-    from specs.sources import read_sources
+    if rev is None:
+        request = Request(read_specs(paths, cli.types(), "compare"), source, prune)
+        changes, lines, following = asyncio.run(_of_files(cli, paths, request))
+    elif paths or prune:
+        raise click.UsageError("--rev compares two revisions: it takes neither files nor --prune")
+    else:
+        changes, lines, following = asyncio.run(_of_revisions(cli, rev))
+    if output == "json":
+        click.echo(json.dumps(changes_json(changes), indent=2))
+    else:
+        click.echo("\n".join(lines))
+        if changes and following:
+            click.echo(f"next: {following}", err=True)
+    return ExitCode.DIFFERENT if changes else ExitCode.DONE
 
-    if not paths and not more:
-        raise click.UsageError("say what to compare: -f FILE, -f DIRECTORY or -f -")
-    types = cli.types()
-    given = load(read_sources((*paths, *more), sys.stdin.buffer), types)
 
-    async def work() -> ExitCode:
-        from clusterctl.agent_rules import check_agents
-        from clusterctl.apply_effects import forecast, forecast_lines, what_stays_down
-        from clusterctl.changes import change_lines, changes_json, propose
-        from clusterctl.cluster_state import read_run
-        from clusterctl.device_rules import check_devices
-        from clusterctl.fence_rules import check_fences
-        from clusterctl.readiness_rules import check_readiness
+async def _of_files(cli: CliContext, paths: Sequence[str], request: Request) -> _Shown:
+    async with connected(cli) as connection:
+        # `force`: a difference is shown even if another source owns the object.
+        plan = await make_plan(connection, replace(request, force=True), cli.types())
+        lines = plan_lines(plan, await read_estimates(connection, plan), cli.style)
+    for line in remarks(plan):
+        click.echo(line, err=True)
+    changes = plan.proposal.changes
+    equal = len(request.given.objects) - sum(1 for one in changes if one.kind != "removed")
+    lines.append(f"{len(changes)} objects differ, {equal} equal")
+    return changes, lines, "" if plan.refusal else apply_command(paths, request, plan.revision)
 
-        async with connected(cli) as connection:
-            stored, records = await asyncio.gather(
-                connection.repository.read(), read_run(connection)
-            )
-            # `force`: a difference is shown even if another source owns the object.
-            proposal = propose(given, stored, types, source=source, prune=prune, force=True)
-            doubts = check_devices(proposal, records) + check_fences(proposal, records, types)
-            doubts += await check_agents(connection, proposal, records)
-            doubts += await check_readiness(connection, proposal, records)
-        for doubt in doubts:
-            click.echo(str(doubt), err=True)
-        if output == "json":
-            click.echo(json.dumps(changes_json(proposal.changes), indent=2))
-        else:
-            for mark, line in change_lines(proposal.changes):
-                click.echo(cli.style.plain(cli.style.paint(line, _TONES[mark])))
-            equal = len(given.objects) - sum(1 for c in proposal.changes if c.kind != "removed")
-            effects = forecast(proposal, records, cli.clock.wall())
-            for line in forecast_lines(effects, changed=bool(proposal.changes)):
-                click.echo(cli.style.plain(line))
-            for line in what_stays_down(given.objects, proposal, records):
-                click.echo(cli.style.plain(line))
-            click.echo(f"{len(proposal.changes)} objects differ, {equal} equal")
-        return ExitCode.DIFFERENT if proposal.changes else ExitCode.DONE
 
-    return asyncio.run(work())
+async def _of_revisions(cli: CliContext, span: str) -> _Shown:
+    first, _, last = span.partition("..")
+    number = RevisionNumber(0)
+    wanted = (number(first), number(last) if last else None)
+    async with connected(cli) as connection:
+        old, new = [await connection.repository.read(revision) for revision in wanted]
+    changes = changes_between(old, new, cli.types())
+    summary = f"{len(changes)} objects differ between r{old.revision} and r{new.revision}"
+    return changes, [*painted_changes(changes, cli.style), summary], ""

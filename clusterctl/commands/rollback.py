@@ -1,51 +1,34 @@
 """`rollback`: stores the specs of an earlier revision as a new one."""
 
-import asyncio
-
 import click
 
-from clusterctl.connection import CliContext, connected
+from clusterctl.apply_dialog import ApplyDialog, ApplyOptions, apply_options
+from clusterctl.connection import CliContext, Connection
 from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
 from clusterctl.global_options import ClusterCommand
-
-
-class RevisionNumber(click.ParamType[int]):
-    """The number of a revision, written as `41` or `r41`."""
-
-    name = "revision"
-
-    def convert(
-        self, value: object, param: click.Parameter | None, ctx: click.Context | None
-    ) -> int:
-        text = str(value).removeprefix("r")
-        if not text.isdecimal() or int(text) < 1:
-            self.fail(f"{value!r} is not a revision, write it as 41 or r41", param, ctx)
-        return int(text)
+from clusterctl.planning.plan import Plan, plan_rollback
+from clusterctl.spec_files import RevisionNumber, stop_option
 
 
 @click.command(cls=ClusterCommand)
-@click.option("--to", "revision", type=RevisionNumber(), required=True, metavar="REVISION")
-@click.option("--dry-run", is_flag=True, help="Show what would change, change nothing.")
-@click.option("--message", default="", metavar="TEXT", help="Kept with the revision.")
+@click.option("--to", type=RevisionNumber(), help="Default: the one before the current.")
+@stop_option
+@apply_options
 @click.pass_obj
-def command(cli: CliContext, revision: int, dry_run: bool, message: str) -> ExitCode:
-    """Restore the specs of an earlier REVISION (see `clusterctl history`)."""
+def command(cli: CliContext, to: int | None, stop: bool, options: ApplyOptions) -> ExitCode:
+    """Restore the specs of an earlier revision (see `clusterctl history`), as a new one."""
+    current = options.if_revision
 
-    async def work() -> ExitCode:
-        from clusterctl.changes import change_lines, guard_removals, replacement
-        from clusterctl.cluster_state import read_run
-        from clusterctl.operations import who
+    async def planner(connection: Connection) -> Plan:
+        nonlocal current
+        if to is None and current is None:
+            # Fixed at the first look: a change that arrives meanwhile is not the one to undo.
+            head = await connection.repository.head()
+            current = head.revision if head else 0
+        target = to or (current or 0) - 1
+        if target < 1:
+            raise Failure("there is no earlier revision", ExitCode.USAGE, "clusterctl history")
+        return await plan_rollback(connection, target, cli.types(), stop=stop, if_revision=current)
 
-        async with connected(cli) as connection:
-            repository = connection.repository
-            stored, target = await repository.read(), await repository.read(revision)
-            proposal = replacement(stored, target, cli.types())
-            guard_removals(proposal, await read_run(connection))
-            if not dry_run:
-                new = await repository.rollback(revision, author=who(), message=message)
-        for _, line in change_lines(proposal.changes):
-            click.echo(cli.style.plain(line))
-        click.echo(f"would go back to r{revision}" if dry_run else f"r{new} (as r{revision})")
-        return ExitCode.DONE
-
-    return asyncio.run(work())
+    return ApplyDialog(cli, planner, options).run()

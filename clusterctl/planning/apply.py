@@ -1,0 +1,95 @@
+"""Applies a plan: stops what must not outlive its spec, then stores one revision.
+
+The stops come first because a renamed group or resource could otherwise start on another server
+while the old one still has the address or the disk.
+"""
+
+import asyncio
+
+from clusterctl.changes import guard_removals, short
+from clusterctl.cluster_state import read_run
+from clusterctl.connection import Connection
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure, explained
+from clusterctl.operations import DEFAULT_WAIT_S, finished, request
+from clusterctl.planning.plan import Plan
+from reconciler.decide.records import OperationKind, OperationPhase
+from reconciler.ports.store import Indeterminate, StoreError
+from reconciler.repository import Conflict, RepositoryError
+
+
+async def apply_plan(
+    connection: Connection,
+    plan: Plan,
+    *,
+    author: str,
+    message: str = "",
+    stop_timeout_s: float = DEFAULT_WAIT_S,
+) -> int:
+    """Apply the plan and return the revision that is then current.
+
+    Raises the plan's refusal, or `Conflict` if somebody applied since it was made; then nothing has
+    happened. A `Failure` after the first stop names what was stopped.
+    """
+    if plan.refusal is not None:
+        raise plan.refusal
+    if not plan.stops:
+        return await _store(connection, plan, author, message)
+    head = await connection.repository.head()
+    if head is None or head.revision != plan.revision:
+        raise Conflict("somebody applied since the plan was made")
+    asked: list[str] = []
+    try:
+        await _stop(connection, plan, asked, stop_timeout_s)
+        guard_removals(plan.proposal, await read_run(connection))
+    except (Failure, StoreError, asyncio.CancelledError) as error:
+        raise _left_stopped(error, asked, "the specs are unchanged") from None
+    try:
+        return await _store(connection, plan, author, message)
+    except (RepositoryError, StoreError, asyncio.CancelledError) as error:
+        unsure = isinstance(error, Indeterminate | asyncio.CancelledError)
+        state = "the specs may be unchanged" if unsure else "the specs are unchanged"
+        raise _left_stopped(error, asked, state) from None
+
+
+async def _stop(connection: Connection, plan: Plan, asked: list[str], timeout_s: float) -> None:
+    """Request all stops at once, so that the coordinator orders groups that wait for each other."""
+    operations = []
+    for target in map(short, plan.stops):
+        asked.append(target)
+        why = "its spec is about to be removed or moved"
+        operations.append(await request(connection, OperationKind.STOP, target, why=why))
+    for operation in operations:
+        ended = await finished(connection, operation, timeout_s)
+        if ended.phase is not OperationPhase.DONE:
+            raise Failure(f"{ended.target} did not stop: {ended.result}", ExitCode.FAILED)
+
+
+def _left_stopped(error: BaseException, asked: list[str], state: str) -> Failure:
+    cause = explained(error) or Failure(str(error), ExitCode.FAILED)
+    starts = "; ".join(f"clusterctl start {target}" for target in asked)
+    return Failure(
+        f"{cause.message}\n{state}, but a stop was requested for {', '.join(asked)}",
+        cause.code,
+        f"repeat the command, or go back: {starts}",
+    )
+
+
+async def _store(connection: Connection, plan: Plan, author: str, message: str) -> int:
+    proposal, repository = plan.proposal, connection.repository
+    if plan.rollback_to is not None:
+        return await repository.rollback(
+            plan.rollback_to, author=author, message=message, expected_head=plan.head
+        )
+    if proposal.nothing:
+        return plan.revision
+    return await repository.apply(
+        proposal.texts,
+        files=proposal.files,
+        source=plan.request.source,
+        author=author,
+        message=message,
+        expected_head=plan.head,
+        remove={str(ref) for ref in proposal.removed},
+        force=plan.request.force,
+    )

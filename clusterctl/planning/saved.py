@@ -1,0 +1,112 @@
+"""Saves a plan as a file, and makes it again from that file unless it has gone stale.
+
+The file has the objects and their scripts, so it is applied without the files that it came from.
+"""
+
+import json
+from pathlib import Path
+from typing import Literal
+
+from pydantic import ValidationError
+
+from clusterctl.connection import Connection
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
+from clusterctl.planning.plan import Plan, Request, interruptions, make_plan, require_agreed, stale
+from reconciler.files import replace_file
+from reconciler.spec_revisions import StoredObject, StoredSet, digest_of, load_stored
+from specs.document import Model
+from specs.load import TypeCatalogue
+
+MAX_PLAN_BYTES = 64 * 2**20
+
+
+class SavedPlan(Model):
+    """`base` is a digest of the specs at `revision`: a restored store uses numbers again.
+    `checksum` finds damage and edits by hand; it is no signature."""
+
+    format: Literal["clusterctl-plan/1"] = "clusterctl-plan/1"
+    cluster: str
+    revision: int
+    base: str
+    source: str
+    prune: bool
+    force: bool
+    stop: bool
+    interruptions: list[tuple[str, ...]]
+    texts: dict[str, str]
+    files: dict[str, dict[str, str]]
+    checksum: str = ""
+
+    def digest(self) -> str:
+        content = self.model_dump(mode="json", exclude={"checksum"})
+        return digest_of(json.dumps(content, sort_keys=True).encode())
+
+
+def save_plan(plan: Plan, cluster: str, path: Path) -> None:
+    """Write the plan, whole or not at all. Raises `OSError`."""
+    request, given = plan.request, plan.request.given.objects
+    saved = SavedPlan(
+        cluster=cluster,
+        revision=plan.revision,
+        base=_digest(plan.proposal.stored),
+        source=request.source,
+        prune=request.prune,
+        force=request.force,
+        stop=request.stop,
+        interruptions=sorted(interruptions(plan.effects)),
+        texts={str(ref): item.text for ref, item in given.items()},
+        files={str(ref): dict(item.files) for ref, item in given.items() if item.files},
+    )
+    text = saved.model_copy(update={"checksum": saved.digest()}).model_dump_json(indent=2)
+    # Without the name of the API, a plan that is saved beside the specs is not taken for one.
+    text = text.replace("clusterctl/v", "clusterctl\\u002fv")
+    if path.is_symlink() or (path.exists() and not path.is_file()):
+        raise Failure(f"{path} is not a regular file", ExitCode.USAGE)
+    try:
+        replace_file(path, text + "\n")
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, str(path)) from None
+
+
+def read_plan(path: Path) -> SavedPlan:
+    """Read a saved plan. Raises `OSError`, or `Failure` (2) if the file is anything else."""
+    with path.open("rb") as file:
+        data = file.read(MAX_PLAN_BYTES)
+    again = "clusterctl plan -f PATH --save FILE"
+    try:
+        saved = SavedPlan.model_validate_json(data)
+    except ValidationError:
+        text = f"{path} is not a whole saved plan of at most {MAX_PLAN_BYTES // 2**20} MiB"
+        raise Failure(text, ExitCode.USAGE, again) from None
+    if saved.checksum != saved.digest():
+        raise Failure(f"{path} was changed after it was saved", ExitCode.USAGE, again)
+    return saved
+
+
+async def plan_again(connection: Connection, saved: SavedPlan, types: TypeCatalogue) -> Plan:
+    """Return the saved plan, checked against the cluster as it is now.
+
+    Raises `Failure` (4) if the specs have changed, or if it would interrupt something else now.
+    """
+    if saved.cluster != connection.settings.cluster:
+        raise stale(f"it is for cluster {saved.cluster}, not for {connection.settings.cluster}")
+    stored = await connection.repository.read()
+    if stored.revision != saved.revision:
+        raise stale(f"it was made at r{saved.revision}, and the specs are at r{stored.revision}")
+    if _digest(stored) != saved.base:
+        raise stale(f"r{saved.revision} of this store has other specs than it was made for")
+    objects = {
+        name: StoredObject(text, saved.source, "", saved.files.get(name, {}))
+        for name, text in saved.texts.items()
+    }
+    given = load_stored(StoredSet(saved.revision, objects), types)
+    request = Request(given, saved.source, saved.prune, saved.force, saved.stop, saved.revision)
+    plan = await make_plan(connection, request, types)
+    require_agreed(plan, saved.interruptions)
+    return plan
+
+
+def _digest(stored: StoredSet) -> str:
+    parts = {name: (o.sha256, o.source, dict(o.files)) for name, o in stored.objects.items()}
+    return digest_of(json.dumps(parts, sort_keys=True).encode())
