@@ -28,6 +28,8 @@ COMMANDS: dict[str, dict[str, str]] = {
         "apply": "Apply specs from files to the cluster.",
         "create": "Print the YAML of a new group, with comments.",
         "diff": "Show what apply would change (exit 1 if anything).",
+        "plan": "Show what apply would stop and start, and for how long.",
+        "check": "Check spec files without a cluster.",
         "delete": "Delete an object that is no longer used.",
         "history": "List the revisions of the specs.",
         "rollback": "Go back to the specs of an earlier revision.",
