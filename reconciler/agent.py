@@ -15,6 +15,7 @@ import sys
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import structlog
@@ -22,6 +23,7 @@ import structlog
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd import EtcdStore, TlsFiles
 from reconciler.adapters.journal import Journal
+from reconciler.adapters.linux.diagnostics import answers
 from reconciler.adapters.linux.emergency import AddressProber
 from reconciler.adapters.linux.gauges import LinuxGauges
 from reconciler.adapters.linux.host import LinuxHost
@@ -36,7 +38,7 @@ from reconciler.config import DEFAULT_CONFIG, AgentConfig, load_config
 from reconciler.decide.keys import Keys
 from reconciler.decide.local.circumstances import circumstances
 from reconciler.decide.local.elsewhere import elsewhere
-from reconciler.decide.records import Phase
+from reconciler.decide.records import Phase, Record
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.agent_loops import AgentLoops, AgentPorts
 from reconciler.loops.agent_metadata import AgentMetadataLoop
@@ -44,6 +46,7 @@ from reconciler.loops.consents import StoreConsents
 from reconciler.loops.crm_tools import CrmTools
 from reconciler.loops.facts import FactsLoop
 from reconciler.loops.followers import Follow
+from reconciler.loops.logs import LogsLoop
 from reconciler.loops.mirror_records import StoreMirrorRecords
 from reconciler.loops.pulse_setup import PulseSetup
 from reconciler.loops.readiness import StartChecks
@@ -56,6 +59,8 @@ from reconciler.ports.probes import ProbeUnavailable, Sample
 from reconciler.ports.store import StoreError, Unavailable
 from reconciler.repository import RepositoryError, SpecRepository
 from reconciler.spec_revisions import load_stored
+from specs.building import build_models
+from specs.document import Model
 from specs.errors import SpecErrors
 from specs.load import SpecSet
 from specs.monitor import Monitor
@@ -149,6 +154,7 @@ class Agent:
                 tasks.create_task(self.pulse_setup.run())
                 tasks.create_task(self._end_when_replaced())
                 tasks.create_task(self._facts().run())
+                tasks.create_task(LogsLoop(self.state, partial(answers, self.config)).run())
                 tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
                 tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())
                 tasks.create_task(self.loops.run())
@@ -305,6 +311,7 @@ def raise_priority() -> str | None:
 
 async def _main(config: AgentConfig) -> int:
     agent = Agent(config)
+    build_models(Record, Model)
     # What was loaded stays for good: a collection that looks through it would delay an answer.
     gc.collect()
     gc.freeze()
