@@ -19,6 +19,7 @@ from clusterctl.views.maintenance import (
 from clusterctl.views.mirror import MirrorState, mirror_view
 from clusterctl.views.server import ServerView, server_view
 from clusterctl.views.stored import StoredRecords
+from clusterctl.views.sync import sync_warnings
 from reconciler.decide.records import MonitorState, OperationPhase, Phase
 from reconciler.ports.store import MemberHealth, way_out
 
@@ -137,6 +138,7 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
         *_of_cordons(cluster),
         *(Attention(Severity.WARNING, *note) for note in maintenance_notes(records)),
         *(Attention(Severity.WARNING, *note) for note in job_notes(records, cluster.wall)),
+        *(Attention(Severity.WARNING, *one) for one in sync_warnings(records, cluster.wall)),
         *_of_operations(records),
         *(item for ref in cluster.refs("Monitor") for item in _of_monitor(cluster, ref.name)),
         *(item for name in sorted(cluster.records.mirrors) for item in _of_mirror(cluster, name)),

@@ -13,6 +13,7 @@ from reconciler.events.catalogue import (
     resources,
     server,
     store,
+    sync,
 )
 from reconciler.events.entry import EventType
 
@@ -25,6 +26,7 @@ SECTIONS: Mapping[str, tuple[EventType, ...]] = {
     "Fencing": fencing.EVENTS,
     "Coordinator and operations": coordinator.EVENTS,
     "Maintenance and jobs": maintenance.EVENTS,
+    "Following files": sync.EVENTS,
     "Store and sessions": store.EVENTS,
     "This server": server.EVENTS,
 }
