@@ -10,6 +10,7 @@ from reconciler.decide.operations.recovery_lock import group_of
 from reconciler.decide.operations.steps import open_operations
 from reconciler.decide.ownership.case import GroupCase, GroupPlan, stuck_epochs
 from reconciler.decide.ownership.placement import availability
+from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.snapshot import Snapshot, Specs
 
 TRUST_S = 5.0
@@ -47,7 +48,8 @@ class Settled:
         snapshot, name, owner = case.snapshot, case.name, case.owner
         if owner is None or plan != _NOTHING or availability(snapshot, owner) is not None:
             return
-        if name not in _asked_for(snapshot) and _stands_alone(case):
+        is_held_back = name in _asked_for(snapshot) or pause_of_group(snapshot, name) is not None
+        if not is_held_back and _stands_alone(case):
             self._servers[owner] = _of_server(snapshot, owner)
             self._groups[name] = owner, _of_group(snapshot, name, owner)
 
