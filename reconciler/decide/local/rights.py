@@ -230,19 +230,19 @@ def _want_owned(
     """Return what to do with an owned group, with what the runner must know of earlier epochs."""
     proven = None if record.proven is None else frozenset(record.proven.values())
     want = _do_owned(snapshot, group, record, local)
-    return replace(want, proven=proven, partial=record.partial, cleared=_cleared(snapshot, group))
+    cleared = _cleared(snapshot).get(f"group/{group}", "")
+    return replace(want, proven=proven, partial=record.partial, cleared=cleared)
 
 
-def _cleared(snapshot: Snapshot, group: str) -> str:
-    """Return the id of the group's last completed `clear`."""
+@memoized
+def _cleared(snapshot: Snapshot) -> dict[str, str]:
+    """Return the id of the last completed `clear` of each target."""
     done = (
-        stored.record.id
+        (stored.record.target, stored.record.id)
         for stored in snapshot.operations.values()
-        if stored.record.kind is OperationKind.CLEAR
-        and stored.record.target == f"group/{group}"
-        and stored.record.phase is OperationPhase.DONE
+        if stored.record.kind is OperationKind.CLEAR and stored.record.phase is OperationPhase.DONE
     )
-    return max(done, default="")
+    return dict(sorted(done))
 
 
 def _do_owned(
