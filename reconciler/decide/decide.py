@@ -5,8 +5,9 @@ The agent's act loop, the simulator and `clusterctl diff` call it. Equal snapsho
 decisions, byte for byte.
 """
 
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from dataclasses import replace
+from functools import partial
 
 from reconciler.decide.actions import (
     AskMembers,
@@ -72,6 +73,7 @@ from reconciler.decide.snapshot import Snapshot, Stored
 
 # A transaction also compares and reads back what it depends on; etcd's default limit is 128.
 WRITES_PER_DECISION = 25
+KEYS_OF_GROUPS = 100
 
 Steps = Generator[Decision, None, Decision]
 """Yields the part of a decision that depends on no group's plan, and returns the whole."""
@@ -173,6 +175,43 @@ def _as_coordinator(
         wake.append(_barrier_end(known))
     # A slot that is freed right here leaves nothing to say about what is blocked until next time.
     blocked = None if fencing.results else dict(fencing.blocked)
+    plan = partial(_group, known, keys, blocked, barrier, operations)
+    limit = yield from _plan_groups(known, plan, settled, base, writes, wake)
+    writes.extend(_without_specs(known, keys))
+    writes.extend((*cancels.writes, *operations.writes))
+    changed = {write.key for write in operations.writes}
+    cares = (end_of_cordons, end_of_holds, settle_mirrors)
+    ended = (write for care in cares for write in care(known, keys))
+    writes.extend(w for w in ended if w.key not in changed)
+    writes.extend(plan_maintenance(known, keys, barrier, writes, limit))
+    power_on = PowerOnPlan()
+    if not fencing.results and not any(isinstance(w.record, FenceRecord) for w in writes):
+        room = limit - len(writes)
+        power_on = plan_power_on(snapshot, keys, fences_requested(snapshot), room)
+    writes.extend(power_on.writes)
+    wake.extend(power_on.wake_at)
+    return replace(
+        base,
+        writes=tuple(writes[:limit]),
+        take_coordinator=vacant,
+        effects=base.effects + operations.effects + _care_for_store(known),
+        after_commit=power_on.effects,
+        reasons=(Reason.of("coordinator_taken", server=snapshot.me),) if vacant else (),
+        wake_at=_earliest(snapshot, tuple(wake)),
+    )
+
+
+def _plan_groups(
+    known: Snapshot,
+    plan_one: Callable[[str, Owners, Places], tuple[GroupPlan, GroupCase]],
+    settled: Settled | None,
+    base: Decision,
+    writes: list[Write],
+    wake: list[float],
+) -> Generator[Decision, None, int]:
+    """Add what the groups need to `writes` and `wake`, until the transaction is full. Return how
+    many writes it may have."""
+    keys = Keys(known.specs.cluster.metadata.name)
     planned = Owners(known)  # all groups are planned together: later ones know of earlier grants
     places, order = places_of(known), planning_order(known)
     for name in settled.unsettled(known, order) if settled else order:
@@ -181,39 +220,26 @@ def _as_coordinator(
         yield base
         if unreadable(known, keys.verdict(name)) is not None:
             continue
-        plan, case = _group(known, keys, name, blocked, barrier, operations, planned, places)
+        plan, case = plan_one(name, planned, places)
         if plan.ownership is not None and isinstance(plan.ownership.record, Ownership):
             planned.note(name, plan.ownership.record.owner)
             places.note(plan.ownership.record)
         if plan.leaves:
             places.leaving.add(name)
-        writes.extend(needed := _writes_of(known, keys, plan, case))
+        needed = _writes_of(known, keys, plan, case)
+        if needed and writes and _compared([*writes, *needed]) > KEYS_OF_GROUPS:
+            return len(writes)
+        writes.extend(needed)
         if settled and not needed:
             settled.note(case, plan)
         if plan.wake_at is not None:
             wake.append(plan.wake_at)
-    writes.extend(_without_specs(known, keys))
-    writes.extend((*cancels.writes, *operations.writes))
-    changed = {write.key for write in operations.writes}
-    cares = (end_of_cordons, end_of_holds, settle_mirrors)
-    ended = (write for care in cares for write in care(known, keys))
-    writes.extend(w for w in ended if w.key not in changed)
-    writes.extend(plan_maintenance(known, keys, barrier, writes, WRITES_PER_DECISION))
-    power_on = PowerOnPlan()
-    if not fencing.results and not any(isinstance(w.record, FenceRecord) for w in writes):
-        room = WRITES_PER_DECISION - len(writes)
-        power_on = plan_power_on(snapshot, keys, fences_requested(snapshot), room)
-    writes.extend(power_on.writes)
-    wake.extend(power_on.wake_at)
-    return replace(
-        base,
-        writes=tuple(writes[:WRITES_PER_DECISION]),
-        take_coordinator=vacant,
-        effects=base.effects + operations.effects + _care_for_store(known),
-        after_commit=power_on.effects,
-        reasons=(Reason.of("coordinator_taken", server=snapshot.me),) if vacant else (),
-        wake_at=_earliest(snapshot, tuple(wake)),
-    )
+    return WRITES_PER_DECISION
+
+
+def _compared(writes: list[Write]) -> int:
+    """Return how many keys a transaction with these writes compares."""
+    return len({w.key for w in writes} | {key for w in writes for key, _ in w.depends})
 
 
 def _care_for_store(snapshot: Snapshot) -> tuple[Effect, ...]:
@@ -248,10 +274,10 @@ def _with_holds(snapshot: Snapshot, writes: tuple[Write, ...]) -> Snapshot:
 def _group(
     snapshot: Snapshot,
     keys: Keys,
-    name: str,
     blocked: dict[str, str] | None,
     barrier: str | None,
     operations: OperationsPlan,
+    name: str,
     planned: Owners,
     places: Places,
 ) -> tuple[GroupPlan, GroupCase]:

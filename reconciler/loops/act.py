@@ -54,6 +54,7 @@ GROUPS_AT_ONCE = 50
 """More groups than this are planned in slices, between which the other loops run."""
 SLICE_S = 0.005
 BETWEEN_SLICES_S = 0.001
+LONGEST_REST_S = 0.05
 
 
 async def _at_once(limit_s: float) -> None:
@@ -85,6 +86,7 @@ class LocalLoop:
                 self._hold(must_hold(snapshot), snapshot.peers.holds)
                 self._set_wants(decision.local)
                 self.prepare(decision.prepare)
+                took_s = self._state.clock.now() - snapshot.now
                 for effect in decision.effects:
                     if isinstance(effect, ResetSelf):
                         await self._reset(effect)
@@ -92,6 +94,7 @@ class LocalLoop:
                         self._state.peers.stretch(effect.hold, effect.until)
                     elif isinstance(effect, ActOnMachine | ForgetMachineActions):
                         self._begin(effect)
+                await rest_after(self._state, took_s)
             await wait_for(self._state, self._wake, LOOK_AGAIN_S / 4)
 
     def _begin(self, effect: ActOnMachine | ForgetMachineActions) -> None:
@@ -291,6 +294,15 @@ class CoordinationLoop:
             state.events.emit(reason.name, **dict(reason.fields))
         state.wake()
         return result
+
+
+async def rest_after(state: AgentState, took_s: float) -> None:
+    """Rest as long as a long round of work took, so that changes gather meanwhile.
+
+    Otherwise each of many groups that start would cause a round over all, at real-time priority.
+    """
+    if took_s > SLICE_S:
+        await state.clock.sleep(min(took_s, LONGEST_REST_S))
 
 
 async def wait_for(state: AgentState, event: asyncio.Event, seconds: float) -> None:

@@ -6,6 +6,7 @@ from dataclasses import replace
 
 import pytest
 
+from reconciler.adapters.transaction_rules import MAX_OPERATIONS
 from reconciler.decide.decide import decide, decide_in_steps, decide_locally
 from reconciler.decide.memo import with_memo
 from reconciler.decide.servers.membership import Standing, standing
@@ -51,3 +52,12 @@ def test_a_changed_snapshot_has_none_of_the_old_answers() -> None:
     snapshot = with_memo(Scene().snapshot())
     assert standing(snapshot, "n2") is Standing.ONLINE
     assert standing(with_memo(replace(snapshot, sessions={})), "n2") is Standing.STORE_ISOLATED
+
+
+def test_grants_that_depend_on_many_records_still_fit_into_a_transaction() -> None:
+    scene = large(100, 0)
+    for number in range(100):
+        scene.group(f"g{number}", servers=[f"n{number + 1}"], exclusion="require")
+    writes = scene.decide().writes
+    compared = {w.key for w in writes} | {key for w in writes for key, _ in w.depends}
+    assert 100 < len(compared) <= MAX_OPERATIONS - 4  # the loop adds the coordinator's guards
