@@ -162,6 +162,7 @@ class CoordinationLoop:
                     continue
                 await self._state.clock.sleep(self._state.jitter(0.05))
                 continue
+            await rest_after(self._state, self._state.clock.now() - snapshot.now)
             until = LOOK_AGAIN_S
             if decision.wake_at is not None:
                 until = min(until, max(0.0, decision.wake_at - self._state.clock.now()))
@@ -297,12 +298,12 @@ class CoordinationLoop:
 
 
 async def rest_after(state: AgentState, took_s: float) -> None:
-    """Rest as long as a long round of work took, so that changes gather meanwhile.
+    """Rest after a round of work in a large cluster, so that changes gather meanwhile.
 
     Otherwise each of many groups that start would cause a round over all, at real-time priority.
     """
-    if took_s > SLICE_S:
-        await state.clock.sleep(min(took_s, LONGEST_REST_S))
+    if took_s and state.specs and len(state.specs.groups) > GROUPS_AT_ONCE:
+        await state.clock.sleep(min(4 * took_s, LONGEST_REST_S))
 
 
 async def wait_for(state: AgentState, event: asyncio.Event, seconds: float) -> None:

@@ -27,8 +27,6 @@ _OPTIONS = (
     ("grpc.keepalive_time_ms", 6000),
     ("grpc.keepalive_timeout_ms", 2000),
     ("grpc.http2.max_pings_without_data", 0),
-    ("grpc.http2.bdp_probe", 0),  # else answers are followed by pings that measure the link
-    ("grpc.http2.lookahead_bytes", 4 * 1024 * 1024),  # the window that those would have found
     ("grpc.initial_reconnect_backoff_ms", 100),
     ("grpc.min_reconnect_backoff_ms", 700),
     ("grpc.max_reconnect_backoff_ms", 1000),
