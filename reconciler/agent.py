@@ -30,6 +30,7 @@ from reconciler.adapters.linux.host import LinuxHost
 from reconciler.adapters.linux.local_state import FileLocalState
 from reconciler.adapters.linux.machine import LinuxMachine
 from reconciler.adapters.linux.notify import READY, STOPPING, notify
+from reconciler.adapters.linux.priority import bound_share, raise_priority
 from reconciler.adapters.linux.probes import LinuxProbes
 from reconciler.adapters.linux.runners import LinuxRunners
 from reconciler.adapters.linux.shutdown import shut_down
@@ -78,7 +79,6 @@ EXIT_RESTART = 70
 EXIT_STAY_AWAY = 75
 LOG_BYTES = 2**20
 REPLACED_AFTER_S = 3.0
-REAL_TIME_PRIORITY = 10
 
 
 class StoreReplaced(Exception):
@@ -154,6 +154,7 @@ class Agent:
         with closing(self.probes):
             async with self.host, asyncio.TaskGroup() as tasks:
                 tasks.create_task(self.peers.run())
+                tasks.create_task(bound_share(self.clock))
                 tasks.create_task(self.events.publish(self.store))
                 tasks.create_task(self.pulse_setup.run())
                 tasks.create_task(self._take_part_in_procedures())
@@ -307,16 +308,6 @@ class Agent:
         if model is None:
             raise ValueError(f"a remembered resource has the unknown type {spec.get('type')!r}")
         return Resource.model_validate({**dumped, "spec": model.model_validate(spec)})
-
-
-def raise_priority() -> str | None:
-    """A low real-time priority, not inherited by what we start; the reason if it is refused."""
-    try:
-        flags = os.SCHED_RR | os.SCHED_RESET_ON_FORK
-        os.sched_setscheduler(0, flags, os.sched_param(REAL_TIME_PRIORITY))
-    except OSError as error:
-        return error.strerror
-    return None
 
 
 async def _main(config: AgentConfig) -> int:
