@@ -16,6 +16,7 @@ from reconciler.ports.host import HostError, RunnerState, RunnerView, StopPlan
 from reconciler.ports.inventory import StartCheck
 from reconciler.ports.probes import Sample
 from reconciler.ports.resource_agents import AgentCall, Heard
+from reconciler.resources._elsewhere import see_it_nowhere_else
 from reconciler.resources._ocf_answers import (
     NOT_IMPLEMENTED,
     SUCCESS,
@@ -43,8 +44,6 @@ for ending the processes that it left."""
 
 GRACE_SHARE = 0.1
 LOOK_AGAIN_S = 0.5
-OTHERS_LOOK_S = 10.0
-ASK_AGAIN_S = 0.2
 
 _LEVELS: dict[str, int] = {
     **dict.fromkeys(("IPaddr", "IPaddr2", "IPsrcaddr", "IPv6addr", "Route"), StartLevel.ADDRESS),
@@ -353,26 +352,7 @@ class Ocf(ResourceType):
             await place.host.agents.metadata(self.agent)
         except HostError as error:
             raise ResourceError(str(error), retry=False) from error
-        await self._see_it_nowhere_else(place)
-
-    async def _see_it_nowhere_else(self, place: Place) -> None:
-        """Before the first start, wait until the other servers have looked for the resource.
-
-        Raises `ResourceError` if it runs on one of them.
-        """
-        until = place.clock.now() + OTHERS_LOOK_S
-        while (found := place.elsewhere()).unknown or found.silent:
-            if place.clock.now() >= until:
-                break
-            await place.clock.sleep(ASK_AGAIN_S)
-        if found.unknown:
-            text = f"{' and '.join(found.unknown)} could not tell in time whether it runs there"
-            raise ResourceError(text)
-        if found.runs:
-            there = " and ".join(found.runs)
-            text = f"it runs on {there} already, and the cluster did not start it there: stop it "
-            text += f"there, or clusterctl move {place.group} --to {found.runs[0]}"
-            raise ResourceError(text, retry=False)
+        await see_it_nowhere_else(place)
 
     async def activate(self, place: Place, permit: Permit) -> None:
         runners = place.host.runners

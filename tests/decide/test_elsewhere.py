@@ -41,6 +41,6 @@ def test_a_server_that_is_gone_is_not_waited_for() -> None:
 
 def test_what_came_up_once_is_not_held_up_by_reports() -> None:
     ran = Scene().resource("app").own("n1", proven={"app": "digest"})
-    assert elsewhere(seen(ran, "n2"), "app") == Elsewhere(is_new=False)
+    assert elsewhere(seen(ran, "n2"), "app") == Elsewhere(is_new=False, strays=("n2",))
     older = Scene().resource("app").own("n1", proven=None)
-    assert elsewhere(seen(older, "n2"), "app") == Elsewhere(is_new=False)
+    assert elsewhere(seen(older, "n2"), "app") == Elsewhere(is_new=False, strays=("n2",))

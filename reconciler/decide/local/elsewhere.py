@@ -1,7 +1,7 @@
 """Tells whether a resource runs elsewhere already, before the cluster starts it for the first time.
 
 Somebody may have started it by hand, or another cluster manager that was there before. What came up
-once is not asked about: nothing that others report may hold up a failover.
+once is not waited for: a server that does not answer must not hold up a failover.
 """
 
 from dataclasses import dataclass
@@ -15,13 +15,15 @@ class Elsewhere:
     """Other servers on which the resource `runs`, and those that have not looked yet.
 
     `silent` servers have reported nothing since they booted; they may never do, in an older
-    version. `is_new` is false for a resource that came up once.
+    version. `is_new` is false for a resource that came up once; then only `strays` names the
+    servers on which it runs without the cluster.
     """
 
     runs: tuple[str, ...] = ()
     unknown: tuple[str, ...] = ()
     silent: tuple[str, ...] = ()
     is_new: bool = True
+    strays: tuple[str, ...] = ()
 
 
 def elsewhere(snapshot: Snapshot | None, resource: str) -> Elsewhere:
@@ -29,8 +31,6 @@ def elsewhere(snapshot: Snapshot | None, resource: str) -> Elsewhere:
     found = snapshot.specs.resources.get(resource) if snapshot is not None else None
     if snapshot is None or found is None:
         return Elsewhere()
-    if _has_run(snapshot, found.spec.group, resource):
-        return Elsewhere(is_new=False)
     runs, unknown, silent = list[str](), list[str](), list[str]()
     for server in snapshot.specs.servers_of(found.spec.group):
         session, said = session_of(snapshot, server), snapshot.readiness.get(server)
@@ -42,6 +42,8 @@ def elsewhere(snapshot: Snapshot | None, resource: str) -> Elsewhere:
             unknown.append(server)
         elif resource in said.running:
             runs.append(server)
+    if _has_run(snapshot, found.spec.group, resource):
+        return Elsewhere(is_new=False, strays=tuple(runs))
     return Elsewhere(tuple(runs), tuple(unknown), tuple(silent))
 
 
