@@ -20,7 +20,7 @@ def check_migrations(specs: SpecSet) -> Iterator[SpecProblem]:
             continue
         servers = set(specs.eligible_servers(group))
         for other, taken, theirs in seen:
-            if port == taken and (both := sorted(servers & theirs)):
+            if port and port == taken and (both := sorted(servers & theirs)):
                 there = specs.objects[ObjectRef("Resource", other)]
                 text = (
                     f"port {port} is already used by resource {other!r} "

@@ -4,9 +4,12 @@ import asyncio
 from typing import ClassVar, Literal
 
 from reconciler.plugin import MonitorType, Site, type_field
+from reconciler.ports.domains import DomainState
 from reconciler.ports.host import HostError
 from reconciler.ports.probes import ProbeUnavailable, Sample
+from reconciler.ports.virtual_machines import VirtualMachines
 from specs.declaration import monitor_field
+from specs.resource import ResourceSpec
 from specs.scalars import Name
 
 
@@ -17,7 +20,8 @@ class VirtualMachine(MonitorType):
 
     - `guest-agent`: the QEMU guest agent inside must answer.
     - `heartbeat`: the guest must write something to its second serial line within each `timeout`,
-      for example with `while sleep 1; do echo > /dev/ttyS1; done`. It needs no program.
+      for example with `while sleep 1; do echo > /dev/ttyS1; done`. It needs no program. A
+      `domain` of libvirt has no such line.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -48,20 +52,38 @@ class VirtualMachine(MonitorType):
     def resource_types(self) -> tuple[str, ...]:
         return ("virtual-machine",)
 
+    def blind_to(self, resource: ResourceSpec) -> str:
+        is_domain = any(use.field == "domain" for use in resource.uses())
+        return "heartbeat line" if is_domain and self.sign == "heartbeat" else ""
+
     async def sample(self, site: Site) -> Sample:
         found = site.resources.get(self.resource)
         if found is None or found.spec.type != "virtual-machine":
             raise ProbeUnavailable(f"resource {self.resource} is no virtual-machine")
         machines = site.host.virtual_machines
-        status = await machines.status(self.resource)
+        claim = machines.domains.claims().get(self.resource)
+        if claim is None:
+            status = await machines.status(self.resource)
+        else:
+            try:
+                status = (await machines.domains.look(claim.domain)).state
+            except HostError as error:  # the guest does not need the daemon
+                return Sample(None, str(error))
+            if status in (DomainState.BUSY, DomainState.MOVED, DomainState.UNDEFINED):
+                return Sample(None, f"libvirt reports the machine as {status}")
         if status != "running":
             return Sample(False, f"the machine is {status or 'not there'}")
         if self.sign == "none":
             return Sample(True, "the machine runs")
+        return await self._sign_of(machines, claim.domain if claim else "")
+
+    async def _sign_of(self, machines: VirtualMachines, domain: str) -> Sample:
         try:
             async with asyncio.timeout(self.timeout):
                 if self.sign == "guest-agent":
-                    await machines.ping(self.resource)
+                    await (
+                        machines.domains.ping(domain) if domain else machines.ping(self.resource)
+                    )
                     return Sample(True, "the guest agent answers")
                 await machines.heartbeat(self.resource)
         except TimeoutError:

@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from contextlib import AbstractAsyncContextManager
 from typing import Any, Literal, Protocol
 
+from reconciler.ports.domains import Domains
 from reconciler.ports.driver import Permit
 
 CONTROL, EVENTS, AGENT = "control", "events", "agent"
@@ -28,6 +29,11 @@ class VirtualMachines(Protocol):
 
     Every call ends in bounded time and raises `HostError`.
     """
+
+    @property
+    def domains(self) -> Domains:
+        """The machines that libvirt runs."""
+        ...
 
     def accelerator(self) -> Literal["kvm", "tcg"]:
         """Return "kvm" if this server can run guests on its own processor, else "tcg"."""

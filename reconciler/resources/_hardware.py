@@ -4,7 +4,9 @@ from typing import Annotated, Literal
 
 from pydantic import Field
 
+from reconciler.decide.records.readiness import LackCode
 from reconciler.plugin import ResourceType
+from reconciler.ports.inventory import Need
 from reconciler.ports.virtual_machines import AGENT, CONTROL, EVENTS, HEARTBEAT
 from reconciler.resources._disk_fields import AbsolutePath
 from specs.declaration import resource_field
@@ -14,6 +16,22 @@ from specs.resource import Use
 from specs.scalars import ByteSize
 
 HEARTBEAT_BYTES = 4096
+
+PRESS_EVERY_S = 5.0
+"""A guest that is still booting does not notice its power button."""
+
+GRACE_SHARE = 0.8
+"""The part of `stopTimeout` in which the guest may shut down. The rest is for ending QEMU."""
+
+NO_KVM = "this server has no usable KVM"
+
+END_SHARE = 0.1
+"""The part of `stopTimeout` in which QEMU may write what it has cached, before it is killed."""
+
+
+def image_need(path: str) -> Need:
+    """Return what a server must have for a disk at this path."""
+    return Need(LackCode.DEVICE if path.startswith("/dev/") else LackCode.FILE, path)
 
 
 class Disk(Model):
@@ -52,8 +70,11 @@ class Disk(Model):
 class Hardware(ResourceType):
     """The parts of a virtual machine."""
 
-    memory: Annotated[ByteSize, Field(ge=1 << 20)] = resource_field(
-        "Memory of the guest.", example="2GiB"
+    memory: Annotated[ByteSize, Field(ge=1 << 20)] | None = resource_field(
+        "Memory of the guest.",
+        default=None,
+        example="2GiB",
+        default_text="required without `domain`",
     )
     cpus: Annotated[int, Field(ge=1, le=1024)] = resource_field(
         "Processors of the guest.", default=1, example=2
@@ -92,9 +113,13 @@ class Hardware(ResourceType):
     def one_writer(self) -> bool:
         return any(not disk.read_only for disk in self.disks)
 
-    @property
-    def has_main_process(self) -> bool:
-        return True
+    def given_parts(self) -> list[str]:
+        """Return the fields of the hardware that differ from their defaults."""
+        return [
+            name
+            for name, info in Hardware.model_fields.items()
+            if name not in ResourceType.model_fields and getattr(self, name) != info.default
+        ]
 
     def uses(self) -> tuple[Use, ...]:
         return tuple(
@@ -107,7 +132,7 @@ class Hardware(ResourceType):
         """Return QEMU's command. Its sockets are relative, because their paths must be short."""
         words = [self.program, "-name", name, "-nodefaults", "-no-user-config"]
         words += ["-display", "none", "-machine", self.machine, "-accel", accelerator]
-        words += ["-cpu", self.cpu, "-smp", str(self.cpus), "-m", f"{self.memory // 1024}k"]
+        words += ["-cpu", self.cpu, "-smp", str(self.cpus), "-m", f"{(self.memory or 0) // 1024}k"]
         for socket in (CONTROL, EVENTS):
             words += ["-chardev", f"socket,id={socket},path={socket},server=on,wait=off"]
             words += ["-mon", f"chardev={socket},mode=control"]

@@ -9,14 +9,16 @@ the group can send, and only the one that gets it can receive.
 """
 
 import asyncio
+import re
 import signal
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from typing import Annotated, Any
 
-from pydantic import Field
+from pydantic import AfterValidator, Field
 
 from reconciler.plugin import Place
+from reconciler.ports.domains import Route
 from reconciler.ports.host import HostError, StopPlan
 from reconciler.ports.virtual_machines import CERTIFICATES, NextEvent
 from specs.declaration import live_field
@@ -35,6 +37,17 @@ TELL_EVERY_S = 1.0
 UNLIMITED = 1 << 50
 SENDER = "sender"
 NOT_BEGUN = ("none", "failed", "cancelled")
+LIBVIRT_URI = "qemu+tls://{address}/system"
+_URI = r"qemu\+(tls|ssh|libssh2?)://([-\w]+@)?[-\w.]*\{(server|address)\}[-\w.:]*/system(\?[!-z]+)?"
+
+
+def _encrypted(uri: str) -> str:
+    if not re.fullmatch(_URI, uri):
+        raise ValueError(
+            "expected an encrypted connection that names the next server, such as "
+            f"{LIBVIRT_URI} or qemu+ssh://{{server}}/system"
+        )
+    return uri
 
 
 class Migration(Model):
@@ -63,12 +76,34 @@ class Migration(Model):
         default=600.0,
         example="10m",
     )
+    uri: Annotated[str, AfterValidator(_encrypted)] | None = live_field(
+        "For a `domain`: how libvirt reaches the libvirt of the next server, over TLS or SSH. "
+        "`{server}` stands for its name, `{address}` for its address in `network`.",
+        default=None,
+        example="qemu+ssh://{server}/system",
+        default_text=LIBVIRT_URI,
+    )
+    tunnel: bool = live_field(
+        "For a `domain`: whether the memory goes through the connection to `uri`. That is slower, "
+        "but needs no `port`, and no certificates for QEMU.",
+        default=False,
+    )
+
+    def route(self, place: Place, target: str) -> Route:
+        """Return how libvirt sends a domain from this server to `target`. Raises `HostError`."""
+        host = self._host(place, place.server, target)
+        uri = (self.uri or LIBVIRT_URI).replace("{server}", target).replace("{address}", host)
+        receiver = "" if self.tunnel else f"{host}:{self.port}"
+        return Route(target, uri, receiver, self.downtime, self.bandwidth)
 
     def address(self, place: Place, source: str, target: str) -> str:
         """Return where `target` receives machines of `source`, as QEMU writes it.
 
         Raises `HostError`.
         """
+        return f"tcp:{self._host(place, source, target)}:{self.port}"
+
+    def _host(self, place: Place, source: str, target: str) -> str:
         servers = place.servers()
         theirs = servers.get(target, {})
         common = sorted(set(servers.get(source, {})) & set(theirs))
@@ -77,7 +112,7 @@ class Migration(Model):
         if not common:
             raise HostError(f"{source} and {target} have no network in common for it")
         host = theirs[common[0]]
-        return f"tcp:[{host}]:{self.port}" if ":" in host else f"tcp:{host}:{self.port}"
+        return f"[{host}]" if ":" in host else host
 
 
 async def send(place: Place, plan: Migration, to: str, tell: Callable[[str], None]) -> None:

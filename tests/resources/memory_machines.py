@@ -9,6 +9,7 @@ from reconciler.ports.driver import Permit
 from reconciler.ports.host import HostError, RunnerState
 from reconciler.ports.virtual_machines import NextEvent
 from tests.resources.memory_disks import Changes
+from tests.resources.memory_domains import MemoryDomains
 
 if TYPE_CHECKING:
     from tests.resources.memory_host import MemoryRunners
@@ -19,6 +20,7 @@ class MemoryVirtualMachines:
 
     def __init__(self, runners: "MemoryRunners") -> None:
         self._runners = runners
+        self.domains = MemoryDomains()
         self.states: dict[str, str] = {}
         self.asked: list[tuple[str, dict[str, Any]]] = []
         self.kvm = self.hangs = False

@@ -10,7 +10,7 @@ from cryptography import x509
 from clusterctl.bootstrap import certificates
 from reconciler.ports.driver import ResourceError, ResourceState
 from reconciler.ports.host import HostError
-from reconciler.resources import virtual_machine
+from reconciler.resources import _qemu_machine
 from reconciler.resources._live_migration import Migration, receive
 from specs.check import check
 from specs.document import Metadata
@@ -88,7 +88,7 @@ async def test_a_slow_machine_is_shut_down_as_well(
         return await status(name)
 
     monkeypatch.setattr(machines, "status", slow_once)
-    monkeypatch.setattr(virtual_machine, "PRESS_EVERY_S", 0.01)
+    monkeypatch.setattr(_qemu_machine, "PRESS_EVERY_S", 0.01)
     await driver.deactivate(1)
     assert [command for command, _ in machines.asked] == ["system_powerdown"]
 

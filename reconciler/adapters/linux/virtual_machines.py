@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from reconciler import json_lines
+from reconciler.adapters.linux.domains import LinuxDomains
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import HostError
 from reconciler.ports.virtual_machines import (
@@ -47,6 +48,7 @@ class LinuxVirtualMachines:
 
     def __init__(self, run_directory: Path, pki: Path | None = None) -> None:
         self._root, self._pki = run_directory / "machines", pki
+        self.domains = LinuxDomains(run_directory)
         self._busy: dict[tuple[str, str], asyncio.Lock] = {}
         self._numbers = itertools.count(os.getpid() << 16)
 

@@ -1,0 +1,250 @@
+"""Drives a `virtual-machine` that is a domain of libvirt.
+
+People and other programs use the same daemon, so a domain may be started, paused or migrated at any
+time. Invariants: a guest begins to run only under a permit; paused memory is resumed only if the
+last owner has just sent it; a domain that is known to run on another server is not booted here.
+"""
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass
+
+from reconciler.decide.records.readiness import Lack, LackCode
+from reconciler.plugin import Place
+from reconciler.ports.domains import Definition, DomainClaim, Domains, DomainState, DomainView
+from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
+from reconciler.ports.host import HostError
+from reconciler.ports.inventory import Need, StartCheck
+from reconciler.resources._elsewhere import see_it_nowhere_else
+from reconciler.resources._hardware import (
+    END_SHARE,
+    GRACE_SHARE,
+    NO_KVM,
+    PRESS_EVERY_S,
+    image_need,
+)
+from reconciler.resources._live_migration import Migration
+
+LOOK_EVERY_S = 5.0
+AGAIN_S = 0.1
+SETTLE_S = 30.0
+"""How long a domain that a migration has brought is left alone: what this server knows of the owner
+may be from before that migration."""
+
+_ALIVE = (DomainState.RUNNING, DomainState.BUSY)
+_LEFT = (DomainState.MOVED, DomainState.UNDEFINED)
+"""A migration may remove the definition, too."""
+
+_STATES = {
+    DomainState.RUNNING: (ResourceState.ACTIVE, ""),
+    DomainState.BUSY: (ResourceState.ACTIVE, ""),
+    DomainState.OFF: (ResourceState.PARTIAL, "it was shut down from inside or by hand"),
+    DomainState.PAUSED: (ResourceState.PARTIAL, "the machine is paused"),
+    DomainState.ASLEEP: (ResourceState.PARTIAL, "its guest has gone to sleep"),
+    DomainState.IO_ERROR: (ResourceState.PARTIAL, "it is paused: an image could not be written"),
+    DomainState.CRASHED: (ResourceState.FAILED, "its QEMU or its guest has crashed"),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class LibvirtMachine:
+    """One domain at its place. The methods are those of `ResourceType`."""
+
+    place: Place
+    domain: str
+    migration: Migration | None
+    stop_timeout: float
+
+    @property
+    def _domains(self) -> Domains:
+        return self.place.host.virtual_machines.domains
+
+    def _claim(self) -> DomainClaim | None:
+        return self._domains.claims().get(self.place.name)
+
+    # -- state ---------------------------------------------------------------------------------
+
+    async def observe(self) -> Observation:
+        claim = self._claim()
+        if claim is None:
+            return Observation(ResourceState.INACTIVE)
+        return Observation(*await self._judge(claim), claim.epoch, {"domain": claim.domain})
+
+    async def _judge(self, claim: DomainClaim) -> tuple[ResourceState, str]:
+        if claim.domain != self.domain or not claim.started:
+            return ResourceState.PARTIAL, "its start has not ended"
+        try:
+            state = (await self._domains.look(self.domain)).state
+        except HostError as error:
+            if self._domains.pid(self.domain) is None:
+                return ResourceState.FAILED, f"its QEMU has ended; {error}"
+            return ResourceState.UNKNOWN, f"its QEMU runs on; {error}"
+        if state in _LEFT:
+            # Any other state would be repaired, with a second guest on the same disks.
+            text = "somebody has migrated it away: migrate it back, or let its group follow with "
+            return ResourceState.UNKNOWN, f"{text}clusterctl move {self.place.group} --to SERVER"
+        return _STATES[state]
+
+    async def changed(self) -> None:
+        await self._domains.changed(self.domain)
+
+    async def readiness(self) -> StartCheck:
+        try:
+            found = await self._definition()
+        except (HostError, ResourceError) as error:
+            lack = Lack(code=LackCode.OTHER, name=str(error))
+            return StartCheck((lack,), runs=await self._runs_unclaimed())
+        needs = [Need(LackCode.PROGRAM, found.program, compared=True)] if found.program else []
+        needs += map(image_need, found.images)
+        needs += [Need(LackCode.INTERFACE, bridge) for bridge in found.bridges]
+        own = StartCheck((), dict(found.facts), found.paths, await self._runs_unclaimed())
+        return await self.place.look_for(*needs) + own
+
+    async def _runs_unclaimed(self) -> bool:
+        if self._domains.pid(self.domain) is None:
+            return False
+        with suppress(HostError):  # without the daemon, a QEMU counts as one that runs
+            if (await self._domains.look(self.domain)).state is not DomainState.RUNNING:
+                return False
+        return self._claim() is None
+
+    async def _definition(self) -> Definition:
+        """Return the definition. Raises `ResourceError` if the cluster can't use it here."""
+        name, found = self.domain, await self._domains.definition(self.domain)
+        if found is None:
+            text = f"libvirt has no domain {name} on {self.place.server}: virsh define FILE"
+        elif found.autostart:
+            text = f"domain {name} starts at boot, also without the cluster: "
+            text += f"virsh autostart --disable {name}"
+        elif found.needs_kvm and self.place.host.virtual_machines.accelerator() != "kvm":
+            text = NO_KVM
+        else:
+            return found
+        raise ResourceError(text, retry=False)
+
+    # -- start ---------------------------------------------------------------------------------
+
+    async def prepare(self) -> None:
+        """Do nothing: the checks are for a boot, and must not hold up a guest that is there."""
+
+    async def activate(self, permit: Permit) -> None:
+        domains, claim = self._domains, self._claim()
+        if claim is not None and claim.epoch > permit.epoch:
+            raise ResourceError(f"it runs at the newer epoch {claim.epoch} already", retry=False)
+        if claim is not None and claim.domain != self.domain:
+            await self.deactivate(permit.epoch)
+        started = DomainClaim(self.domain, permit.epoch, started=True)
+        goes_on = (ResourceState.ACTIVE, ResourceState.UNKNOWN)
+        if claim == started and (await self._judge(started))[0] in goes_on:
+            return
+        state = await self._settled()
+        was_sent = state is DomainState.PAUSED and self.place.circumstances().migrated
+        if state is not DomainState.RUNNING and not was_sent:
+            await self._create(permit)
+        permit.check()
+        domains.claim(self.place.name, started)
+        if state is not DomainState.RUNNING:
+            await domains.resume(self.domain, permit)
+
+    async def _settled(self) -> DomainState:
+        """Return the state once libvirt has finished its job. The start's time-out ends this."""
+        while (state := (await self._domains.look(self.domain)).state) is DomainState.BUSY:
+            await self.place.clock.sleep(AGAIN_S)
+        return state
+
+    async def _create(self, permit: Permit) -> None:
+        await self._definition()
+        await see_it_nowhere_else(self.place, also_later=True)
+        permit.check()
+        self._domains.claim(self.place.name, DomainClaim(self.domain, permit.epoch))
+        await self._domains.end(self.domain, 0.0)  # its memory may be older than its disks
+        await self._domains.create(self.domain, permit)
+
+    # -- stop and move -------------------------------------------------------------------------
+
+    async def deactivate(self, epoch: int) -> None:
+        claim = self._claim()
+        if claim is None and self.place.elsewhere().is_new:
+            return  # the cluster has never run it, and it may be all that serves
+        if claim is not None and claim.epoch > epoch:
+            return
+        domain = claim.domain if claim is not None else self.domain
+        with suppress(TimeoutError):
+            async with asyncio.timeout(self.stop_timeout * GRACE_SHARE):
+                await self._shut_down(domain)
+        await self._domains.end(domain, self.stop_timeout * END_SHARE)
+        self._domains.disclaim(self.place.name)
+
+    async def _shut_down(self, domain: str) -> None:
+        """Ask the guest until its QEMU has ended. A paused guest can't react."""
+        while self._domains.pid(domain) is not None:
+            with suppress(HostError):  # a daemon that restarts is no reason to kill the guest
+                if (await self._domains.look(domain)).state not in _ALIVE:
+                    return
+                await self._domains.shut_down(domain)
+            if self._domains.pid(domain) is not None:
+                await self._wait(domain, PRESS_EVERY_S)
+
+    async def _wait(self, domain: str, limit_s: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(limit_s):
+                await self._domains.changed(domain)
+
+    async def migrate(self, epoch: int, to: str, tell: Callable[[str], None]) -> bool:
+        plan, claim = self.migration, self._claim()
+        if plan is None or claim != DomainClaim(self.domain, epoch, started=True):
+            return False
+        if self._domains.pid(self.domain) is None:
+            return False
+        try:
+            async with asyncio.timeout(plan.timeout):
+                await self._domains.migrate(
+                    self.domain,
+                    plan.route(self.place, to),
+                    lambda percent: tell(f"{percent} % of its memory is copied to {to}"),
+                )
+        except TimeoutError:
+            raise HostError(f"the copy took longer than {plan.timeout:g} s") from None
+        await self._domains.end(self.domain, 0.0)
+        self._domains.disclaim(self.place.name)
+        return True
+
+    # -- on the other servers ------------------------------------------------------------------
+
+    async def follow(self) -> None:
+        """End a second guest beside the owner's, and a copy that nobody is going to resume."""
+        place, since = self.place, None
+        while True:
+            try:
+                view = await self._stray()
+                if view is None:
+                    since = None
+                else:
+                    since = place.clock.now() if since is None else since
+                    booted = view.state is DomainState.RUNNING and not view.arrived
+                    if booted or place.clock.now() - since >= SETTLE_S:
+                        await self._end_stray(view)
+                await self._wait(self.domain, LOOK_EVERY_S)
+            except HostError:
+                await place.clock.sleep(LOOK_EVERY_S)  # `readiness` reports it
+
+    async def _stray(self) -> DomainView | None:
+        """Return the domain if it is on this server, and should not be."""
+        if self._domains.pid(self.domain) is None or self._claim() is not None:
+            return None
+        view, now = await self._domains.look(self.domain), self.place.circumstances()
+        if not now.cluster or now.owner == self.place.server or now.receives:
+            return None
+        is_second = view.state is DomainState.RUNNING and bool(now.active_on)
+        is_stale = view.state is DomainState.PAUSED and not self.place.elsewhere().is_new
+        return view if is_second or is_stale else None
+
+    async def _end_stray(self, view: DomainView) -> None:
+        # No shutdown: whatever this guest still writes, it writes over the data of the other.
+        await self._domains.end(self.domain, 0.0)
+        found = {"domain": self.domain, "state": view.state.value}
+        self.place.events.emit("stray_machine_ended", resource=self.place.name, **found)
+
+    async def unfollow(self) -> None:
+        """Do nothing: `follow` starts nothing."""

@@ -1,0 +1,256 @@
+"""Drives a `virtual-machine` whose QEMU the cluster starts itself, under a runner."""
+
+import asyncio
+import signal
+from collections.abc import Callable
+from contextlib import suppress
+
+from reconciler.decide.records.readiness import Lack, LackCode
+from reconciler.plugin import Place
+from reconciler.ports.driver import (
+    Observation,
+    Permit,
+    PermitExpired,
+    ResourceError,
+    ResourceState,
+)
+from reconciler.ports.host import HostError, RunnerState, RunnerView, StopPlan, Workload
+from reconciler.ports.inventory import Need, StartCheck
+from reconciler.resources._hardware import (
+    END_SHARE,
+    GRACE_SHARE,
+    NO_KVM,
+    PRESS_EVERY_S,
+    Hardware,
+    image_need,
+)
+from reconciler.resources._live_migration import KILL, Migration, receive, send
+from reconciler.resources._program import ended, last_words
+from specs.program import DEFAULT_PATH
+
+LOOK_EVERY_S = 0.02
+FOLLOW_EVERY_S = 0.5
+
+
+class QemuMachine:
+    """One QEMU at its place. The methods are those of `ResourceType`."""
+
+    def __init__(self, place: Place, hardware: Hardware, migration: Migration | None) -> None:
+        self.place, self.hardware, self.migration = place, hardware, migration
+        self._name = place.name
+        self._runners, self._machines = place.host.runners, place.host.virtual_machines
+
+    async def observe(self) -> Observation:
+        view = await self._runners.observe(self._name)
+        if view.state is not RunnerState.RUNNING:
+            return Observation(*_judge(view), view.epoch)
+        status = await self._machines.status(self._name)
+        details = {"pid": str(view.pid), "accelerator": self._accelerator()}
+        if status == "running":
+            return Observation(ResourceState.ACTIVE, "", view.epoch, details)
+        reason = f"the machine is {_STATUS.get(status, status)}"
+        return Observation(ResourceState.PARTIAL, reason, view.epoch, details)
+
+    async def readiness(self) -> StartCheck:
+        needs = [Need(LackCode.PROGRAM, self.hardware.program, compared=True)]
+        needs += [Need(LackCode.USER, self.hardware.user)] if self.hardware.user else []
+        needs += [image_need(disk.image) for disk in self.hardware.disks]
+        found = await self.place.look_for(*needs)
+        if self.hardware.accelerator != "kvm" or self._machines.accelerator() == "kvm":
+            return found
+        return found + StartCheck((Lack(code=LackCode.OTHER, name=NO_KVM),))
+
+    async def prepare(self) -> None:
+        if self.hardware.accelerator == "kvm" and self._machines.accelerator() != "kvm":
+            raise ResourceError(NO_KVM, retry=False)
+        await self._runners.prepare()
+
+    async def activate(self, permit: Permit) -> None:
+        view = await self._runners.observe(self._name)
+        if view.epoch is not None and view.epoch > permit.epoch:
+            raise ResourceError(f"it runs at the newer epoch {view.epoch} already", retry=False)
+        if view.state is RunnerState.RUNNING and view.epoch == permit.epoch:
+            if self.place.circumstances().migrated:
+                await self._resume(permit)
+                return
+            try:
+                if await self._machines.status(self._name) == "running":
+                    return
+            except HostError:
+                return  # it is slow, which is no reason to end it; `observe` reports it
+        if view.state is not RunnerState.ABSENT:
+            permit.check()
+            await self._runners.stop(self._name, permit.epoch, self._end())
+        await self._runners.start(self._name, await self._workload(), permit)
+        await self._until("running")
+
+    async def _resume(self, permit: Permit) -> None:
+        """Let the guest go on that was copied here. Without effect on one that runs already."""
+        while True:
+            try:
+                await self._machines.ask(self._name, "cont", permit=permit)
+            except HostError as error:
+                view = await self._runners.observe(self._name)
+                if view.state is not RunnerState.RUNNING:
+                    raise ResourceError(f"{error}{last_words(self.place)}") from error
+                await self.place.clock.sleep(LOOK_EVERY_S)
+            else:
+                break
+        with suppress(HostError):
+            await self._machines.unload_certificates(self._name)
+
+    async def _until(self, *wanted: str) -> None:
+        """Wait until QEMU reports one of these states. Raises `ResourceError` if it has ended."""
+        while True:
+            with suppress(HostError):  # a busy server makes it slow, and the start has its time-out
+                if await self._machines.status(self._name) in wanted:
+                    return
+            view = await self._runners.observe(self._name)
+            if view.state is not RunnerState.RUNNING:
+                raise ResourceError(f"{_judge(view)[1]}{last_words(self.place)}")
+            await self.place.clock.sleep(LOOK_EVERY_S)
+
+    async def migrate(self, epoch: int, to: str, tell: Callable[[str], None]) -> bool:
+        view = await self._runners.observe(self._name)
+        if self.migration is None or view.epoch != epoch:
+            return False
+        await send(self.place, self.migration, to, tell)
+        await self._runners.stop(self._name, epoch, KILL)
+        return True
+
+    async def follow(self) -> None:
+        """Wait for the machine wherever it is about to be copied to."""
+        told = ""
+        while True:
+            now = self.place.circumstances()
+            try:
+                if now.receives and self.migration is not None:
+                    await self._receive(self.migration, now.receives, now.owner)
+                elif now.cluster and now.owner != self.place.server:
+                    await self._forget()
+                told = ""
+            except PermitExpired:
+                pass  # the group went elsewhere meanwhile
+            except (HostError, ResourceError) as error:
+                if str(error) != told:
+                    told = str(error)
+                    where = {"resource": self._name, "server": self.place.server}
+                    self.place.events.emit("resource_not_migrated", **where, reason=told)
+            await self.place.clock.sleep(FOLLOW_EVERY_S)
+
+    async def unfollow(self) -> None:
+        await self._forget()
+
+    async def _receive(self, plan: Migration, epoch: int, owner: str) -> None:
+        view = await self._runners.observe(self._name)
+        if view.state is RunnerState.RUNNING and view.epoch is not None and view.epoch >= epoch:
+            return
+        await self._runners.stop(self._name, epoch, KILL)
+        # No right to run: it only waits, and no longer than its server is to get the group.
+        permit = Permit(epoch, lambda: self.place.circumstances().receives == epoch)
+        workload = await self._workload("-incoming", "defer", "-S")
+        await self._runners.start(self._name, workload, permit)
+        try:
+            await self._until("inmigrate")
+            await receive(self.place, plan, owner)
+        except HostError:
+            await self._runners.stop(self._name, epoch, KILL)  # the next try needs a new one
+            raise
+
+    async def _forget(self) -> None:
+        """End a machine that waits for its memory, or has it, and whose group went elsewhere."""
+        view = await self._runners.observe(self._name)
+        if view.state is not RunnerState.RUNNING or view.epoch is None:
+            return
+        if await self._machines.status(self._name) in ("inmigrate", "paused"):
+            await self._runners.stop(self._name, view.epoch, self._end())
+
+    async def deactivate(self, epoch: int) -> None:
+        view = await self._runners.observe(self._name)
+        if view.epoch is None or view.epoch > epoch:
+            return
+        if view.state is RunnerState.RUNNING:
+            with suppress(TimeoutError, HostError):
+                async with asyncio.timeout(self.hardware.stop_timeout * GRACE_SHARE):
+                    await self._shut_down()
+        await self._runners.stop(self._name, epoch, self._end())
+
+    async def _shut_down(self) -> None:
+        """Press the power button until QEMU has ended. A paused guest can't react to it."""
+        while (await self._runners.observe(self._name)).state is RunnerState.RUNNING:
+            with suppress(HostError):  # a QEMU that is slow is asked again, not killed early
+                status = await self._machines.status(self._name)
+                if status is not None:
+                    command = "system_powerdown" if status == "running" else "quit"
+                    await self._machines.ask(self._name, command)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(PRESS_EVERY_S):
+                    await self._runners.changed(self._name, RunnerState.RUNNING)
+
+    async def changed(self) -> None:
+        waits = [
+            asyncio.ensure_future(self._runners.changed(self._name)),
+            asyncio.ensure_future(_event(self.place)),
+        ]
+        try:
+            done, _ = await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
+            for task in done:
+                task.result()
+        finally:
+            for task in waits:
+                task.cancel()
+            await asyncio.gather(*waits, return_exceptions=True)
+
+    def _end(self) -> StopPlan:
+        return StopPlan(signal=signal.SIGTERM, grace_s=self.hardware.stop_timeout * END_SHARE)
+
+    def _accelerator(self) -> str:
+        if self.hardware.accelerator != "auto":
+            return self.hardware.accelerator
+        return self._machines.accelerator()
+
+    async def _workload(self, *more: str) -> Workload:
+        return Workload(
+            command=(*self.hardware.command_line(self._name, self._accelerator()), *more),
+            environment={"PATH": DEFAULT_PATH},
+            directory=await self._machines.make_directory(self._name, self.hardware.user),
+            user=self.hardware.user,
+        )
+
+
+async def _event(place: Place) -> None:
+    """Return at QEMU's next event. The runner tells when it has ended, so this does not."""
+    try:
+        async with place.host.virtual_machines.listen(place.name) as next_event:
+            await next_event()
+    except HostError:
+        await asyncio.get_running_loop().create_future()
+
+
+_STATUS = {
+    None: "not answering yet",
+    "paused": "paused",
+    "postmigrate": "moved to another QEMU by hand",
+    "shutdown": "shut down",
+    "io-error": "paused, because an image could not be written",
+    "guest-panicked": "stopped, because its guest panicked",
+}
+
+
+def _judge(view: RunnerView) -> tuple[ResourceState, str]:
+    """Return the state of a machine whose QEMU does not run."""
+    match view.state:
+        case RunnerState.ABSENT:
+            return ResourceState.INACTIVE, ""
+        case RunnerState.STOPPING:
+            return ResourceState.PARTIAL, "it is being stopped"
+        case RunnerState.EXITED if view.exit_code == 0:
+            return ResourceState.PARTIAL, "it was shut down from inside or by hand"
+        case RunnerState.EXITED:
+            return ResourceState.FAILED, f"QEMU {ended(view.exit_code)}"
+        case _ if view.left is None:
+            return ResourceState.UNKNOWN, "its runner died, and what is left can't be seen"
+        case _ if view.left:
+            return ResourceState.PARTIAL, f"its runner died, {view.left} processes are left"
+        case _:
+            return ResourceState.FAILED, "its runner died, and QEMU with it"
