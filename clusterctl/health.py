@@ -165,6 +165,11 @@ def _of_group(view: GroupView, in_specs: bool) -> list[Attention]:
     if not in_specs:
         gone = f"is still owned by {view.owner}, but no longer in the specs"
         found.append(Attention(Severity.WARNING, subject, gone))
+    found += [
+        Attention(Severity.WARNING, subject, f"{one.name} is unknown: {one.reason}", look)
+        for one in view.resources
+        if view.phase is Phase.ONLINE and one.state == "unknown" and one.reason
+    ]
     stopped = [resource.name for resource in view.resources if resource.stopped]
     if stopped:
         gone = f"stopped by an operator: {', '.join(stopped)}"

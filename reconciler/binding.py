@@ -259,6 +259,8 @@ async def leftovers(host: Host) -> dict[str, int]:
     found = {held.owner: held.epoch or 0 for held in await host.network.addresses() if held.owner}
     found.update((name, claim.epoch) for name, claim in host.disks.claims().items())
     found.update((name, claim.epoch) for name, claim in host.units.claims().items())
+    domains = host.virtual_machines.domains
+    found.update((name, claim.epoch) for name, claim in domains.claims().items())
     for name in host.runners.names():
         found[name] = (await host.runners.observe(name)).epoch or 0
     return found
@@ -273,6 +275,10 @@ async def clear(host: Host, name: str, epoch: int) -> None:
     if started is not None and started.epoch <= epoch:
         await host.units.stop(started.unit, UNIT_GRACE_S)
         await host.units.disclaim(name)
+    domains = host.virtual_machines.domains
+    if (machine := domains.claims().get(name)) is not None and machine.epoch <= epoch:
+        await domains.end(machine.domain, UNIT_GRACE_S)
+        domains.disclaim(name)
     claim = host.disks.claims().get(name)
     if claim is not None and claim.epoch <= epoch:
         if claim.directory:

@@ -47,6 +47,8 @@ def _try(entry: Mapping[str, Any], *, frozen: bool) -> str:
             _set_cgroup(entry["path"].removesuffix("/cgroup.kill"), frozen=frozen)
         elif start_of(entry["pid"]) == entry["start_time"]:
             _signal_family(entry["pid"], frozen=frozen)
+            if not entry.get("holder", True):  # the process is the workload itself
+                _signal([entry["pid"]], frozen=frozen)
     except (OSError, ValueError) as error:
         return str(error)
     return ""

@@ -14,6 +14,7 @@ from reconciler.adapters.peers.configuration import (
     kill_cgroup,
     kill_process,
 )
+from reconciler.pulse.family import start_of
 from reconciler.runner import record as records
 
 
@@ -40,6 +41,10 @@ async def kill_list(
     for resource, claim in host.units.claims().items():
         if claim.cgroup:
             entries.append({**kill_cgroup(claim.cgroup), **terms_of(resource)})
+    domains = host.virtual_machines.domains
+    for resource, machine in domains.claims().items():
+        if (pid := domains.pid(machine.domain)) and (start := start_of(pid)):
+            entries.append({**kill_process(pid, start), **terms_of(resource), "holder": False})
     for held in await host.network.addresses():
         if held.owner is not None:
             address = kill_address(f"{held.address}/{held.prefix}", held.interface)

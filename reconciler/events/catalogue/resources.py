@@ -78,6 +78,13 @@ EVENTS: tuple[EventType, ...] = (
         retried=True,
     ),
     warning(
+        "stray_machine_ended",
+        "resource domain state",
+        "A domain of libvirt was ended on a server that does not own its group: it ran beside the "
+        "owner's, or an unfinished move had left it paused.",
+        "If it was running, find out who started it, and check the file systems of the guest.",
+    ),
+    warning(
         "stray_service_stopped",
         "resource unit owner",
         "The service ran here although its group runs on another server, so it was stopped.",
