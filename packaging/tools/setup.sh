@@ -79,6 +79,12 @@ missing_packages() {
   [ "$wish" = long ] || return 0
   have debootstrap || printf 'debootstrap '
   [ -d /usr/lib/ocf/resource.d/heartbeat ] || printf 'resource-agents '
+  [ -d /usr/share/tomcat10 ] || printf 'tomcat10-common '
+  have ganesha.nfsd || printf 'nfs-ganesha nfs-ganesha-vfs '
+  for pair in libvirtd:libvirt-daemon-system virsh:libvirt-clients qemu-system-x86_64:qemu-system-x86 \
+    qemu-nbd:qemu-utils xmllint:libxml2-utils named:bind9 host:bind9-host curl:curl openssl:openssl; do
+    have "${pair%%:*}" || printf '%s ' "${pair##*:}"
+  done
   # What resource agents need, and the services that `create` makes groups of.
   for pair in apache2:apache2-bin rsync:rsync wget:wget modprobe:kmod \
     haproxy:haproxy mariadbd:mariadb-server tgtd:tgt; do
