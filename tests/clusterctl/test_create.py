@@ -23,6 +23,7 @@ LINES: dict[str, Sequence[Sequence[str]]] = {
     "haproxy": (AT, ("--address", "fd00::9/64", "--port", "8080")),
     "iscsi": ((*AT, *TWO),),
     "mariadb": ((*AT, *TWO, "--mirror-port", "7790"),),
+    "nfs": ((*AT, *TWO), ("--address", "fd00::9", *TWO, "--client", "fd00::/64")),
     "postgres": (
         (*AT, *TWO),
         (*AT, *TWO, "--release", "15", "--mirror", "/dev/vg0/db", "--size", "1024MiB"),
@@ -84,6 +85,9 @@ def test_any_name_stays_a_text(name: str, capsys: pytest.CaptureFixture[str]) ->
         (("group", "web", "--address", "127.0.0.1"), "not a unicast address"),
         (("group", "web", "--service", "a b"), "is not the name of a service"),
         (("group", "web", "--service", "a.b", "--service", "a-b"), "is already in"),
+        (("nfs", "docs", "--address", "10.0.0.9", *TWO), "say who may use the export"),
+        (("nfs", "docs", *AT, *TWO, "--client", "10.0.0.9/24"), "has host bits set"),
+        (("nfs", "docs", *AT, *TWO, "--client", "fe80::1%a;b"), "names an interface"),
         (("haproxy", "web"), "Missing option '--address'"),
         (("postgres", "db", *AT), "a mirrored disk needs exactly two servers"),
         (("postgres", "db", *AT, *TWO, "--size", "10"), "is not a size"),

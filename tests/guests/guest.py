@@ -53,7 +53,7 @@ def has_kvm() -> bool:
 
 class Guest:
     """`number` makes its addresses: 10.77.0.<number>. `disks` are files, in order /dev/vda…;
-    `more`: other words for QEMU."""
+    `more`: other words for QEMU; `within`: a command that runs it in other namespaces."""
 
     def __init__(
         self,
@@ -61,10 +61,11 @@ class Guest:
         number: int,
         disks: Sequence[Path] = (),
         more: Sequence[str] = (),
+        within: Sequence[str] = (),
     ) -> None:
         self.name, self.address = f"n{number}", f"10.77.0.{number}"
         self._directory, self._number, self._disks = directory, number, disks
-        self._more = more
+        self._more, self._within = more, within
         self._process: subprocess.Popen[bytes] | None = None
         self._line: Line | None = None
         self._numbers = itertools.count(1)
@@ -89,7 +90,7 @@ class Guest:
         with self.path("qemu").open("wb") as said:
             self._process = subprocess.Popen(
                 # a guest ends with the thread that started it, whatever happens to that one
-                ["setpriv", "--pdeathsig", "KILL", *self._command()],
+                [*self._within, "setpriv", "--pdeathsig", "KILL", *self._command()],
                 stdin=subprocess.DEVNULL,
                 stdout=subprocess.DEVNULL,
                 stderr=said,

@@ -1,0 +1,145 @@
+"""An NFS export on a disk that moves with it, served by NFS-Ganesha.
+
+The kernel has one NFS server for each machine, with one list of clients. With a Ganesha for each
+group, several exports run side by side and move on their own.
+"""
+
+import ipaddress
+
+import click
+
+from clusterctl.recipes._disk import Disk, with_disk
+from clusterctl.recipes._recipe import Basics, Parsed, Piece, Recipe, Step, recipe
+
+_PORT = 2049
+
+_SETTINGS = """\
+#!/bin/sh
+set -eu
+# Everybody may write at first, as in /tmp. Change that with chown and chmod on the owner.
+[ -d {mount}/export ] || mkdir -m 1777 {mount}/export
+mkdir -p {mount}/clients /run/ganesha
+cat >{run}.conf <<'END'
+NFS_CORE_PARAM {{
+    Bind_Addr = {host};
+    Protocols = 4;
+    Enable_UDP = false;
+    Enable_NLM = false;
+    Enable_RQUOTA = false;
+    Dbus_Name_Prefix = "{bus}";
+}}
+NFSv4 {{
+    # Clients find the same server after a failover, and get their open files and locks back.
+    Server_Scope = "{host}";
+    Server_Owner = "{host}";
+    RecoveryRoot = "{mount}/clients";
+    # New files wait until all clients are back, for Grace_Period seconds at most.
+    Lease_Lifetime = 20;
+    Grace_Period = 30;
+    Only_Numeric_Owners = true;
+}}
+NFS_KRB5 {{ Active_krb5 = false; }}
+EXPORT {{
+    Export_Id = 1;
+    Path = "{mount}/export";
+    Pseudo = "/{name}";
+    SecType = sys;
+    Squash = root_squash;
+    Anonymous_Uid = 65534;
+    Anonymous_Gid = 65534;
+    FSAL {{ Name = VFS; }}
+    CLIENT {{ Clients = {clients}; Access_Type = RW; }}
+}}
+END
+"""
+
+
+def _network(text: str) -> str:
+    found = ipaddress.ip_network(text)
+    if "%" in text:
+        raise ValueError(f"{text!r} names an interface: write a network such as 10.0.0.0/24")
+    return str(found.network_address if found.num_addresses == 1 else found)
+
+
+@recipe()
+@with_disk
+@click.option(
+    "--client",
+    "clients",
+    multiple=True,
+    type=Parsed("network", _network),
+    metavar="NETWORK",
+    help="Network or address that may read and write. Repeatable."
+    "  [default: the network of --address]",
+)
+def command(basics: Basics, disk: Disk, clients: tuple[str, ...]) -> Recipe:
+    """Print a group with an NFS export, its disk and its address.
+
+    \b
+    clusterctl create nfs docs --address 10.0.0.9/24 --server n1 --server n2
+    """
+    name, mount, run = basics.name, f"/srv/{basics.name}", f"/run/ganesha/{basics.name}"
+    script = _SETTINGS.format(
+        name=name,
+        mount=mount,
+        run=run,
+        host=basics.host,
+        bus=f"group_{name.replace('-', '_')}",
+        clients=", ".join(clients or (_own_network(basics),)),
+    )
+    settings = {
+        "group": name,
+        "type": "script",
+        "dependsOn": [basics.named("disk")],
+        "start": {"text": script},
+    }
+    install = Step(
+        "Install NFS-Ganesha. Its own service would take the port on all addresses, and so would "
+        "the kernel's nfs-server:",
+        ("apt-get install nfs-ganesha nfs-ganesha-vfs", "systemctl disable --now nfs-ganesha"),
+    )
+    return Recipe(
+        f"Group {name}: an export of NFS version 4, on one server at a time. Clients use it with "
+        f"`mount -t nfs4 {basics.url_host}:/{name} /mnt`.",
+        (install,),
+        (
+            basics.group(),
+            basics.floating_ip(),
+            disk.piece(basics, mount, "The files, and which clients use them."),
+            Piece("Resource", basics.named("settings"), settings, "What is exported, and to whom."),
+            _server(basics, run),
+            _monitor(basics),
+        ),
+    )
+
+
+def _own_network(basics: Basics) -> str:
+    network = ipaddress.ip_interface(basics.address).network
+    if network.num_addresses == 1:
+        raise click.UsageError("say who may use the export, such as --client 10.0.0.0/24")
+    return str(network)
+
+
+def _server(basics: Basics, run: str) -> Piece:
+    spec = {
+        "group": basics.name,
+        "type": "application",
+        "dependsOn": [basics.named(what) for what in ("address", "disk", "settings")],
+        "command": ["ganesha.nfsd", "-F", "-L", "STDERR", "-f", f"{run}.conf", "-p", f"{run}.pid"],
+        "startedWhen": {"port": _PORT, "address": basics.host},
+    }
+    return Piece("Resource", basics.named("server"), spec, "The NFS server of this group alone.")
+
+
+def _monitor(basics: Basics) -> Piece:
+    where = f"{basics.host}.{_PORT >> 8}.{_PORT & 255}"
+    transport = "tcp6" if ":" in basics.host else "tcp"
+    spec = {
+        "type": "custom",
+        "target": f"resource/{basics.named('server')}",
+        "command": ["rpcinfo", "-T", transport, "-a", where, "100003", "4"],
+        "interval": "10s",
+        "timeout": "5s",
+    }
+    notes = {"command": "An empty request of NFS 4. The address ends with the bytes of the port."}
+    return Piece("Monitor", basics.named("answers"), spec, "Says that the server answers.", notes)
