@@ -1,15 +1,14 @@
 """A virtual machine in a real lab: it survives the loss of its server, and moves while it runs."""
 
 import json
-import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.guests.guest import TOOLS, blank_disk, why_not
+from tests.guests.guest import why_not
 from tests.guests.marks import guest_test
-from tests.guests.tiny import make_initramfs, make_qemu
+from tests.guests.tiny import boots, put_into_lab
 from tests.integration.lab_under_test import LabUnderTest, clusterctl, eventually, missing
 
 pytestmark = [
@@ -48,23 +47,14 @@ def lab(tmp_path: Path) -> Iterator[LabUnderTest]:
 
 
 def test_it_moves_while_it_runs_and_boots_after_a_crash(lab: LabUnderTest, tmp_path: Path) -> None:
-    directory = lab.directory / "shared" / "vm"  # /srv/vm on every server
-    directory.mkdir()
-    make_qemu(directory)
-    make_initramfs(directory)
-    shutil.copy(TOOLS / "kernel", directory)
-    disk = blank_disk(directory / "disk", 1 << 20)
-
-    def starts() -> str:
-        return disk.read_bytes()[:16].strip(b"\0 ").decode()
-
+    put_into_lab(lab.directory)
     specs = tmp_path / "vm.yaml"
     specs.write_text(SPECS)
     clusterctl("apply", "-f", str(specs))
-    eventually(lambda: starts() == "1", "the guest has booted", 120)
+    eventually(lambda: boots(lab.directory) == 1, "the guest has booted", 120)
     clusterctl("move", "mail", "--to", "n2")
     events = json.loads(clusterctl("events", "-o", "json").stdout)
     assert "resource_migrated" in {event["name"] for event in events}
-    assert starts() == "1"
+    assert boots(lab.directory) == 1
     clusterctl("lab", "crash", "n2", "--dir", str(lab.directory))
-    eventually(lambda: starts() == "2", "the guest has booted on another server", 180)
+    eventually(lambda: boots(lab.directory) == 2, "the guest has booted on another server", 180)

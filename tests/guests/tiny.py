@@ -9,7 +9,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from tests.guests.guest import TOOLS, TREE
+from tests.guests.guest import TOOLS, TREE, blank_disk
 
 MODULES = ("button", "evdev", "virtio_pci", "virtio_blk", "virtio_console")
 LIBRARIES = ("/lib/x86_64-linux-gnu", "/usr/lib/x86_64-linux-gnu")
@@ -52,6 +52,21 @@ def make_initramfs(directory: Path, *, agent: bool = False) -> Path:
     target.write_bytes(gzip.compress(packed.stdout, 1))
     shutil.rmtree(tree)
     return target
+
+
+def put_into_lab(lab: Path, *, agent: bool = False) -> None:
+    """Put qemu, kernel, initramfs and disk where all servers of a lab see them: into /srv/vm."""
+    directory = lab / "shared/vm"
+    directory.mkdir()
+    make_qemu(directory)
+    make_initramfs(directory, agent=agent)
+    shutil.copy(TOOLS / "kernel", directory)
+    blank_disk(directory / "disk", 1 << 20)
+
+
+def boots(lab: Path) -> int:
+    """Return how often the guest of `put_into_lab` has booted."""
+    return int((lab / "shared/vm/disk").read_bytes()[:16].strip(b"\0 ") or 0)
 
 
 def _modules() -> list[Path]:
