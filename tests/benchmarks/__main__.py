@@ -14,11 +14,17 @@ from pathlib import Path
 from typing import Any
 
 from clusterctl.demo.story import Client, Lab
-from tests.benchmarks import idle, mirror, mirror_lab, place, report, scale, soak
+from tests.benchmarks import idle, migration, mirror, mirror_lab, mixed, place, report, scale, soak
 from tests.benchmarks.faults import FAULTS
 
 PROFILES = ("default", "fast-lan")
 OTHERS = ("apply", "idle", "mirror")
+BY_NAME = {
+    "migration": lambda runs: migration.measure(runs, libvirt=False),
+    "migration-libvirt": lambda runs: migration.measure(runs, libvirt=True),
+    "mixed": lambda _: mixed.measure(),
+}
+"""These run only when they are named: they need what `setup.sh long` and `guest` install."""
 GAP_MS = 12
 Run = dict[str, Any]
 
@@ -81,7 +87,9 @@ def _told(runs: Iterator[Run]) -> list[Run]:
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks")
-    parser.add_argument("names", nargs="*", choices=[*FAULTS, *OTHERS, []], metavar="NAME")
+    parser.add_argument(
+        "names", nargs="*", choices=[*FAULTS, *OTHERS, *BY_NAME, []], metavar="NAME"
+    )
     parser.add_argument("--profile", choices=PROFILES, action="append")
     parser.add_argument("--runs", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=idle.SECONDS, help="of the idle cost")
@@ -100,6 +108,8 @@ def main() -> int:
     if "mirror" in names:
         runs += _told(mirror.measure(min(options.runs, 3)))
         runs += _told(mirror_lab.measure(options.runs))
+    for name in sorted(BY_NAME.keys() & names):
+        runs += _told(BY_NAME[name](options.runs))
     if options.soak:
         runs += _told(_soak(options.soak))
     options.json.parent.mkdir(parents=True, exist_ok=True)

@@ -87,11 +87,11 @@ spec: {{group: on-{server}, type: application, command: [sleep, infinity]}}
 
 
 @contextmanager
-def lab_of(profile: str, specs: str) -> Iterator[Lab]:
+def lab_of(profile: str, specs: str, *options: str) -> Iterator[Lab]:
     """A fresh lab of three servers with these specs applied; gone at the end."""
     lab = Lab(Path(tempfile.mkdtemp(prefix="clusterctl-bench-")))
     try:
-        lab.lab("up", "--servers", "3", "--profile", profile, "--detach")
+        lab.lab("up", "--servers", "3", "--profile", profile, "--detach", *options)
         if specs:
             apply(lab, specs)
         yield lab

@@ -31,6 +31,10 @@ GOALS: dict[tuple[str, str], Goal] = {
     ("apply", "default"): Goal(15000),
     ("idle-cpu", "default"): Goal(2.0),
     ("idle-memory", "default"): Goal(110),
+    ("migration", "default"): Goal(100),
+    ("migration-libvirt", "default"): Goal(100),
+    ("mixed-apply", "default"): Goal(15000),
+    ("mixed-idle", "default"): Goal(2.0),
     ("soak", "default"): Goal(0),
     ("mirror-sync-seq", "default"): Goal(0.6, at_least=True),
     ("mirror-sync-fsync", "default"): Goal(0.5, at_least=True),
@@ -49,6 +53,7 @@ OF_BASE = "x base line"
 UNITS = {
     "idle-cpu": "% of a core",
     "idle-memory": "MiB",
+    **dict.fromkeys(("mixed-idle", "mixed-monitored"), "% of a core for 100"),
     "soak": "suspicions",
     "mirror-sync-seq": OF_BASE,
     "mirror-sync-fsync": OF_BASE,

@@ -27,11 +27,11 @@ def specs() -> str:
     return "---\n".join(texts)
 
 
-def apply_to_online(lab: Lab) -> dict[str, Any]:
+def apply_to_online(lab: Lab, text: str = "") -> dict[str, Any]:
     place.quiet()
     told = {"busy_percent": machine.busy_percent(0.5), "load": machine.load()}
     began = time.time()
-    place.apply(lab, specs())
+    place.apply(lab, text or specs())
     applied = time.time()
     online: dict[str, float] = {}
     while len(online) < GROUPS and time.time() - began < LIMIT_S:
