@@ -243,8 +243,12 @@ class LibvirtMachine:
     async def _end_stray(self, view: DomainView) -> None:
         # No shutdown: whatever this guest still writes, it writes over the data of the other.
         await self._domains.end(self.domain, 0.0)
-        found = {"domain": self.domain, "state": view.state.value}
-        self.place.events.emit("stray_machine_ended", resource=self.place.name, **found)
+        self.place.events.emit(
+            "stray_machine_ended",
+            resource=self.place.name,
+            domain=self.domain,
+            state=view.state.value,
+        )
 
     async def unfollow(self) -> None:
         """Do nothing: `follow` starts nothing."""

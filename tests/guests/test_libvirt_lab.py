@@ -73,8 +73,9 @@ def test_it_moves_while_it_runs_directly_and_through_a_tunnel(lab: LabUnderTest)
     move("n1")
     assert events("resource_not_migrated") == []
     assert [each["server"] for each in events("resource_migrated")] == ["n2", "n1"]
-    lab.output("n1", "virsh", "domtime", "mail")
-    assert boots(lab.directory) == 1
+    until(lambda: not lab.run("n1", "virsh", "domtime", "mail")[0], "the guest agent is back")
+    consoles = [lab.output(server, "cat", "/var/log/mail.console") for server in ("n1", "n2")]
+    assert boots(lab.directory) == 1, "".join(consoles)
 
 
 def test_it_outlives_a_daemon_that_hangs_and_its_agent(lab: LabUnderTest) -> None:
