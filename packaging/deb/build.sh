@@ -85,6 +85,7 @@ cp "$root"/packaging/systemd/*.service "$stage/lib/systemd/system/"
 cp "$root"/docs/*.md "$stage/usr/share/doc/clusterctl/"
 cp -r "$root/docs/reference" "$stage/usr/share/doc/clusterctl/reference"
 cp -r "$root/examples" "$stage/usr/share/doc/clusterctl/examples"
+cp -r "$root/packaging/monitoring" "$stage/usr/share/doc/clusterctl/monitoring"
 cp "$root/LICENSE" "$stage/usr/share/doc/clusterctl/copyright"
 size=$(du -sk "$stage" | cut -f1)
 sed -e "s/@VERSION@/$version/" -e "s/@ARCH@/$arch/" -e "s/@SIZE@/$size/" \

@@ -7,8 +7,8 @@ import asyncio
 import json
 import logging
 import os
-from collections import deque
-from collections.abc import Mapping
+from collections import Counter, deque
+from collections.abc import Container, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +25,7 @@ KEEP_IN_STORE_S = 24 * 3600.0
 LEASE_FOR_S = 3600.0
 QUEUE_LIMIT = 2000
 BATCH = 50
+UNSTORED_SHOWN = 200
 FILE_LIMIT_BYTES = 16 * 1024 * 1024
 LOG_LEVELS = {
     Severity.INFO: logging.INFO,
@@ -34,7 +35,7 @@ LOG_LEVELS = {
 # Fields of events whose name a log line uses already, and their names in the log.
 LINE_NAMES = {"server": "about", "level": "fence_level", "event": "about_event"}
 RETRIED_EVERY_S = 30.0
-WHOM = ("group", "resource", "server", "key", "monitor")
+WHOM = ("group", "resource", "server", "key", "monitor", "notifier", "process")
 LAST_WORDS = ("machine_reset",)
 """Events after which the machine may be gone before they reach the store. They are written to disk
 at once, and the next boot stores them."""
@@ -58,6 +59,8 @@ class Journal:
         # For each retried event and its subject: when it was last recorded, and how often skipped
         # since.
         self._told: dict[tuple[object, ...], tuple[float, int]] = {}
+        self.counts = Counter[str]()
+        self._waits_since = clock.now()  # since when the queue has not moved
         self._recover()
 
     def _recover(self) -> None:
@@ -84,6 +87,7 @@ class Journal:
                 self._wake.set()
 
     def emit(self, name: str, /, **fields: Any) -> None:
+        self.counts[name] += 1
         if is_retried(name):
             left_out = self._left_out(name, fields)
             if left_out is None:
@@ -101,8 +105,22 @@ class Journal:
             fields=json.loads(json.dumps(safe, default=str)),
         )
         self._append(record)
+        if not self._queue:
+            self._waits_since = self._clock.now()
         self._queue.append(record)
         self._wake.set()
+
+    def unstored(self, for_s: float) -> tuple[EventRecord, ...]:
+        """Return the newest events that wait, if the store has taken none for this long."""
+        if self._clock.now() - self._waits_since < for_s:
+            return ()
+        return tuple(self._queue)[-UNSTORED_SHOWN:]
+
+    def mark_notified(self, ids: Container[str], notifier: str) -> None:
+        """Note in waiting events that they were sent, so that no other server sends them later."""
+        for record in self._queue:
+            if record.id in ids:
+                record.fields.setdefault("notified", []).append(notifier)
 
     def _left_out(self, name: str, fields: Mapping[str, Any]) -> int | None:
         """Return how many similar events were skipped since the last recorded one.
@@ -151,6 +169,7 @@ class Journal:
                     self._log.warning("events_not_stored", error=str(error))
                     await self._clock.sleep(1.0)
                     continue
+                self._waits_since = self._clock.now()
                 for record in batch:
                     if self._queue and self._queue[0] is record:
                         self._queue.popleft()

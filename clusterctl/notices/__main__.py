@@ -1,0 +1,8 @@
+"""Runs the process for notices. Only the agent starts it."""
+
+import asyncio
+
+from clusterctl.notices.service import NoticeService
+from clusterctl.sidecar import run_beside_agent
+
+asyncio.run(run_beside_agent(lambda link, connection: NoticeService(link, connection).run()))

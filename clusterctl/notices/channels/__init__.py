@@ -1,0 +1,57 @@
+"""The ways that a notice can take: one file for each, named as its field in a Notifier.
+
+Each has `async def send(channel, notice) -> str`, which returns what the receiver said. It is
+imported only if a Notifier uses it, and its time-out comes from outside.
+"""
+
+import asyncio
+import importlib
+import ssl
+from collections.abc import Awaitable
+from types import ModuleType
+
+from clusterctl.notices.notice import Notice
+from clusterctl.render.table import clean
+from specs.notifier import NotifierSpec
+from specs.notifier_channels import TlsClient
+
+
+class SendError(Exception):
+    """The notice may not have arrived. The message holds no secret."""
+
+
+class LoginRefused(SendError):
+    """The receiver refused the password or token."""
+
+
+class PartlySent(SendError):
+    """Some recipients got the notice, and others were refused."""
+
+
+def module_of(spec: NotifierSpec) -> ModuleType:
+    return importlib.import_module(f"{__name__}.{spec.channel}")
+
+
+async def send(spec: NotifierSpec, notice: Notice) -> str:
+    """Send through the Notifier's channel. Raises only `SendError`."""
+    return await bounded(module_of(spec).send(getattr(spec, spec.channel), notice), spec.timeout)
+
+
+async def bounded(sending: Awaitable[str], timeout_s: float) -> str:
+    """Return what the receiver said, as one short line. Raises only `SendError`."""
+    try:
+        async with asyncio.timeout(timeout_s):
+            return clean(await sending)[:300]
+    except TimeoutError:
+        raise SendError(f"no complete answer within {timeout_s:g} s") from None
+    except Exception as error:  # noqa: BLE001 - no receiver may end the other Notifiers
+        kind = type(error) if isinstance(error, SendError) else SendError
+        raise kind(clean(str(error) or type(error).__name__)[:300]) from None
+
+
+def tls_context(channel: TlsClient) -> ssl.SSLContext:
+    """Return a context that checks the receiver's certificate and name."""
+    try:
+        return ssl.create_default_context(cafile=channel.ca_file)
+    except OSError as error:
+        raise SendError(f"cannot use caFile {channel.ca_file}: {error.strerror}") from None

@@ -1,0 +1,60 @@
+"""Sends a notice as mail."""
+
+import socket
+from contextlib import closing, suppress
+from email.message import EmailMessage
+from email.utils import formatdate
+
+import aiosmtplib
+
+from clusterctl.notices.channels import LoginRefused, PartlySent, tls_context
+from clusterctl.notices.notice import Notice
+from reconciler.secret_source import read_secret
+from specs.notifier_channels import MailChannel
+
+PORTS = {"starttls": 587, "implicit": 465, "none": 25}
+GOODBYE_S = 0.2
+
+
+async def send(channel: MailChannel, notice: Notice) -> str:
+    client = aiosmtplib.SMTP(
+        hostname=channel.host,
+        port=channel.port or PORTS[channel.tls],
+        local_hostname=socket.gethostname(),  # the default asks the name server
+        use_tls=channel.tls == "implicit",
+        start_tls=channel.tls == "starttls",
+        tls_context=None if channel.tls == "none" else tls_context(channel),
+        timeout=None,
+    )
+    with closing(client):
+        await client.connect()
+        if channel.user is not None and channel.password_from is not None:
+            await _log_in(client, channel.user, read_secret(channel.password_from))
+        refused, answer = await client.send_message(_message(channel, notice))
+        with suppress(aiosmtplib.SMTPException):
+            await client.quit(timeout=GOODBYE_S)
+    if refused:
+        raise PartlySent("; ".join(f"{to}: {said}" for to, said in refused.items()))
+    return f"{channel.host} accepted it: {answer}"
+
+
+async def _log_in(client: aiosmtplib.SMTP, user: str, password: str) -> None:
+    """Try one mechanism only. The library would try a wrong password with each."""
+    await client.ehlo()
+    method = client.auth_plain if "plain" in client.server_auth_methods else client.auth_login
+    try:
+        await method(user, password)
+    except aiosmtplib.SMTPAuthenticationError as error:
+        raise LoginRefused(f"the login of {user} was refused with code {error.code}") from None
+
+
+def _message(channel: MailChannel, notice: Notice) -> EmailMessage:
+    message = EmailMessage()
+    message["From"] = channel.sender
+    message["To"] = ", ".join(channel.to)
+    message["Subject"] = notice.title.replace("=?", "= ?")  # or it is read as an encoded word
+    message["Date"] = formatdate(usegmt=True)
+    message["Message-ID"] = f"<{notice.id}@{channel.sender.partition('@')[2]}>"
+    message["Auto-Submitted"] = "auto-generated"  # no out-of-office replies
+    message.set_content(notice.text, cte="quoted-printable")
+    return message

@@ -1,0 +1,76 @@
+"""Runs a script with the notice as JSON on its standard input."""
+
+import asyncio
+import json
+import os
+import signal
+from contextlib import suppress
+from typing import BinaryIO
+
+from clusterctl.notices.channels import SendError
+from clusterctl.notices.notice import Notice
+from specs.program import DEFAULT_PATH
+from specs.script import Script
+
+FLOOD_BYTES = 2**20
+
+
+class _Output(asyncio.SubprocessProtocol):
+    """Keeps the end of what the script writes."""
+
+    def __init__(self) -> None:
+        self.tail, self.size = b"", 0
+        self.ended, self.closed = asyncio.Event(), asyncio.Event()
+
+    def pipe_data_received(self, _fd: int, data: bytes) -> None:
+        self.tail, self.size = (self.tail + data)[-200:], self.size + len(data)
+        if self.size > FLOOD_BYTES:
+            self.ended.set()
+
+    def process_exited(self) -> None:
+        self.ended.set()
+
+    def connection_lost(self, _error: Exception | None) -> None:
+        self.closed.set()
+
+
+async def send(channel: Script, notice: Notice) -> str:
+    with _in_memory(channel.text) as text, _in_memory(json.dumps(notice.to_json()) + "\n") as given:
+        process, output = await asyncio.get_running_loop().subprocess_exec(
+            _Output,
+            *channel.interpreter,
+            f"/proc/self/fd/{text.fileno()}",
+            stdin=given,
+            stderr=asyncio.subprocess.STDOUT,
+            pass_fds=(text.fileno(),),
+            cwd="/",
+            env={
+                "PATH": DEFAULT_PATH,
+                "LANG": "C.UTF-8",
+                "NOTICE_TITLE": notice.title,
+                "NOTICE_SEVERITY": notice.worst.severity.value,
+            },
+            start_new_session=True,
+        )
+    try:
+        await output.ended.wait()
+    finally:
+        with suppress(ProcessLookupError):
+            os.killpg(process.get_pid(), signal.SIGKILL)
+        with suppress(TimeoutError):
+            await asyncio.wait_for(output.closed.wait(), 1.0)
+        process.close()
+    if output.size > FLOOD_BYTES:
+        raise SendError("the script wrote more than 1 MiB")
+    if (code := process.get_returncode()) != 0:
+        said = output.tail.decode(errors="replace").strip()
+        raise SendError(f"the script ended with {code}: {said or 'no output'}")
+    return "the script ended with 0"
+
+
+def _in_memory(text: str) -> BinaryIO:
+    """Return a file that needs no disk: a full disk may be what the notice is about."""
+    file = os.fdopen(os.memfd_create("notice"), "w+b")
+    file.write(text.encode())
+    file.seek(0)
+    return file

@@ -1,0 +1,136 @@
+"""Defines a notice, a few events that are sent together, and writes it as text and as JSON."""
+
+import hashlib
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from clusterctl.render.events import WHOLE_OUTPUT
+from clusterctl.render.table import clean
+from clusterctl.views.group import iso
+from reconciler.decide.records import EventRecord
+from reconciler.events import CATALOGUE, Severity
+
+RANK = {Severity.INFO: 0, Severity.WARNING: 1, Severity.ERROR: 2}
+LINE_LIMIT = 400
+_LEADING = ("message", "phase", "reason", "reasons", "detail", "error")
+_NOT_SHOWN = (WHOLE_OUTPUT, "candidates", "epoch", "notified")
+
+
+@dataclass(frozen=True, slots=True)
+class Item:
+    """An event in a notice. `subject` is what it is about, such as `group/web`.
+
+    `count` says how many like it were folded into it; `resolves` that it ends reported trouble.
+    """
+
+    event: EventRecord
+    severity: Severity
+    subject: str
+    count: int = 1
+    resolves: bool = False
+
+    @property
+    def advice(self) -> str:
+        entry = CATALOGUE.get(self.event.name)
+        if entry is None or self.severity is Severity.INFO:
+            return ""
+        return entry.advice or f"Run `clusterctl why {self.subject}`."
+
+    @property
+    def line(self) -> str:
+        """Return the event as one line of printable text."""
+        fields = {
+            key: "; ".join(map(str, value)) if isinstance(value, list) else str(value)
+            for key, value in self.event.fields.items()
+            if value not in (None, "", []) and key not in _NOT_SHOWN
+            if self.subject not in (f"{key}/{value}", value)
+        }
+        said = [fields.pop(key) for key in _LEADING if key in fields]
+        rest = [f"{key} {value}" for key, value in fields.items()]
+        rest.append(f"from {self.event.server}" if self.count == 1 else f"{self.count} times")
+        text = ": ".join((self.subject, self.event.name.replace("_", " "), *said))
+        return " ".join(clean(f"{text} ({', '.join(rest)})").split())[:LINE_LIMIT]
+
+
+@dataclass(frozen=True, slots=True)
+class Notice:
+    """What one server sends at once. `more` counts events that did not fit.
+
+    `alone` means that the store takes no events, so that the sender knows only its own.
+    """
+
+    cluster: str
+    sender: str
+    items: tuple[Item, ...]
+    more: int = 0
+    alone: bool = False
+
+    @property
+    def id(self) -> str:
+        """Return an id that is the same whichever server sends these events, and how often."""
+        return hashlib.sha256("".join(i.event.id for i in self.items).encode()).hexdigest()[:32]
+
+    @property
+    def worst(self) -> Item:
+        return max(self.items, key=lambda item: RANK[item.severity])
+
+    @property
+    def title(self) -> str:
+        others = len(self.items) + self.more - 1
+        title = f"[{self.cluster}] {_word(self.worst)} {self.worst.line[:120]}"
+        return f"{title} and {others} more" if others else title
+
+    @property
+    def remark(self) -> str:
+        """Return what the reader must know of events that are not listed."""
+        remarks = [f"{self.more} more: see `clusterctl events`."] if self.more else []
+        if self.alone:
+            remarks.append(f"The store takes no events from {self.sender}; these are its own only.")
+        return " ".join(remarks)
+
+    @property
+    def text(self) -> str:
+        lines, advised = [], {""}
+        for item in self.items:
+            lines.append(f"{iso(item.event.at_wall)} {_word(item)} {item.line}")
+            if item.advice not in advised:
+                advised.add(item.advice)
+                lines.append(f"    {item.advice}")
+        return "\n".join((*lines, "", f"Sent by {self.sender}. {self.remark}".strip()))
+
+    def lines(self) -> Iterator[tuple[Item, str]]:
+        """Yield a text for each item, for channels that send them one by one."""
+        for item in self.items:
+            yield item, f"{item.line} {self.remark if item is self.items[-1] else ''}".strip()
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the contract of webhooks and scripts."""
+        return {
+            "id": self.id,
+            "cluster": self.cluster,
+            "sender": self.sender,
+            "severity": self.worst.severity.value,
+            "title": self.title,
+            "text": self.text,
+            "more": self.more,
+            "events": [
+                {
+                    "id": item.event.id,
+                    "name": item.event.name,
+                    "at": iso(item.event.at_wall),
+                    "server": item.event.server,
+                    "severity": item.severity.value,
+                    "object": item.subject,
+                    "count": item.count,
+                    "resolved": item.resolves,
+                    "advice": item.advice,
+                    "fields": {k: v for k, v in item.event.fields.items() if k != WHOLE_OUTPUT},
+                }
+                for item in self.items
+            ],
+        }
+
+
+def _word(item: Item) -> str:
+    return "RESOLVED" if item.resolves else item.severity.name

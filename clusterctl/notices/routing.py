@@ -1,0 +1,107 @@
+"""Says what an event is about, how bad it is, and whether a Notifier's routes select it. Pure."""
+
+import hashlib
+from collections.abc import Mapping
+from datetime import UTC, datetime, timedelta
+from fnmatch import fnmatchcase
+from typing import get_args
+from zoneinfo import ZoneInfo
+
+from clusterctl.notices.notice import RANK, Item
+from clusterctl.render.events import concerns
+from reconciler.decide.records import EventRecord, Phase, Proof
+from reconciler.events import Severity, severity_of
+from specs.notifier import Day, NotifierSpec, Route
+
+ENDS: Mapping[str, tuple[str, ...]] = {
+    "group_online": ("group_*", "frozen_group_ended"),
+    "group_thawed": ("group_frozen",),
+    "resource_started": ("resource_start_failed",),
+    "resource_drift_ended": ("resource_drifted",),
+    "resource_ready": ("resource_not_ready",),
+    "monitor_recovered": ("monitor_faulted", "monitor_parked", "recovery_*", "failure_posted"),
+    "monitor_warning_ended": ("monitor_warned",),
+    "failure_cleared": ("failure_posted",),
+    "server_heard": ("server_s*", "server_challenged", "fence_requested", "fence_confirmed"),
+    "session_created": ("session_*", "store_watch_stale", "machine_*", "dead_man_fired"),
+    "fence_test_passed": ("fence_test_failed",),
+    "pulse_heard": ("pulse_lost", "pulse_hung", "pulse_unreachable"),
+    "notifier_recovered": ("notifier_failed",),
+    "listener_opened": ("listener_failed",),
+}
+"""For each event that is good news, the events about the same object whose trouble it ends."""
+
+_KINDS = ("notifier", "listener", "monitor", "resource", "group")
+_DISTINCT = ("message", "phase", "step", "action", "outcome", "operation", "epoch", "revision")
+"""Fields that make two events of one name and object different news."""
+
+
+def item_of(event: EventRecord) -> Item:
+    fields = event.fields
+    named = (f"{kind}/{fields[kind]}" for kind in _KINDS if fields.get(kind))
+    subject = next(named, None) or fields.get("target") or f"server/{server_of(event)}"
+    return Item(event, _severity(event), str(subject))
+
+
+def server_of(event: EventRecord) -> str:
+    """Return the server that the event is about."""
+    return str(event.fields.get("server") or event.server)
+
+
+def _severity(event: EventRecord) -> Severity:
+    """Raise two events that are routine by their name: a group that is stuck, and a takeover."""
+    if event.name == "group_judged" and event.fields.get("phase") in (Phase.BLOCKED, Phase.FAILED):
+        return Severity.ERROR
+    orderly = (Proof.RELEASED, Proof.NEVER_OWNED)
+    if event.name == "group_granted" and event.fields.get("proof") not in orderly:
+        return Severity.WARNING
+    return severity_of(event.name)
+
+
+def scope_of(item: Item) -> str:
+    """Return whose trouble it is. A monitor that is well on n2 may still fail on n1."""
+    moves = item.subject.startswith(("group/", "notifier/"))
+    return item.subject if moves else f"{item.subject}@{server_of(item.event)}"
+
+
+def fingerprint(item: Item) -> str:
+    """Return `SCOPE NAME DIGEST`, which is equal for events that say the same."""
+    details = repr([server_of(item.event), *map(item.event.fields.get, _DISTINCT)])
+    return f"{scope_of(item)} {item.event.name} {hashlib.sha256(details.encode()).hexdigest()[:8]}"
+
+
+def matches(name: str, patterns: tuple[str, ...]) -> bool:
+    return any(fnmatchcase(name, pattern) for pattern in patterns)
+
+
+def is_selected(item: Item, spec: NotifierSpec, groups: Mapping[str, str]) -> bool:
+    """Return whether any route selects the event. `groups` maps resources to their groups."""
+    event = item.event
+    resource = event.fields.get("resource") or event.fields.get("target", "")
+    home = groups.get(str(resource).removeprefix("resource/"))
+    return any(
+        RANK[item.severity] >= RANK[_lowest(route)]
+        and (not route.events or matches(event.name, route.events))
+        and not matches(event.name, route.except_events)
+        and (not route.servers or server_of(event) in route.servers)
+        and (
+            not route.groups or any(g == home or concerns(event, "Group", g) for g in route.groups)
+        )
+        and _is_on_duty(route, event.at_wall, spec.time_zone)
+        for route in spec.routes
+    )
+
+
+def _lowest(route: Route) -> Severity:
+    return Severity(route.severity or ("info" if route.events else "warning"))
+
+
+def _is_on_duty(route: Route, wall: float, zone: str) -> bool:
+    try:
+        at = datetime.fromtimestamp(wall, UTC if zone == "UTC" else ZoneInfo(zone))
+    except KeyError:
+        return True  # this server lacks the zone: a notice too many is better than none
+    now, (begin, end) = f"{at:%H:%M}", route.hours.split("-")
+    within = begin <= now < end if begin < end else not end <= now < begin
+    day = at - timedelta(days=1) if now < begin else at
+    return within and (not route.days or get_args(Day)[day.weekday()] in route.days)

@@ -1,0 +1,106 @@
+"""Connects a sidecar, the process for HTTP or for notices, with the agent that started it."""
+
+import asyncio
+import os
+import socket
+from collections import deque
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from typing import Any
+
+from clusterctl.connection import Connection, open_etcd
+from clusterctl.settings import Settings, Tls
+from reconciler import json_lines
+from reconciler.adapters.clock import MonotonicClock
+from reconciler.config import AgentConfig
+from reconciler.decide.keys import Keys
+from reconciler.sidecar_messages import LINE_LIMIT, Outlook, Setup
+
+ANSWER_S = 1.0
+ALIVE_EVERY_S = 10.0
+STORE_S = 3.0
+MOST_UNANSWERED = 1000
+
+
+class AgentLink:
+    """The agent as a sidecar sees it. `changed` is set when `setup` or `outlook` is new."""
+
+    setup: Setup
+
+    def __init__(self, writer: asyncio.StreamWriter) -> None:
+        self.outlook = Outlook()
+        self.changed, self.ready = asyncio.Event(), asyncio.Event()
+        self._writer = writer
+        self._asked: deque[asyncio.Future[Any]] = deque()
+
+    async def listen(self, reader: asyncio.StreamReader) -> None:
+        """Take in what the agent says. Raises `ConnectionError` when it is gone."""
+        while True:
+            match await json_lines.receive(reader):
+                case {"answer": answer}:
+                    if not (waiting := self._asked.popleft()).done():
+                        waiting.set_result(answer)
+                case {"outlook": outlook}:
+                    self.outlook = Outlook.model_validate(outlook)
+                    self.changed.set()
+                case {"setup": setup}:
+                    self.setup = Setup.model_validate(setup)
+                    self.changed.set()
+                    self.ready.set()
+
+    def tell(self, what: str, **details: object) -> "asyncio.Future[Any]":
+        """Send a message, unless the agent has long stopped reading. The answer may be ignored."""
+        answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
+        if len(self._asked) < MOST_UNANSWERED:
+            self._asked.append(answer)
+            self._writer.write(json_lines.encode({"ask": what, **details}))
+        return answer
+
+    async def ask(self, what: str, **details: object) -> Any:
+        """Return the agent's answer; None if it has none in time."""
+        with suppress(TimeoutError):
+            async with asyncio.timeout(ANSWER_S):
+                return await self.tell(what, **details)
+        return None
+
+    def emit(self, event: str, /, **fields: object) -> None:
+        """Record an event in the agent's journal."""
+        self.tell("emit", name=event, fields=fields)
+
+
+async def wait(event: asyncio.Event, seconds: float | None) -> None:
+    """Wait until the event is set or the time is over, and clear the event."""
+    with suppress(TimeoutError):
+        async with asyncio.timeout(seconds):
+            await event.wait()
+    event.clear()
+
+
+async def run_beside_agent(work: Callable[[AgentLink, Connection], Awaitable[None]]) -> None:
+    """Do the work until the agent is gone."""
+    reader, writer = await asyncio.open_connection(sock=socket.socket(fileno=0), limit=LINE_LIMIT)
+    link = AgentLink(writer)
+
+    async def listen() -> None:
+        with suppress(ConnectionError):
+            await link.listen(reader)
+        os._exit(0)  # at once, whatever hangs: the next agent's sidecar needs the ports
+
+    async def show_life() -> None:
+        while True:
+            await asyncio.sleep(ALIVE_EVERY_S)
+            link.tell("alive")
+
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(listen())
+        tasks.create_task(show_life())
+        await link.ready.wait()
+        await work(link, _connection(link.setup.config))
+
+
+def _connection(config: AgentConfig) -> Connection:
+    tls = Tls(str(config.ca_file), str(config.certificate_file), str(config.key_file))
+    secure = config.endpoints[0].startswith("https:")
+    settings = Settings(config.cluster, config.endpoints, tls if secure else None, STORE_S)
+    clock = MonotonicClock()
+    return Connection(open_etcd(settings, clock), Keys(config.cluster), settings, clock)

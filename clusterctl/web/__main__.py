@@ -1,0 +1,8 @@
+"""Runs the HTTP process. Only the agent starts it."""
+
+import asyncio
+
+from clusterctl.sidecar import run_beside_agent
+from clusterctl.web.server import WebService
+
+asyncio.run(run_beside_agent(lambda link, connection: WebService(link, connection).run()))

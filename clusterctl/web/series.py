@@ -1,0 +1,159 @@
+"""Turns what the agent and the store say into Prometheus series. Pure.
+
+Every server reports the state of all groups and servers, so that a dead one is reported too.
+Details come only from the server that they are about. What is unknown is left out, never 0.
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+
+from prometheus_client import Metric, generate_latest
+
+from clusterctl.cluster_state import ClusterState
+from clusterctl.health import Health, cluster_health
+from reconciler.decide.records import MonitorState, Phase, Wanted
+from reconciler.events import CATALOGUE, Severity, severity_of
+from reconciler.ports.store import MemberHealth
+from reconciler.sidecar_messages import Gauges
+
+PREFIX = "clusterctl_"
+METRICS: Mapping[str, tuple[str, str]] = {
+    "agent_up": ("server", "Whether the agent answers."),
+    "agent_info": ("server version", "The agent's version."),
+    "agent_session": ("server", "Whether the store confirms the agent's session."),
+    "pulse_up": ("server", "Whether the heartbeat process runs."),
+    "pulse_late_seconds": ("server", "How late the heartbeat process has just been."),
+    "heartbeat_up": ("server peer path", "Whether the server hears a peer on a path."),
+    "server_healthy": ("server", "0 while a server-health monitor has groups moved away."),
+    "group_serving": ("server group", "Whether /groups/NAME answers 200 here."),
+    "events_total": ("server event severity", "Events since the agent started."),
+    "store_readable": ("server", "Whether the server can read the store."),
+    "store_member_up": ("member", "Whether a member of the store answers."),
+    "status": ("", "The verdict of the status command: 0 ok, 1 degraded, 2 critical."),
+    "spec_revision": ("", "The revision of the specs."),
+    "server_online": ("server", "Whether a server is online."),
+    "server_drained": ("server", "Whether a server is drained."),
+    "server_fencing_ok": ("server", "Whether a server's fence devices pass their self-tests."),
+    "group_phase": ("group phase", "1 for the phase that a group is in."),
+    "group_wanted": ("group", "Whether a group should run."),
+    "group_epoch": ("group", "Grows each time that a group is given to a server."),
+    "group_start_seconds": ("server group", "Duration of the group's last start."),
+    "resource_active": ("server group resource", "Whether a resource runs on its owner."),
+    "resource_restarts_total": ("server group resource", "Restarts in place."),
+    "monitor_healthy": ("server monitor", "0 while a monitor is faulty or parked."),
+    "monitor_warning": ("server monitor", "Whether a monitor warns, or cannot probe."),
+    "monitor_duration_seconds": ("server monitor", "Duration of a probe of the last minute."),
+    "mirror_connected": ("server resource", "Whether a mirror reaches its other side."),
+    "mirror_out_of_sync_bytes": ("server resource", "What remains to be copied."),
+    "disk_sync_seconds": ("server", "Duration of a synchronous write to the state directory."),
+    "certificate_expiry_timestamp_seconds": ("server certificate", "When a certificate expires."),
+    "notifier_up": ("notifier", "Whether the last notice was sent."),
+    "notices_total": ("notifier", "Notices that were sent."),
+}
+"""The labels and the meaning of each metric. All have the label `cluster` too."""
+
+Sample = tuple[str, tuple[str, ...], float | None]
+_COUNTED = dict.fromkeys((n for n, e in CATALOGUE.items() if e.severity is not Severity.INFO), 0)
+"""These are reported from 0, because Prometheus sees no increase in the first value of a series."""
+
+
+@dataclass(frozen=True, slots=True)
+class Scrape:
+    """What one server knows. `gauges` and `state` are None if their source did not answer."""
+
+    cluster: str
+    me: str
+    gauges: Gauges | None
+    state: ClusterState | None
+    members: tuple[MemberHealth, ...]
+
+    def text(self) -> bytes:
+        return generate_latest(self)
+
+    def collect(self) -> list[Metric]:
+        families: dict[str, Metric] = {}
+        for name, values, value in self._samples():
+            if value is None:
+                continue
+            labels, meaning = METRICS[name]
+            if name not in families:
+                kind = "counter" if name.endswith("_total") else "gauge"
+                families[name] = Metric(PREFIX + name.removesuffix("_total"), meaning, kind)
+            named = dict(zip(labels.split(), values, strict=True), cluster=self.cluster)
+            families[name].add_sample(PREFIX + name, named, float(value))
+        return list(families.values())
+
+    def _samples(self) -> Iterator[Sample]:
+        yield "agent_up", (self.me,), self.gauges is not None
+        yield "store_readable", (self.me,), self.state is not None
+        for member in self.members:
+            yield "store_member_up", (member.server,), member.reachable
+        if self.gauges is not None:
+            yield from _of_agent(self.me, self.gauges)
+        if self.state is not None:
+            health = cluster_health(self.state, self.members)
+            yield from _of_cluster(self.state, health)
+            yield from _of_server(self.me, self.state, health)
+
+
+def _of_agent(me: str, gauges: Gauges) -> Iterator[Sample]:
+    yield "agent_info", (me, gauges.version), 1
+    yield "agent_session", (me,), gauges.session
+    yield "pulse_up", (me,), gauges.pulse
+    yield "pulse_late_seconds", (me,), gauges.pulse_late_s
+    yield "server_healthy", (me,), gauges.healthy
+    for peer, paths in gauges.heard.items():
+        for path, heard in paths.items():
+            yield "heartbeat_up", (me, peer, path), heard
+    for group, serving in gauges.serving.items():
+        yield "group_serving", (me, group), serving
+    for event, count in (_COUNTED | gauges.events).items():
+        yield "events_total", (me, event, severity_of(event).value), count
+
+
+def _of_cluster(state: ClusterState, health: Health) -> Iterator[Sample]:
+    yield "status", (), health.severity
+    yield "spec_revision", (), state.revision
+    for server in health.servers:
+        yield "server_online", (server.name,), server.state == "online"
+        yield "server_drained", (server.name,), server.name in state.records.cordons
+        yield "server_fencing_ok", (server.name,), server.fencing_ok
+    for group in health.groups:
+        for phase in Phase:
+            yield "group_phase", (group.name, phase.value), group.phase is phase
+        never_started = not group.epoch and group.phase is Phase.OFFLINE
+        yield "group_wanted", (group.name,), group.wanted != Wanted.OFFLINE and not never_started
+        yield "group_epoch", (group.name,), group.epoch
+    for ref in state.refs("Notifier"):
+        if (delivery := state.records.notices.get(ref.name)) is not None:
+            yield "notifier_up", (ref.name,), not delivery.failures
+            yield "notices_total", (ref.name,), delivery.sent
+
+
+def _of_server(me: str, state: ClusterState, health: Health) -> Iterator[Sample]:
+    records = state.records
+    for group in health.groups:
+        if group.owner == me and (status := records.group_status.get((me, group.name))):
+            yield "group_start_seconds", (me, group.name), _seconds(status.start_ms)
+            for one in group.resources:
+                yield "resource_active", (me, group.name, one.name), one.state == "active"
+                yield "resource_restarts_total", (me, group.name, one.name), one.restarts
+    for where, monitor in records.monitor_status.items():
+        if monitor.server == me and monitor.state is not MonitorState.OFFLINE:
+            unknown = monitor.state is MonitorState.UNKNOWN
+            faulty = monitor.state in (MonitorState.FAULTY, MonitorState.PARKED)
+            yield "monitor_healthy", where, None if unknown else not faulty
+            yield "monitor_warning", where, monitor.warning or unknown
+            yield "monitor_duration_seconds", where, _seconds(monitor.took_ms)
+    for where, mirror in records.mirror_status.items():
+        if mirror.server == me and mirror.serving:
+            yield "mirror_connected", where, mirror.connected
+            yield "mirror_out_of_sync_bytes", where, mirror.to_copy
+    if (facts := records.server_facts.get(me)) is not None:
+        yield "disk_sync_seconds", (me,), _seconds(facts.fsync_ms)
+        for name, expiry in facts.certificates.items():
+            yield "certificate_expiry_timestamp_seconds", (me, name), expiry
+
+
+def _seconds(milliseconds: float | None) -> float | None:
+    return None if milliseconds is None else milliseconds / 1000

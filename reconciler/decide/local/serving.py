@@ -1,0 +1,58 @@
+"""Says whether load balancers should send a group's clients to this server.
+
+Invariant: two servers never say yes at the same time. Yes needs the permit, which ends before
+another server gets one, or a group that only a release or a fence can take from this server.
+"""
+
+from reconciler.decide.local.rights import may_activate
+from reconciler.decide.records import Phase, Proof
+from reconciler.decide.servers.expiry import STOP
+from reconciler.decide.servers.membership import (
+    hears_majority,
+    named_in_slot,
+    proven_off,
+    reachable_peers,
+)
+from reconciler.decide.snapshot import Snapshot
+
+
+def why_not_serving(snapshot: Snapshot, group: str) -> str | None:
+    """Explain why the group's clients should not come here; None if they should."""
+    local = snapshot.local_groups.get(group)
+    if local is None or local.phase is not Phase.ONLINE:
+        return f"the group is {local.phase if local else Phase.OFFLINE} here"
+    refused = may_activate(snapshot, group, local.epoch)
+    return None if refused is None or _is_kept(snapshot, group, local.epoch) else refused
+
+
+def _is_kept(snapshot: Snapshot, group: str, epoch: int) -> bool:
+    """Return whether the group runs on without the store, as `onStoreLoss: keep` promises.
+
+    An outage of the store must not become one of the service. A majority must hear this server,
+    because its heartbeats then contradict every claim that it is off.
+    """
+    stored, peers, me = snapshot.ownerships.get(group), snapshot.peers, snapshot.me
+    if stored is None or Proof.NONE.value in snapshot.specs.groups[group].spec.proofs:
+        return False
+    record = stored.record
+    hearing = sum(me not in peer.sees_silent for peer in reachable_peers(snapshot).values())
+    return (
+        (record.owner, record.boot_id, record.epoch) == (me, snapshot.boot_id, epoch)
+        and record.on_store_loss != STOP
+        and not record.releasing
+        and snapshot.dropped_epochs.get(group, 0) < epoch
+        and peers.pulse_alive
+        and not (peers.paused or peers.condemned or group in peers.frozen)
+        and not _may_have_missed_a_fence(snapshot)
+        and hears_majority(snapshot)
+        and (hearing + 1) * 2 > len(snapshot.specs.servers)
+    )
+
+
+def _may_have_missed_a_fence(snapshot: Snapshot) -> bool:
+    """Return whether this server is fenced, or was paused while others could decide so."""
+    if named_in_slot(snapshot, snapshot.me) or proven_off(snapshot, snapshot.me, snapshot.boot_id):
+        return True
+    if snapshot.proof_at > snapshot.stood_still_at:
+        return False
+    return any(peer.store != "no-quorum" for peer in reachable_peers(snapshot).values())

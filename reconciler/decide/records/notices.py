@@ -1,0 +1,45 @@
+"""Records how far each Notifier has come, and the failures that outside monitors posted."""
+
+from pydantic import Field
+
+from reconciler.decide.records.base import Record
+
+
+class Delivery(Record):
+    """run/notices/<notifier>: all that another server needs to continue sending.
+
+    Events up to the store's revision `through` are dealt with. `sender` sends the next notice, at
+    the earliest `pause_s` after this record was written. `busy_wall` runs ahead of the clock by one
+    `groupInterval` for each recent notice. `told` maps the fingerprint of each event that was sent
+    to its time. `failures` counts the failed tries in a row, and `waiting` the events behind them.
+    """
+
+    through: int = 0
+    sender: str = ""
+    pause_s: float = 0.0
+    busy_wall: float = 0.0
+    told: dict[str, float] = Field(default_factory=dict)
+    sent: int = 0
+    sent_wall: float = 0.0
+    failures: int = 0
+    error: str = ""
+    waiting: int = 0
+
+
+class PostedFailure(Record):
+    """run/posts/<monitor>.<server>: an outside monitor says that something fails on this server.
+
+    It ends with its lease. `epochs` are those of the groups that it is about: a later run of a
+    group is not meant.
+    """
+
+    message: str
+    who: str = ""
+    epochs: dict[str, int] = Field(default_factory=dict)
+
+
+class ListenerStatus(Record):
+    """status/<server>/listeners/<listener>: where the server listens, or why it cannot."""
+
+    url: str = ""
+    error: str = ""

@@ -1,0 +1,31 @@
+"""Tells which servers are unhealthy, from the status of their `server-health` monitors.
+
+Nothing else is stored, so nothing has to be cleared when a server is well again.
+"""
+
+from reconciler.decide.records import MonitorState, MonitorStatus
+from reconciler.decide.snapshot import Snapshot
+
+
+def illness_of(snapshot: Snapshot, server: str) -> str | None:
+    """Explain why the server is unhealthy: from a fault until `resetAfter` good probes in a row."""
+    for status in _reports(snapshot, server):
+        if status is not None and (status.parked or status.state is MonitorState.FAULTY):
+            return f"monitor {status.monitor}"
+    return None
+
+
+def is_known_well(snapshot: Snapshot, server: str) -> bool:
+    """Return whether each health monitor of the server has looked, and found nothing."""
+    return all(
+        status is not None and status.state is MonitorState.HEALTHY and not status.parked
+        for status in _reports(snapshot, server)
+    )
+
+
+def _reports(snapshot: Snapshot, server: str) -> list[MonitorStatus | None]:
+    return [
+        snapshot.monitor_status.get((server, monitor.metadata.name))
+        for monitor in snapshot.specs.health_monitors
+        if monitor.spec.servers is None or server in monitor.spec.servers
+    ]

@@ -1,0 +1,29 @@
+"""Gives monitors of type `external` the failures that were posted for this server."""
+
+import asyncio
+from collections import defaultdict
+
+from reconciler.decide.local.posts import posted_failure
+from reconciler.loops.state import AgentState
+from reconciler.ports.probes import Sample
+
+
+class Posts:
+    """Reads the posts from the agent's copy of the store."""
+
+    def __init__(self, state: AgentState) -> None:
+        self._state = state
+        self._wakes = defaultdict[str, asyncio.Event](state.new_wake)
+
+    def sample(self, monitor: str) -> Sample:
+        """Return what is posted, as a sample that wakes its monitor when that changes."""
+        failure, wake = posted_failure(self._state.snapshot(), monitor), self._wakes[monitor]
+
+        async def changed() -> None:
+            while posted_failure(self._state.snapshot(), monitor) == failure:
+                wake.clear()
+                await wake.wait()
+
+        if failure is None:
+            return Sample(True, "no failure is posted", changed=changed)
+        return Sample(False, f"{failure.message} (posted by {failure.who})", changed=changed)

@@ -1,0 +1,41 @@
+"""Fails when an outside monitor says so."""
+
+from typing import Annotated, ClassVar, Literal
+
+from pydantic import Field
+
+from reconciler.plugin import MonitorType, Site, type_field
+from reconciler.ports.probes import Sample
+from specs.declaration import monitor_field
+from specs.scalars import Duration
+
+
+class External(MonitorType):
+    """Probes nothing: it fails while a failure that was posted from outside stands.
+
+    `clusterctl event post --monitor NAME`, or `POST /events` of a Listener, posts one. The first
+    step of the recovery follows at once. Further steps follow as after probes, by `interval` and
+    `retry`, until the failure is cleared or expires. A failure does not follow its group to the
+    next server.
+
+    ```yaml
+    apiVersion: clusterctl/v1
+    kind: Monitor
+    metadata: {name: web-outside}
+    spec:
+      type: external
+      target: group/web
+      recovery: {restarts: 0, failovers: 1}
+    ```
+    """
+
+    aliases: ClassVar[tuple[str, ...]] = ("mrw",)
+    first_failure_is_sure: ClassVar[bool] = True
+
+    type: Literal["external"] = type_field("external", aliases, impact="monitor")
+    expires_after: Annotated[Duration, Field(ge=5, le=30 * 86400)] = monitor_field(
+        "Time after which a failure ends unless it is posted again.", default=600.0
+    )
+
+    async def sample(self, site: Site) -> Sample:
+        return site.posted(site.name)

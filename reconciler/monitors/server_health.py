@@ -1,0 +1,97 @@
+"""Looks for signs that this server will soon fail."""
+
+from typing import Annotated, ClassVar, Literal, Self
+
+from pydantic import Field, model_validator
+
+from reconciler.plugin import MonitorType, Site, type_field
+from reconciler.ports.probes import Sample
+from specs.declaration import monitor_field
+from specs.document import Model
+from specs.program import Directory
+from specs.scalars import ByteSize, Duration
+
+Reaction = Literal["move", "warn", "ignore"]
+
+
+class Checks(Model):
+    """What each finding leads to: the groups move away, a warning, or nothing."""
+
+    disk_errors: Reaction = monitor_field(
+        "The kernel reported errors of `fileSystems`, or of the disks below them.", default="move"
+    )
+    read_only: Reaction = monitor_field("One of `fileSystems` is read-only.", default="move")
+    free_space: Reaction = monitor_field(
+        "One of `fileSystems` has less than `minFree`, or no inodes left.", default="move"
+    )
+    ecc: Reaction = monitor_field(
+        "Memory had an uncorrected error, or more than `maxCorrectedErrors`.", default="move"
+    )
+    thermal: Reaction = monitor_field(
+        "A sensor is within `thermalMargin` of its critical temperature.", default="move"
+    )
+    memory_pressure: Reaction = monitor_field(
+        "Programs wait for memory longer than `maxMemoryStall`.", default="move"
+    )
+    time: Reaction = monitor_field("The clock is not synchronised.", default="warn")
+    failed_units: Reaction = monitor_field("One of systemd's `units` has failed.", default="warn")
+
+
+class ServerHealth(MonitorType):
+    """Looks for signs that a server will soon fail, and has its groups moved away in order.
+
+    A group leaves only for a healthy server that can run it; otherwise it stays. An unhealthy
+    server still takes a group that nobody else can run. After `resetAfter` good probes it counts as
+    healthy again. Checks that a server has no sensor for are listed in the monitor's output.
+
+    ```yaml
+    apiVersion: clusterctl/v1
+    kind: Monitor
+    metadata: {name: health}
+    spec:
+      type: server-health
+      target: server
+      timing: always
+      checks: {memoryPressure: warn}
+    ```
+    """
+
+    judges_server: ClassVar[bool] = True
+
+    type: Literal["server-health"] = type_field("server-health", impact="monitor")
+    checks: Checks = monitor_field("What each finding leads to.", default_factory=Checks)
+    file_systems: tuple[Directory, ...] = monitor_field(
+        "Directories on the server's own file systems; not on disks that move with a group.",
+        default=("/", "/var"),
+        min_length=1,
+        max_length=32,
+    )
+    min_free: ByteSize = monitor_field("Space that must be free on each.", default=256 * 2**20)
+    error_window: Annotated[Duration, Field(ge=1)] = monitor_field(
+        "Time for which a disk error counts.", default=3600.0
+    )
+    max_corrected_errors: int = monitor_field(
+        "Corrected errors of one memory controller a day, averaged since its counter began.",
+        default=100,
+        ge=0,
+    )
+    thermal_margin: int = monitor_field("Degrees Celsius.", default=5, ge=0, le=50)
+    max_memory_stall: int = monitor_field(
+        "Percent of the last minute in which all programs waited for memory.",
+        default=20,
+        ge=1,
+        le=100,
+    )
+    units: tuple[str, ...] = monitor_field(
+        "Units whose failure counts; * stands for any text.", default=("*",), max_length=100
+    )
+
+    @model_validator(mode="after")
+    def _about_the_server(self) -> Self:
+        if (self.target, self.timing) != ("server", "always"):
+            raise ValueError("server-health needs target: server and timing: always")
+        return self
+
+    async def sample(self, site: Site) -> Sample:
+        own = set(ServerHealth.model_fields) - set(MonitorType.model_fields)
+        return await site.probes.run("health", self.model_dump(include=own), self.timeout)

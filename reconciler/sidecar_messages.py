@@ -1,0 +1,53 @@
+"""Defines what an agent tells its sidecars, the processes for HTTP and for notices.
+
+A sidecar's standard input is a socket to its agent, with one JSON object a line. The agent sends
+`{"setup": Setup}` and `{"outlook": Outlook}` when they change, and `{"answer": ...}` for each
+`{"ask": ...}`, in order. Both ends are always of the same release.
+"""
+
+from pydantic import BaseModel
+
+from reconciler.config import AgentConfig
+from reconciler.decide.records import EventRecord
+from specs.listener import ListenerSpec
+from specs.notifier import NotifierSpec
+from specs.server import ServerSpec
+
+LINE_LIMIT = 64 * 2**20
+
+
+class Setup(BaseModel, frozen=True):
+    """What sidecars need of the specs. `groups` maps each resource to its group."""
+
+    config: AgentConfig
+    revision: int
+    listeners: dict[str, ListenerSpec] = {}
+    notifiers: dict[str, NotifierSpec] = {}
+    servers: dict[str, ServerSpec] = {}
+    groups: dict[str, str] = {}
+
+
+class Outlook(BaseModel, frozen=True):
+    """How the agent sees the cluster.
+
+    `online` servers can send notices. `troubled` ones are dead or unhealthy. `fencing` is being
+    fenced now. `unstored` are this server's events that the store does not take.
+    """
+
+    online: tuple[str, ...] = ()
+    troubled: tuple[str, ...] = ()
+    fencing: str = ""
+    unstored: tuple[EventRecord, ...] = ()
+
+
+class Gauges(BaseModel, frozen=True):
+    """What only the agent knows, for the metrics. `heard` is by peer and path."""
+
+    version: str
+    session: bool
+    pulse: bool
+    pulse_late_s: float
+    healthy: bool
+    heard: dict[str, dict[str, bool]]
+    serving: dict[str, bool]
+    events: dict[str, int]

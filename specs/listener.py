@@ -1,0 +1,65 @@
+"""Kind Listener: a port on which every server answers machines over HTTP."""
+
+from typing import ClassVar, Literal, Self
+
+from pydantic import model_validator
+
+from specs.declaration import live_field
+from specs.document import Document, Model
+from specs.program import Directory
+from specs.scalars import Name, Port
+from specs.secret_reference import SecretReference
+
+
+class CertificateSpec(Model):
+    """A certificate of your own, at the same place on every server."""
+
+    file: Directory = live_field(
+        "The certificate and its chain, as PEM.", example="/etc/ssl/cluster.crt"
+    )
+    key_file: Directory = live_field("Its private key.", example="/etc/ssl/private/cluster.key")
+
+
+class ListenerSpec(Model):
+    """Where the servers listen, and what they serve there."""
+
+    network: Name | None = live_field(
+        "Network of the Cluster in which each server listens on its own address, with TLS.",
+        default=None,
+        example="private",
+        default_text="127.0.0.1, without TLS",
+    )
+    port: Port = live_field("TCP port.", default=7480)
+    serve: tuple[Literal["metrics", "groups", "events"], ...] = live_field(
+        "What is served. metrics: GET /metrics for Prometheus; groups: GET /groups/NAME for load "
+        "balancers; events: POST /events for outside monitors, which needs `tokenFrom`.",
+        default=("metrics", "groups"),
+        min_length=1,
+    )
+    token_from: SecretReference | None = live_field(
+        "Place of the bearer token that POST /events asks for, at least 16 characters.",
+        default=None,
+        example={"file": "/etc/clusterctl/secrets/events"},
+    )
+    certificate: CertificateSpec | None = live_field(
+        "Certificate that the servers present.",
+        default=None,
+        default_text="each server's own, signed by the cluster's CA",
+    )
+
+    @model_validator(mode="after")
+    def _token_with_events(self) -> Self:
+        if "events" in self.serve and self.token_from is None:
+            raise ValueError("a posted event can move a group, so serving events needs tokenFrom")
+        if "events" not in self.serve and self.token_from is not None:
+            raise ValueError("tokenFrom protects events only: add events to serve, or leave it out")
+        return self
+
+
+class Listener(Document):
+    """A port on which every server answers Prometheus, load balancers and outside monitors."""
+
+    KIND: ClassVar[str] = "Listener"
+
+    kind: Literal["Listener"] = live_field("Listener.", default="Listener")
+    spec: ListenerSpec = live_field("Where the servers listen, and what they serve there.")

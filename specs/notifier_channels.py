@@ -1,0 +1,194 @@
+"""Defines the channels of a Notifier. `clusterctl.notices.channels` sends through them."""
+
+import ipaddress
+import re
+from typing import Annotated, Literal, Self
+from urllib.parse import urlsplit
+
+from pydantic import AfterValidator, Field, model_validator
+
+from specs.declaration import live_field
+from specs.document import Model
+from specs.program import Directory
+from specs.scalars import Port, parse_address
+from specs.secret_reference import SecretReference
+
+
+def is_loopback(host: str) -> bool:
+    """Return whether traffic to this host stays on the machine."""
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+def check_url(text: str) -> str:
+    """Return a URL that notices may go to. Raises `ValueError` without the URL, a secret maybe."""
+    try:
+        parts = urlsplit(text)
+        is_url = parts.scheme in ("http", "https") and parts.port != 0 and bool(parts.hostname)
+    except ValueError:
+        is_url = False
+    if not is_url or not text.isprintable() or " " in text:
+        raise ValueError("expected a URL such as https://chat.example.org/hook")
+    if parts.scheme == "http" and not is_loopback(parts.hostname or ""):
+        raise ValueError("http is for 127.0.0.1 only: write https")
+    return text
+
+
+def _public_url(text: str) -> str:
+    if "@" in urlsplit(check_url(text)).netloc:
+        raise ValueError("everybody who reads the specs would read this login: use urlFrom")
+    return text
+
+
+def _host(text: str) -> str:
+    if re.fullmatch(r"[\w-]{1,63}(\.[\w-]{1,63}){0,20}\.?", text, re.ASCII):
+        return text
+    try:
+        return parse_address(text)
+    except ValueError:
+        raise ValueError(f"{text[:60]!r} is no host name or address; leave the port out") from None
+
+
+def _mailbox(text: str) -> str:
+    if not re.fullmatch(r"[\w.+='-]{1,64}@[\w.-]{1,253}", text, re.ASCII):
+        raise ValueError(f"{text[:60]!r} is not a mail address such as ops@example.org")
+    return text
+
+
+def _line(text: str) -> str:
+    if not text or not text.isprintable():
+        raise ValueError("expected one line of printable characters")
+    return text
+
+
+Host = Annotated[str, AfterValidator(_host)]
+Mailbox = Annotated[str, AfterValidator(_mailbox)]
+Line = Annotated[str, Field(max_length=255), AfterValidator(_line)]
+
+
+class TlsClient(Model):
+    """A channel that checks the certificate of its receiver."""
+
+    ca_file: Directory | None = live_field(
+        "File with the authorities that may have signed the receiver's certificate.",
+        default=None,
+        example="/etc/ssl/company-ca.crt",
+        default_text="those of the system",
+    )
+
+
+class MailChannel(TlsClient):
+    """Mail, handed to an SMTP server."""
+
+    host: Host = live_field("The SMTP server.", example="mail.example.org")
+    port: Port | None = live_field(
+        "Its port.", default=None, example=25, default_text="587, 465 or 25, by `tls`"
+    )
+    tls: Literal["starttls", "implicit", "none"] = live_field(
+        "How the connection is encrypted; none is for a relay on 127.0.0.1.", default="starttls"
+    )
+    sender: Mailbox = live_field("The sender.", key="from", example="cluster@example.org")
+    to: tuple[Mailbox, ...] = live_field(
+        "The recipients.", min_length=1, max_length=50, example=["ops@example.org"]
+    )
+    user: Line | None = live_field("Name to log in with.", default=None, example="cluster")
+    password_from: SecretReference | None = live_field("Place of the password.", default=None)
+
+    @model_validator(mode="after")
+    def _complete(self) -> Self:
+        if (self.user is None) != (self.password_from is None):
+            raise ValueError("give both user and passwordFrom, or neither")
+        if self.tls == "none" and not is_loopback(self.host):
+            raise ValueError("tls: none is for a relay on 127.0.0.1 only: write tls: starttls")
+        return self
+
+
+class WebhookChannel(TlsClient):
+    """JSON, sent to a URL."""
+
+    format: Literal["json", "slack", "teams", "matrix"] = live_field(
+        "Shape of the request.", default="json"
+    )
+    url: Annotated[str, Field(max_length=2000), AfterValidator(_public_url)] | None = live_field(
+        "The URL; for matrix that of the homeserver.",
+        default=None,
+        example="https://alerts.example.org/cluster",
+    )
+    url_from: SecretReference | None = live_field(
+        "Place of a URL that is a secret, as those of Slack and Teams are.", default=None
+    )
+    token_from: SecretReference | None = live_field("Place of a bearer token.", default=None)
+    room: Line | None = live_field(
+        "Id of the room, for matrix.", default=None, example="!abc:example.org"
+    )
+
+    @model_validator(mode="after")
+    def _complete(self) -> Self:
+        if (self.url is None) == (self.url_from is None):
+            raise ValueError("give exactly one of url and urlFrom")
+        if self.format in ("slack", "teams") and self.url is not None:
+            raise ValueError(f"the URL of a {self.format} webhook is a secret: use urlFrom")
+        if self.format == "matrix" and (self.room is None or self.token_from is None):
+            raise ValueError("format matrix needs room and tokenFrom")
+        if self.format != "matrix" and self.room is not None:
+            raise ValueError("room is for format matrix only")
+        return self
+
+
+class SnmpChannel(Model):
+    """Notifications of CLUSTERCTL-MIB: version 2c with a community, version 3 with a user."""
+
+    host: Host = live_field("The receiver.", example="nms.example.org")
+    port: Port = live_field("Its UDP port.", default=162)
+    community_from: SecretReference | None = live_field(
+        "Place of the community, for version 2c, which is not encrypted.", default=None
+    )
+    inform: bool = live_field(
+        "Send informs, which the receiver confirms, instead of traps. Version 3 always does.",
+        default=False,
+    )
+    user: Line | None = live_field("The user, for version 3.", default=None, example="cluster")
+    password_from: SecretReference | None = live_field(
+        "Place of the user's pass phrase for SHA-256.", default=None
+    )
+    privacy_from: SecretReference | None = live_field(
+        "Place of the user's pass phrase for AES-128.", default=None, default_text="the same"
+    )
+
+    @model_validator(mode="after")
+    def _one_version(self) -> Self:
+        login = (self.user, self.password_from)
+        if any((*login, self.privacy_from)) if self.community_from else not all(login):
+            raise ValueError("give either communityFrom, or user and passwordFrom")
+        return self
+
+
+class SyslogChannel(TlsClient):
+    """Messages to the server's own log, or to a log host (RFC 5424)."""
+
+    host: Host | None = live_field(
+        "The log host.", default=None, example="logs.example.org", default_text="use `socket`"
+    )
+    transport: Literal["tls", "tcp", "udp"] = live_field(
+        "Transport to the log host; tcp and udp are not encrypted.", default="tls"
+    )
+    port: Port | None = live_field(
+        "Its port.", default=None, example=514, default_text="6514 for tls, else 514"
+    )
+    socket: Directory = live_field("The local socket, without `host`.", default="/dev/log")
+    facility: Literal[
+        "daemon", "local0", "local1", "local2", "local3", "local4", "local5", "local6", "local7"
+    ] = live_field("The facility.", default="daemon")
+
+
+class LampChannel(Model):
+    """A network warning lamp that takes commands by rsh. The defaults are for PATLITE's NH."""
+
+    host: Host = live_field("The lamp.", example="10.77.3.50")
+    port: Port = live_field("Its TCP port.", default=514)
+    user: Line = live_field("The login name that the lamp accepts.", default="root")
+    error: Line = live_field("Command for an error: red, and the buzzer.", default="alert 199991")
+    warning: Line = live_field("Command for a warning: amber.", default="alert 919999")
+    clear: Line = live_field("Command of `clusterctl notify off`.", default="clear")

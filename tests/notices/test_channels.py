@@ -1,0 +1,199 @@
+"""Each channel against a receiver on loopback, also one that misbehaves."""
+
+import asyncio
+import email
+import email.policy
+import json
+import os
+import re
+import ssl
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, closing
+from pathlib import Path
+from typing import Any
+
+import pytest
+from aiosmtpd.smtp import SMTP, AuthResult
+
+from clusterctl.notices.channels import LoginRefused, PartlySent, SendError, send
+from reconciler.adapters.etcd import TlsFiles
+from tests.notices.given import notice, notifier, receiver, secret, until
+
+ODD = "ディスク\r\nBcc: x@example.org =?utf-8?q?a=0Ab?= <!channel> \x1b[2J $(id)"
+MAIL = {"host": "127.0.0.1", "from": "cluster@example.org", "to": ["ops@example.org"]}
+Reader, Writer = asyncio.StreamReader, asyncio.StreamWriter
+
+
+class Mailbox:
+    def __init__(self) -> None:
+        self.mails: list[Any] = []
+        self.logins = 0
+
+    def log_in(self, *given: Any) -> AuthResult:
+        self.logins += 1
+        return AuthResult(success=given[-1].password == b"right", handled=False)
+
+    async def handle_RCPT(self, _s: Any, _n: Any, envelope: Any, to: str, _o: Any) -> str:  # noqa: N802
+        envelope.rcpt_tos.append(to)
+        return "550 unknown" if to.startswith("gone") else "250 OK"
+
+    async def handle_DATA(self, _server: Any, _session: Any, envelope: Any) -> str:  # noqa: N802
+        self.mails.append(email.message_from_bytes(envelope.content, policy=email.policy.default))
+        return "250 queued"
+
+    @asynccontextmanager
+    async def open(self, implicit: Any = None, starttls: Any = None) -> AsyncIterator[int]:
+        sessions = []
+
+        def session() -> SMTP:
+            sessions.append(
+                SMTP(self, hostname="m", tls_context=starttls, authenticator=self.log_in)
+            )
+            return sessions[-1]
+
+        loop = asyncio.get_running_loop()
+        with closing(await loop.create_server(session, "127.0.0.1", 0, ssl=implicit)) as server:
+            yield server.sockets[0].getsockname()[1]
+            await until(lambda: all(one.transport is None for one in sessions))
+
+
+@pytest.mark.parametrize("tls", ["starttls", "implicit"])
+async def test_mail_arrives_and_its_text_stays_text(
+    tls: str, pki: TlsFiles, server_tls: ssl.SSLContext
+) -> None:
+    box = Mailbox()
+    async with box.open(**{tls: server_tls}) as port:
+        channel = {**MAIL, "port": port, "tls": tls, "caFile": str(pki.ca)}
+        assert "queued" in await send(notifier(mail=channel), notice(ODD))
+    (mail,) = box.mails
+    assert mail["Subject"].startswith("[demo] ERROR group/web: group failed: ディスク Bcc:")
+    assert (mail["Bcc"], mail["Subject"].isprintable()) == (None, True)
+    assert "Sent by n2." in mail.get_content()
+
+
+async def test_mail_with_a_wrong_password_recipient_or_certificate(
+    pki: TlsFiles, server_tls: ssl.SSLContext, tmp_path: Path
+) -> None:
+    box = Mailbox()
+    async with box.open(starttls=server_tls) as port:
+        channel = {**MAIL, "port": port, "caFile": str(pki.ca), "user": "cluster"}
+        with pytest.raises(LoginRefused):
+            await send(notifier(mail={**channel, "passwordFrom": secret(tmp_path, "no")}), notice())
+        assert box.logins == 1
+        channel |= {"passwordFrom": secret(tmp_path, "right"), "to": ["a@b.org", "gone@b.org"]}
+        with pytest.raises(PartlySent, match=r"gone@b\.org: 550"):
+            await send(notifier(mail=channel), notice())
+        with pytest.raises(SendError, match="certificate verify failed"):
+            await send(notifier(mail={**channel, "caFile": None}), notice())
+    async with box.open() as port:
+        with pytest.raises(SendError, match="STARTTLS"):
+            await send(notifier(mail={**channel, "port": port}), notice())
+    assert (len(box.mails), box.logins) == (1, 2)
+
+
+class Hook:
+    def __init__(self, status: int = 200) -> None:
+        self.status, self.requests = status, list[tuple[str, Any]]()
+
+    async def __call__(self, reader: Reader, writer: Writer) -> None:
+        head = (await reader.readuntil(b"\r\n\r\n")).decode()
+        body = await reader.readexactly(int(re.findall(r"Content-Length: (\d+)", head)[0]))
+        self.requests.append((head, json.loads(body)))
+        writer.write(b"HTTP/1.1 %d X\r\nLocation: /again\r\n\r\n" % self.status)
+
+
+async def test_webhooks_have_their_shapes(
+    pki: TlsFiles, server_tls: ssl.SSLContext, tmp_path: Path
+) -> None:
+    hook, sent = Hook(), notice(ODD)
+    async with receiver(hook, ssl=server_tls) as port:
+        channel = {"urlFrom": secret(tmp_path, f"https://127.0.0.1:{port}/"), "caFile": str(pki.ca)}
+        for shape in ("json", "slack", "teams"):
+            await send(notifier(webhook={**channel, "format": shape}), sent)
+        room = {"format": "matrix", "room": "!a:b", "tokenFrom": secret(tmp_path, "t0ken")}
+        await send(notifier(webhook=channel | room), sent)
+        with pytest.raises(SendError, match="certificate verify failed"):
+            await send(notifier(webhook={**channel, "caFile": None}), sent)
+    (_, plain), (_, slack), (_, teams), (head, matrix) = hook.requests
+    assert (plain["severity"], plain["events"][0]["fields"]["reason"]) == ("error", ODD)
+    assert "&lt;!channel&gt;" in slack["text"]
+    assert teams["attachments"][0]["content"]["body"][0]["inlines"][0]["text"] == sent.title
+    assert head.startswith(f"PUT /_matrix/client/v3/rooms/%21a%3Ab/send/m.room.message/{sent.id} ")
+    assert "Bearer t0ken" in head
+    assert matrix["body"].startswith(sent.title)
+
+
+@pytest.mark.parametrize(("status", "kind"), [(307, SendError), (403, LoginRefused)])
+async def test_a_refusal_is_one_request_and_names_no_secret(
+    status: int, kind: type[SendError], tmp_path: Path
+) -> None:
+    hook = Hook(status)
+    async with receiver(hook) as port:
+        spec = notifier(webhook={"urlFrom": secret(tmp_path, f"http://127.0.0.1:{port}/s3cret")})
+        with pytest.raises(kind, match=str(status)) as caught:
+            await send(spec, notice())
+    assert len(hook.requests) == 1
+    assert "s3cret" not in str(caught.value)
+
+
+async def hangs(reader: Reader, writer: Writer) -> None:
+    await reader.read()
+
+
+async def hangs_up(reader: Reader, writer: Writer) -> None:
+    writer.write(b"22")
+
+
+async def drips(reader: Reader, writer: Writer, size: int = 1) -> None:
+    while True:
+        writer.write(b"2" * size)
+        await writer.drain()
+        await asyncio.sleep(0.005)
+
+
+async def floods(reader: Reader, writer: Writer) -> None:
+    await drips(reader, writer, 2**20)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("talk", [hangs, hangs_up, drips, floods])
+@pytest.mark.parametrize("channel", ["mail", "webhook", "syslog", "lamp"])
+async def test_a_receiver_that_misbehaves_is_left(channel: str, talk: Any) -> None:
+    async with receiver(talk) as port:
+        fields = {
+            "mail": {**MAIL, "port": port, "tls": "none"},
+            "webhook": {"url": f"http://127.0.0.1:{port}"},
+        }.get(channel, {"host": "127.0.0.1", "port": port})
+        with pytest.raises(SendError):
+            await send(notifier(**{channel: fields}, timeout=0.5), notice())
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="rsh needs a port below 1024")
+async def test_a_lamp_gets_its_command_from_a_reserved_port() -> None:
+    got = []
+
+    async def lamp(reader: Reader, writer: Writer) -> None:
+        got.extend([(await reader.readuntil(b"\0"))[:-1] for _ in range(4)])
+        writer.write(b"\x00100001\n" if writer.get_extra_info("peername")[1] < 1024 else b"\1no")
+
+    async with receiver(lamp) as port:
+        said = await send(notifier(lamp={"host": "127.0.0.1", "port": port}), notice())
+    assert got == [b"0", b"root", b"root", b"alert 199991"]
+    assert said.endswith("100001")
+
+
+async def test_a_script_reads_the_notice_and_its_children_hold_nothing_up(tmp_path: Path) -> None:
+    text = f'#!/bin/sh\ncd {tmp_path}; cat >json; printf %s "$NOTICE_TITLE" >title; sleep 99 &'
+    sent = notice(ODD)
+    await send(notifier(script={"text": text}), sent)
+    assert json.loads((tmp_path / "json").read_text()) == sent.to_json()
+    assert (tmp_path / "title").read_text() == sent.title
+
+
+@pytest.mark.parametrize(
+    ("body", "timeout", "said"),
+    [("echo no; exit 3", 30, "3: no"), ("sleep 99", 0.1, "within 0.1 s"), ("yes", 30, "1 MiB")],
+)
+async def test_a_script_that_fails_hangs_or_floods(body: str, timeout: float, said: str) -> None:
+    with pytest.raises(SendError, match=said):
+        await send(notifier(script={"text": f"#!/bin/sh\n{body}"}, timeout=timeout), notice())

@@ -1,0 +1,81 @@
+"""Notifiers, Listeners and posts as a user writes them, and as the pages show them."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from clusterctl.web.series import METRICS
+from reconciler.decide.records.notices import Delivery, ListenerStatus, PostedFailure
+from reconciler.plugin import Registry, installed
+from tests.clusterctl.conftest import KEYS, FakeCluster, TestPdu
+from tests.notices.given import document
+
+ROOT = Path(__file__).parents[2]
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec", "said"),
+    [
+        ("Notifier", "{syslog: {}, identify: true}", "found syslog and identify"),
+        ("Notifier", "{syslog: {host: 'a:514'}}", "leave the port out"),
+        ("Notifier", "{syslog: {}, routes: [{groups: [wbe]}]}", "did you mean 'web'"),
+        ("Notifier", "{syslog: {}, routes: [{events: [group_faild]}]}", "'group_failed'"),
+        ("Notifier", "{syslog: {}, routes: [{hours: 8-18}]}", "such as 08:00-18:00"),
+        ("Notifier", "{syslog: {}, timeZone: Asia/Tokio}", "'Asia/Tokyo'"),
+        ("Notifier", "{webhook: {url: 'http://a.example'}}", "write https"),
+        ("Notifier", "{webhook: {url: 'https://a:s3cret@a.example'}}", "use urlFrom"),
+        ("Notifier", '{mail: {host: a, from: a@b, to: ["a@b\\nBcc: c"]}}', "not a mail address"),
+        ("Notifier", "{snmp: {host: a, user: b}}", "user and passwordFrom"),
+        ("Listener", "{serve: [events]}", "needs tokenFrom"),
+        ("Listener", "{network: pubic}", "'public'"),
+    ],
+)
+def test_a_mistake_is_refused_at_its_line(
+    cluster: FakeCluster, kind: str, spec: str, said: str
+) -> None:
+    result = cluster.applied().run("apply", "-f", cluster.file("x.yaml", document(kind, "x", spec)))
+    assert (result.code, "x.yaml:5:" in result.err) == (2, True), result.err
+    assert said in result.err
+    assert "s3cret" not in result.err
+
+
+def test_the_yaml_of_the_pages_applies_and_its_trouble_is_shown(cluster: FakeCluster) -> None:
+    pages = "".join((ROOT / f"docs/{name}.md").read_text() for name in ("notices", "metrics"))
+    text = "---\n".join(re.findall(r"```yaml\n(.*?)```", pages, re.DOTALL))
+    assert cluster.applied().run("apply", "-f", cluster.file("x.yaml", text)).code == 0
+    cluster.online().put(KEYS.delivery("ops"), Delivery(failures=1, error="n1: no", waiting=4))
+    cluster.put(KEYS.listener_status("n2", "machines"), ListenerStatus(error="in use"))
+    status = cluster.run("status").out
+    assert "cannot send from n1: no; events that wait: 4" in status
+    assert "n2 cannot listen: in use" in status
+    assert re.search(r"ops +mail +.*failed +0 +4", cluster.run("get", "notifiers").out)
+    assert "in use" in cluster.run("describe", "listener/machines").out
+    assert "not a lamp" in cluster.run("notify", "off", "ops").err
+    assert cluster.run("delete", "notifier/ops").code == 0
+    assert "cannot send" not in cluster.run("status").out
+
+
+def test_page_rules_and_dashboard_name_the_metrics_that_exist() -> None:
+    page = (ROOT / "docs/metrics.md").read_text()
+    assert "".join(f"| `{name}` | {a} | {b} |\n" for name, (a, b) in METRICS.items()) in page
+    shipped = "".join(file.read_text() for file in (ROOT / "packaging/monitoring").iterdir())
+    assert set(re.findall(r"clusterctl_(\w+)", shipped)) <= set(METRICS)
+
+
+def test_a_failure_is_posted_where_its_target_runs(cluster: FakeCluster) -> None:
+    known = installed()
+    cluster.catalogue = Registry(known.resource_types(), known.monitor_types(), [TestPdu])
+    text = document("Monitor", "outside", "{type: mrw, target: resource/web-ip}")
+    assert cluster.applied().run("apply", "-f", cluster.file("m.yaml", text)).code == 0
+    post, key = ("event", "post", "--monitor", "outside"), KEYS.post("outside", "n1")
+    assert cluster.run(*post, "nowhere").code == 5
+    assert cluster.online().run(*post, "elsewhere", "--server", "n2").code == 5
+    assert [cluster.run(*post, text).code for text in ("", "x" * 1001)] == [2, 2]
+    assert "'outside'" in cluster.run("event", "post", "--monitor", "outsid", "x").err
+    assert not cluster.records(KEYS.events)
+    assert cluster.run(*post, "bro\x1bken").code == 0
+    failure = PostedFailure.from_bytes(cluster.records(key)[key])
+    assert (failure.message, failure.epochs) == ("bro ken", {"web": 3})
+    assert "failure_cleared" in cluster.run(*post, "--clear").out
+    assert not cluster.records(key)

@@ -1,0 +1,180 @@
+"""Which events are sent, by whom, and what survives which failure."""
+
+from datetime import datetime
+from typing import Any
+
+import pytest
+
+from clusterctl.notices import delivery, outbox
+from clusterctl.notices.channels import SendError
+from clusterctl.notices.delivery import Digest, Waiting, after_failure, after_success, digest
+from clusterctl.notices.notice import Notice
+from clusterctl.notices.routing import ENDS, is_selected, item_of, matches
+from clusterctl.notices.service import NoticeService
+from reconciler.decide.records import EventRecord
+from reconciler.decide.records.notices import Delivery
+from reconciler.events import CATALOGUE
+from tests.clusterctl.conftest import KEYS, WALL, FakeCluster
+from tests.notices.given import SERVERS, FakeAgent, connection, event, notifier, running, until
+
+SCRIPT = {"text": "#!/bin/sh\n"}
+SPEC = notifier(script=SCRIPT, groupWait=0)
+NIGHT = {"days": ["fri"], "hours": "22:00-06:00"}
+
+
+def at(time: str) -> EventRecord:
+    return event("group_failed", datetime.fromisoformat(f"2027-01-{time}+09:00").timestamp())
+
+
+@pytest.mark.parametrize(
+    ("route", "given", "selected"),
+    [
+        ({}, event("group_online"), False),
+        ({}, event("group_granted", proof="released"), False),
+        ({}, event("group_granted", proof="fenced"), True),
+        ({"severity": "error"}, event("group_judged", phase="blocked"), True),
+        ({"severity": "error"}, event("monitor_faulted"), False),
+        ({"events": ["group_on*"]}, event("group_online"), True),
+        ({"exceptEvents": ["group_*"]}, event("group_failed"), False),
+        ({"groups": ["web"]}, event("monitor_faulted", target="resource/ip"), True),
+        ({"groups": ["db"]}, event("monitor_faulted", target="resource/ip"), False),
+        ({"servers": ["n1"]}, event("server_silent", server="n2"), False),
+        (NIGHT, at("01T22:00"), True),
+        (NIGHT, at("02T05:59"), True),
+        (NIGHT, at("02T06:00"), False),
+        (NIGHT, at("01T05:00"), False),
+    ],
+)
+def test_routes(route: dict[str, Any], given: EventRecord, selected: bool) -> None:
+    spec = notifier(script=SCRIPT, routes=[route], timeZone="Asia/Tokyo")
+    assert is_selected(item_of(given), spec, {"ip": "web"}) is selected
+
+
+def test_good_news_and_what_it_ends_are_in_the_catalogue() -> None:
+    patterns = {one for name, ended in ENDS.items() for one in (name, *ended)}
+    assert [p for p in patterns if not any(matches(name, (p,)) for name in CATALOGUE)] == []
+
+
+def folded(*events: EventRecord, after: Digest | None = None) -> Digest:
+    waiting = [Waiting(item, is_selected(item, SPEC, {})) for item in map(item_of, events)]
+    return digest(waiting, after.told if after else {}, SPEC)
+
+
+def test_trouble_is_told_once_until_it_ends_or_gets_old() -> None:
+    silent, heard = event("server_silent", server="n3"), event("server_heard", server="n3")
+    first = folded(heard, silent, event("server_silent", by="n2", server="n3"))
+    assert [(item.event, item.count) for item in first.items] == [(silent, 2)]
+    assert not folded(silent, event("server_heard", server="n2"), after=first).items
+    assert folded(event("server_silent", WALL + 900, server="n3"), after=first).items
+    again = folded(heard, silent, heard, silent, after=first)
+    assert [(item.event, item.resolves) for item in again.items] == [(heard, True), (silent, False)]
+
+
+def test_a_group_is_well_again_on_whichever_server() -> None:
+    first = folded(event("group_judged", group="web", phase="blocked"))
+    assert folded(event("group_online", by="n3", group="web"), after=first).told == {}
+
+
+def test_ten_thousand_events_are_one_notice_with_the_worst() -> None:
+    flood = (event("warning_posted", message=str(number)) for number in range(10_000))
+    found = folded(*flood, event("group_failed", group="web"))
+    assert (len(found.items), found.more, found.items[-1].subject) == (50, 9951, "group/web")
+    assert len(found.told) == delivery.REMEMBERED
+
+
+def test_a_burst_is_followed_by_pauses_whatever_the_clock_does() -> None:
+    record, pauses = Delivery(), []
+    for wall in (0, 0, 0, 0, 0, 30, -9999, 9999):
+        record = after_success(record, SPEC, "n1", WALL + wall)
+        pauses.append(record.pause_s)
+    assert pauses == [0, 0, 0, 0, 30, 30, 30, 0]
+
+
+def test_a_wrong_password_is_tried_twice_and_then_rarely() -> None:
+    first = after_failure(Delivery(), "n3", SERVERS, "no", login=True)
+    second = after_failure(first, "n1", SERVERS, "no", login=True)
+    assert [(r.sender, r.pause_s) for r in (first, second)] == [("n1", 0.25), ("n2", 300)]
+
+
+class Senders:
+    """The processes of three servers on one store. Those in `cut` cannot reach the receiver."""
+
+    def __init__(self, cluster: FakeCluster) -> None:
+        self.cluster, self.cut, self.got = cluster, set[str](), list[Notice]()
+        self.agents = {name: FakeAgent(name, notifiers={"ops": SPEC}) for name in SERVERS}
+        cluster.monkeypatch.setattr(outbox, "send", self.send)
+        self.store(event("group_failed", group="before-the-apply"))
+        cluster.put(KEYS.head, b"{}")
+
+    async def send(self, spec: object, notice: Notice) -> None:
+        if notice.sender in self.cut:
+            raise SendError("refused")
+        self.got.append(notice)
+
+    def run(self, *names: str) -> Any:
+        state = self.cluster.state
+        return running(*(NoticeService(self.agents[n], connection(state)).run() for n in names))
+
+    def store(self, one: EventRecord) -> None:
+        self.cluster.put(KEYS.event(one.id), one)
+
+    @property
+    def record(self) -> Delivery:
+        return Delivery.from_bytes(next(iter(self.cluster.records(KEYS.run).values()), b"{}"))
+
+    async def fail(self, group: str) -> None:
+        """Let a group fail, and wait until the notice is recorded."""
+        self.store(event("group_failed", group=group))
+        await until(lambda: f"group/{group} " in str(self.record.told))
+
+    @property
+    def told(self) -> list[str]:
+        return [f"{one.sender} {item.subject}" for one in self.got for item in one.items]
+
+
+async def test_one_server_sends_and_the_next_when_it_is_dead(cluster: FakeCluster) -> None:
+    senders = Senders(cluster)
+    async with senders.run("n2", "n3"):
+        async with senders.run("n1"):
+            await senders.fail("a")
+        for agent in senders.agents.values():
+            agent.sees(online=("n2", "n3"))
+        await senders.fail("b")
+    assert senders.told == ["n1 group/a", "n2 group/b"]
+
+
+async def test_a_server_whose_process_hangs_is_passed_over(cluster: FakeCluster) -> None:
+    cluster.monkeypatch.setattr(delivery, "TAKEOVER_MARGIN_S", 0.05 - SPEC.timeout)
+    senders = Senders(cluster)
+    async with senders.run("n2"):
+        await senders.fail("a")
+    assert senders.told == ["n2 group/a"]
+
+
+async def test_a_notice_outlives_its_sender_and_takes_another_way(cluster: FakeCluster) -> None:
+    senders = Senders(cluster)
+    senders.cut.add("n1")
+    async with senders.run("n1"):
+        senders.store(event("group_failed", group="a"))
+        await until(lambda: senders.record.waiting == 1)
+    cluster.put(KEYS.head, b"{ }")
+    senders.store(event("notifier_failed", notifier="ops"))
+    async with senders.run(*SERVERS):
+        await until(lambda: senders.record.sent)
+    assert senders.told == ["n2 group/a"]
+    events = [agent.events for agent in senders.agents.values()]
+    assert events == [["notifier_failed"], ["notifier_recovered"], []]
+
+
+async def test_what_the_store_does_not_take_is_sent_once_by_its_server(
+    cluster: FakeCluster,
+) -> None:
+    senders, lost = Senders(cluster), event("session_lost", by="n3")
+    async with senders.run(*SERVERS):
+        senders.agents["n3"].sees(unstored=(lost,))
+        await until(lambda: senders.got)
+        assert senders.agents["n3"].heard[0]["ids"] == [lost.id]
+        senders.store(lost.model_copy(update={"fields": {"notified": ["ops"]}}))
+        await senders.fail("a")
+    assert senders.told == ["n3 server/n3", "n1 group/a"]
+    assert "its own only" in senders.got[0].text
