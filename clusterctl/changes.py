@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
+from clusterctl.notifier_rules import check_notifiers
 from clusterctl.views.group import group_view
 from clusterctl.views.server import server_view
 from clusterctl.views.stored import StoredRecords
@@ -167,6 +168,7 @@ def _checked(
     refused: Iterable[SpecProblem] = (),
 ) -> Proposal:
     problems = [*check(new), *check_moves(old, new), *refused] if new.objects else []
+    problems += check_notifiers(new)
     errors = errors_of(problems)
     if errors:
         raise SpecErrors(*errors)

@@ -11,6 +11,7 @@ from clusterctl.views.cordon import cordon_words, undrain
 from clusterctl.views.group import GroupView, has_stopped, owner_lives
 from clusterctl.views.liveness import HEARD
 from clusterctl.views.mirror import MirrorState, mirror_view
+from clusterctl.views.notices import STATUS_OF
 from clusterctl.views.server import ServerView, server_view
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import MonitorState, OperationPhase, Phase
@@ -128,6 +129,7 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
         *_of_cordons(cluster),
         *_of_operations(records),
         *(item for ref in cluster.refs("Monitor") for item in _of_monitor(cluster, ref.name)),
+        *_of_notifiers_and_listeners(cluster),
         *(item for name in sorted(cluster.records.mirrors) for item in _of_mirror(cluster, name)),
     ]
     return Health(
@@ -242,6 +244,16 @@ def _of_monitor(cluster: ClusterState, name: str) -> list[Attention]:
     text += f"; its recovery waits: {worst.waiting}" if worst.waiting else ""
     look = f"clusterctl describe monitor/{name}"
     return [Attention(Severity.WARNING, f"monitor/{name}", text, look)]
+
+
+def _of_notifiers_and_listeners(cluster: ClusterState) -> list[Attention]:
+    refs = [ref for kind in STATUS_OF for ref in cluster.refs(kind)]
+    found = {ref.short: STATUS_OF[ref.kind](ref.name, cluster.records) for ref in refs}
+    return [
+        Attention(Severity.WARNING, subject, text, status["nextCommand"])
+        for subject, status in found.items()
+        for text in status["reasons"]
+    ]
 
 
 def _of_mirror(cluster: ClusterState, name: str) -> list[Attention]:

@@ -14,6 +14,8 @@ KINDS: dict[str, tuple[str, ...]] = {
     "Group": ("group", "groups", "grp"),
     "Resource": ("resource", "resources", "res"),
     "Monitor": ("monitor", "monitors", "mon"),
+    "Notifier": ("notifier", "notifiers"),
+    "Listener": ("listener", "listeners"),
     "Operation": ("operation", "operations", "op", "ops"),
 }
 _BY_NAME = {name: kind for kind, names in KINDS.items() for name in names}

@@ -45,8 +45,10 @@ from reconciler.loops.crm_tools import CrmTools
 from reconciler.loops.facts import FactsLoop
 from reconciler.loops.followers import Follow
 from reconciler.loops.mirror_records import StoreMirrorRecords
+from reconciler.loops.posts import Posts
 from reconciler.loops.pulse_setup import PulseSetup
 from reconciler.loops.readiness import StartChecks
+from reconciler.loops.sidecars import Sidecars
 from reconciler.loops.specs import RepositorySpecs
 from reconciler.loops.state import AgentState
 from reconciler.plugin import MonitorType, Place, Registry, ResourceType, Site
@@ -120,6 +122,7 @@ class Agent:
             local_state=FileLocalState(config.state_directory, config.run_directory),
             rng=random.SystemRandom(),
         )
+        self.posts = Posts(self.state)
         ports = AgentPorts(
             version=VERSION,
             specs=RepositorySpecs(self.store, self.keys, self.clock, self.events, self._read_head),
@@ -148,6 +151,7 @@ class Agent:
                 tasks.create_task(self.events.publish(self.store))
                 tasks.create_task(self.pulse_setup.run())
                 tasks.create_task(self._end_when_replaced())
+                tasks.create_task(Sidecars(self.state, self.config, self.events, VERSION).run())
                 tasks.create_task(self._facts().run())
                 tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
                 tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())
@@ -263,6 +267,7 @@ class Agent:
         groups = specs.server_groups.items()
         within = tuple(group for group, found in groups if server in found.spec.servers)
         site = Site(name, server, self.host, self.probes, specs.resources, within)
+        site = replace(site, posted=self.posts.sample)
         return await monitor.spec.sample(replace(site, monitors=lambda: self.state.monitors))
 
     async def _run_script(

@@ -295,6 +295,8 @@ class Site:
     resources: Mapping[str, Resource]
     server_groups: tuple[str, ...] = ()
     monitors: Callable[[], Mapping[str, MonitorStatus]] = dict
+    posted: Callable[[str], Sample] = lambda _: Sample(True)
+    """Returns what outside monitors have posted for a monitor on this server."""
 
 
 class MonitorType(_Typed, MonitorSpec):

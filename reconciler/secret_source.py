@@ -1,43 +1,20 @@
 """Where a server finds a secret that specs only refer to: a file or a variable of its agent."""
 
 import os
-from pathlib import Path
 from typing import ClassVar
 
-from pydantic import model_validator
-
-from specs.declaration import live_field
-from specs.document import Model
+from specs.secret_reference import SecretReference
 
 
 class SecretUnavailable(Exception):
     """The secret cannot be read here. The message names its place, never its content."""
 
 
-class SecretSource(Model):
+class SecretSource(SecretReference):
     """The place of a secret, the same on every server. Give exactly one of both."""
 
     what: ClassVar[str] = "secret"
     """What messages call it."""
-
-    file: Path | None = live_field(
-        "File that holds the secret and nothing else; mode 0600.",
-        default=None,
-        example="/etc/clusterctl/secrets/database",
-    )
-    env: str | None = live_field(
-        "Environment variable of the agent that holds the secret.",
-        default=None,
-        example="DATABASE_PASSWORD",
-    )
-
-    @model_validator(mode="after")
-    def _exactly_one(self) -> "SecretSource":
-        if (self.file is None) == (self.env is None):
-            raise ValueError("give exactly one of 'file' and 'env'")
-        if self.file is not None and not self.file.is_absolute():
-            raise ValueError(f"'{self.file}' is not an absolute path")
-        return self
 
     def read(self) -> str:
         """Return the secret. Raises `SecretUnavailable`."""
@@ -68,3 +45,8 @@ class SecretSource(Model):
         if mode & 0o077 == 0:
             return None
         return f"{self.what.rpartition(' ')[2]} file {self.file} has mode {mode:04o}; make it 0600"
+
+
+def read_secret(place: SecretReference) -> str:
+    """Return the secret that a spec refers to. Raises `SecretUnavailable`."""
+    return SecretSource(file=place.file, env=place.env).read()

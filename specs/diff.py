@@ -23,6 +23,8 @@ _OBJECT_IMPACTS: dict[str, Impact] = {
     "Group": "group",
     "Resource": "resource",
     "Monitor": "monitor",
+    "Notifier": "none",
+    "Listener": "none",
 }
 
 

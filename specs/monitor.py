@@ -91,6 +91,11 @@ class MonitorSpec(Model):
     """Fields that the type got after its first release. Unless a spec writes them, they are left
     out of its digest, so that the counters of a recovery survive an upgrade."""
 
+    judges_server: ClassVar[bool] = False
+    """Whether a fault means that the server is unhealthy, so that its groups move away."""
+    first_failure_is_sure: ClassVar[bool] = False
+    """Whether the first step of the recovery does not wait for `retry`."""
+
     type: str = monitor_field("Type of the monitor; it decides the other fields.", example="http")
     target: Annotated[str, AfterValidator(_target)] = monitor_field(
         "What is recovered: group/NAME, resource/NAME (restarts it with what depends on it, fails "

@@ -12,14 +12,17 @@ from specs.document import Document
 from specs.errors import Severity, SpecProblem
 from specs.fields import path_text
 from specs.group import Group
+from specs.listener import Listener
 from specs.monitor import Monitor
+from specs.notifier import Notifier
 from specs.resource import Resource
 from specs.server import Server
 from specs.server_group import ServerGroup
 from specs.yaml_text import Path, Positions
 
 KINDS: dict[str, type[Document]] = {
-    model.KIND: model for model in (Cluster, Server, ServerGroup, Group, Resource, Monitor)
+    model.KIND: model
+    for model in (Cluster, Server, ServerGroup, Group, Resource, Monitor, Notifier, Listener)
 }
 
 D = TypeVar("D", bound=Document)
@@ -123,6 +126,14 @@ class SpecSet:
     @cached_property
     def monitors(self) -> Mapping[str, Monitor]:
         return self._named(Monitor)
+
+    @cached_property
+    def notifiers(self) -> Mapping[str, Notifier]:
+        return self._named(Notifier)
+
+    @cached_property
+    def listeners(self) -> Mapping[str, Listener]:
+        return self._named(Listener)
 
     @cached_property
     def _resources_by_group(self) -> Mapping[str, tuple[Resource, ...]]:

@@ -12,6 +12,7 @@ PACKAGES = ("specs", "reconciler", "clusterctl")
 NAMES = {
     "dbus_fast": "dbus-fast",
     "grpc": "grpcio",
+    "prometheus_client": "prometheus-client",
     "pyipmi": "python-ipmi",
     "ruamel": "ruamel.yaml",
 }

@@ -8,6 +8,7 @@ from clusterctl.objects import Ref
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, since
 from clusterctl.views.group import operation_json
+from clusterctl.views.notices import listener_status, notifier_status
 from reconciler.decide.records import Drill
 
 Row = tuple[str, ...]
@@ -23,6 +24,8 @@ HEADERS: Mapping[str, tuple[Row, Row]] = {
         ("NAME", "TYPE", "TARGET", "STATE", "ON"),
         ("SINCE", "RESTARTS", "FAILOVERS", "REASON"),
     ),
+    "Notifier": (("NAME", "CHANNEL", "STATE", "SENT", "WAITING"), ("LAST", "REASON")),
+    "Listener": (("NAME", "STATE", "URLS"), ("REASON",)),
     "Operation": (("ID", "KIND", "TARGET", "PHASE"), ("WHO", "AGE", "RESULT")),
 }
 # For each kind, the kinds whose specs must be parsed to print it.
@@ -33,6 +36,8 @@ NEEDS: Mapping[str, tuple[str, ...]] = {
     "Group": ("Group", "Resource"),
     "Resource": ("Resource",),
     "Monitor": ("Monitor",),
+    "Notifier": ("Notifier",),
+    "Listener": ("Listener",),
     "Operation": (),
 }
 
@@ -176,6 +181,20 @@ def _monitor(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
     return cells, (since(worst.since_wall, cluster.wall), *counts, reason)
 
 
+def _notifier(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
+    status = notifier_status(name, cluster.records)
+    channel = cluster.specs.notifiers[name].spec.channel if cluster.specs else "-"
+    counts = (str(status["sent"]), str(status["waiting"]))
+    more = (status["lastSent"] or "-", reason_of(status["reasons"]))
+    return (name, channel, style.mark(status["state"]), *counts), more
+
+
+def _listener(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
+    status = listener_status(name, cluster.records)
+    cells = (name, style.mark(status["state"]), ",".join(status["urls"].values()))
+    return cells, (reason_of(status["reasons"]),)
+
+
 def _operation(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
     found = cluster.records.operations[name]
     cells = (found.id, str(found.kind), found.target, style.mark(found.phase))
@@ -212,6 +231,8 @@ _ROWS: Mapping[str, Callable[[ClusterState, str, Style], tuple[Row, Row]]] = {
     "Group": _group,
     "Resource": _resource,
     "Monitor": _monitor,
+    "Notifier": _notifier,
+    "Listener": _listener,
     "Operation": _operation,
 }
 _STATUS: Mapping[str, Callable[[ClusterState, str], dict[str, Any]]] = {
@@ -221,4 +242,6 @@ _STATUS: Mapping[str, Callable[[ClusterState, str], dict[str, Any]]] = {
     "Group": lambda cluster, name: cluster.group(name).to_json(),
     "Resource": _resource_status,
     "Monitor": lambda cluster, name: cluster.monitor(name).to_json(),
+    "Notifier": lambda cluster, name: notifier_status(name, cluster.records),
+    "Listener": lambda cluster, name: listener_status(name, cluster.records),
 }

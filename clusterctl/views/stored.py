@@ -32,6 +32,7 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.records.mirror_status import MirrorStatus
+from reconciler.decide.records.notices import Delivery, ListenerStatus, PostedFailure
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
 from reconciler.decide.records.table import OF_SERVERS, ON_SERVERS, RUN
 
@@ -56,6 +57,8 @@ class StoredRecords:
     identities: Mapping[str, Identity] = field(default_factory=dict)
     drills: Mapping[str, Drill] = field(default_factory=dict)
     mirrors: Mapping[str, MirrorRecord] = field(default_factory=dict)
+    notices: Mapping[str, Delivery] = field(default_factory=dict)
+    posts: Mapping[str, PostedFailure] = field(default_factory=dict)
     inquiries: Mapping[str, Inquiry] = field(default_factory=dict)
     attributes: Mapping[str, Attributes] = field(default_factory=dict)
     sessions: Mapping[str, Session] = field(default_factory=dict)
@@ -70,6 +73,7 @@ class StoredRecords:
     server_facts: Mapping[str, ServerFacts] = field(default_factory=dict)
     server_readiness: Mapping[str, ServerReadiness] = field(default_factory=dict)
     group_status: Mapping[tuple[str, str], GroupStatus] = field(default_factory=dict)
+    listener_status: Mapping[tuple[str, str], ListenerStatus] = field(default_factory=dict)
     monitor_status: Mapping[tuple[str, str], MonitorStatus] = field(default_factory=dict)
     mirror_status: Mapping[tuple[str, str], MirrorStatus] = field(default_factory=dict)
     unreadable: tuple[str, ...] = ()
@@ -151,6 +155,7 @@ def read_records(keys: Keys, items: Iterable[tuple[str, bytes]]) -> StoredRecord
         store_life=reader.one(("run", "store"), StoreLife),
         **named,
         **of_servers,
+        listener_status=reader.status_of("listeners", ListenerStatus),
         **on_servers,
         unreadable=tuple(sorted(set(reader.unreadable))),
     )

@@ -78,6 +78,10 @@ missing_packages() {
   done
   [ "$wish" = long ] || return 0
   have debootstrap || printf 'debootstrap '
+  for pair in promtool:prometheus snmptrapd:snmptrapd rsyslogd:rsyslog; do
+    have "${pair%%:*}" || printf '%s ' "${pair##*:}"
+  done
+  [ -e /usr/share/doc/rsyslog-gnutls ] || printf 'rsyslog-gnutls '
   [ -d /usr/lib/ocf/resource.d/heartbeat ] || printf 'resource-agents '
   # What resource agents need, and the services that `create` makes groups of.
   for pair in apache2:apache2-bin rsync:rsync wget:wget modprobe:kmod \

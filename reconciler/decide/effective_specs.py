@@ -19,5 +19,7 @@ def specs_of(found: SpecSet, revision: int) -> Specs | None:
             groups=dict(found.groups),
             resources=dict(found.resources),
             monitors=dict(found.monitors),
+            notifiers=dict(found.notifiers),
+            listeners=dict(found.listeners),
         )
     )

@@ -88,6 +88,12 @@ class Keys:
     def attributes(self, place: str) -> str:
         return f"{self.root}run/attributes/{place}"
 
+    def delivery(self, notifier: str) -> str:
+        return f"{self.root}run/notices/{notifier}"
+
+    def post(self, monitor: str, server: str) -> str:
+        return f"{self.root}run/posts/{monitor}.{server}"
+
     def inquiry(self, ulid: str) -> str:
         return f"{self.root}run/inquiries/{ulid}"
 
@@ -129,6 +135,9 @@ class Keys:
 
     def monitor_status(self, server: str, monitor: str) -> str:
         return f"{self.root}status/{server}/monitors/{monitor}"
+
+    def listener_status(self, server: str, listener: str) -> str:
+        return f"{self.root}status/{server}/listeners/{listener}"
 
     def mirror_status(self, server: str, resource: str) -> str:
         return f"{self.root}status/{server}/mirrors/{resource}"

@@ -38,10 +38,13 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.records.mirror_status import MirrorStatus
+from reconciler.decide.records.notices import Delivery, PostedFailure
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
 from specs.cluster import Cluster, Timing
 from specs.group import Group
+from specs.listener import Listener
 from specs.monitor import Monitor
+from specs.notifier import Notifier
 from specs.relations import Relations, relations_of
 from specs.resource import Resource
 from specs.server import Server
@@ -71,6 +74,8 @@ class Specs:
     groups: Mapping[str, Group] = field(default_factory=dict)
     resources: Mapping[str, Resource] = field(default_factory=dict)
     monitors: Mapping[str, Monitor] = field(default_factory=dict)
+    notifiers: Mapping[str, Notifier] = field(default_factory=dict)
+    listeners: Mapping[str, Listener] = field(default_factory=dict)
     pairings: Mapping[str, Pairing] = field(default_factory=dict)
     """Only groups with a hybrid disk, and those derived from them, are in it; see
     `mirrors.hybrid`."""
@@ -101,6 +106,10 @@ class Specs:
             known = (self.server_groups.get(name) for name in found.spec.server_groups)
             return tuple(dict.fromkeys(s for one in known if one for s in one.spec.servers))
         return tuple(sorted(self.servers))
+
+    @cached_property
+    def health_monitors(self) -> tuple[Monitor, ...]:
+        return tuple(one for _, one in sorted(self.monitors.items()) if one.spec.judges_server)
 
     @cached_property
     def relations(self) -> Relations:
@@ -274,6 +283,8 @@ class Snapshot:
     identities: Mapping[str, Stored[Identity]] = field(default_factory=dict)
     drills: Mapping[str, Stored[Drill]] = field(default_factory=dict)
     mirrors: Mapping[str, Stored[MirrorRecord]] = field(default_factory=dict)
+    notices: Mapping[str, Stored[Delivery]] = field(default_factory=dict)
+    posts: Mapping[str, Stored[PostedFailure]] = field(default_factory=dict)
     inquiries: Mapping[str, Stored[Inquiry]] = field(default_factory=dict)
     attributes: Mapping[str, Stored[Attributes]] = field(default_factory=dict)
     mirror_status: Mapping[tuple[str, str], MirrorStatus] = field(default_factory=dict)

@@ -13,7 +13,7 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
 from reconciler import json_lines
-from reconciler.probe import command, disk, http, inventory, ping, processes
+from reconciler.probe import command, disk, health, http, inventory, ping, processes
 from reconciler.probe.answer import Answer, bad, unknown
 
 CONTROL = 3
@@ -23,6 +23,7 @@ Probe = Callable[[Mapping[str, Any], float], Awaitable[Answer]]
 PROBES: Mapping[str, Probe] = {
     "command": command.probe,
     "disk": disk.probe,
+    "health": health.probe,
     "http": http.probe,
     "inventory": inventory.probe,
     "ping": ping.probe,

@@ -85,6 +85,8 @@ def _failed(
     status: MonitorStatus, spec: MonitorSpec, obstacles: Mapping[Step, Obstacle]
 ) -> tuple[MonitorStatus, Step | None]:
     failures = min(status.failures + 1, spec.retry + 1)
+    if spec.first_failure_is_sure and status.state is not MonitorState.FAULTY:
+        failures = spec.retry + 1
     new = status.model_copy(update={"failures": failures, "healthy": 0, "waiting": ""})
     if failures <= spec.retry:
         climbing = status.state in (MonitorState.FAULTY, MonitorState.PARKED)

@@ -18,6 +18,7 @@ from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.records import Candidate, Failure, MonitorState
 from reconciler.decide.servers.agent_hold import hold_of
 from reconciler.decide.servers.drain import cordon_of
+from reconciler.decide.servers.health import illness_of
 from reconciler.decide.servers.membership import Standing, named_in_slot, session_of, standing
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import clock_time
@@ -115,6 +116,7 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
     for place, server in enumerate(listed):
         away = home is not None and server_group_of(snapshot, spec, server) != home
         faulty = sick.get(server)
+        illness = illness_of(snapshot, server)
         shared = _shared_with(snapshot, spec, others, server)
         load = sum(owner == server for owner in others.values()) if dynamic else 0
         obstacle = availability(snapshot, server)
@@ -133,6 +135,7 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
             int(obstacle is not None),
             last if placing.again else 0.0,
             int(server in unready),
+            int(illness is not None),
             int(faulty is not None),
             int(away and spec.failover.across_server_groups == "prefer-same"),
             len(against),
@@ -147,6 +150,7 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
                 f"runs {load} other group{'' if load == 1 else 's'}" if dynamic else "",
                 f"but not ready: {unready[server]}" if server in unready else "",
                 f"but {faulty}" if faulty else "",
+                f"but unhealthy ({illness})" if illness and not faulty else "",
                 *(f"but {drawback}" for drawback in against),
                 f"but shared with group {shared}" if shared else "",
             )

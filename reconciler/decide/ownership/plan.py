@@ -17,6 +17,7 @@ from reconciler.decide.ownership.case import (
     verdict_of,
     waiting,
 )
+from reconciler.decide.ownership.evacuation import evacuation
 from reconciler.decide.ownership.grant import first_start, park, start_unowned, take_over
 from reconciler.decide.ownership.migration import target_of
 from reconciler.decide.ownership.placement import candidates, choose
@@ -304,6 +305,8 @@ def _owned_by_healthy(case: GroupCase, record: Ownership) -> GroupPlan:
         return _hand_over(
             case, record, Cause(f"{whole} has joined and may be able to run the whole group")
         )
+    if (health := evacuation(case, record)) is not None:
+        return _hand_over(case, record, health) if isinstance(health, Cause) else health
     listed = snapshot.specs.servers_of(case.name)
     if case.spec.failback != "auto" and owner in listed:
         return GroupPlan(verdict=quiet(case))

@@ -24,6 +24,7 @@ class CauseCode(StrEnum):
     RESTARTED = "restarted"
     DELETED = "deleted"
     DRAINED = "drained"
+    UNHEALTHY = "unhealthy"
 
 
 class Requester(StrEnum):

@@ -11,6 +11,7 @@ from reconciler.decide.records.base import Record
 from reconciler.decide.records.fences import Drill, FenceIntent, FenceRecord, Identity
 from reconciler.decide.records.groups import MirrorRecord, Ownership, Release, Verdict
 from reconciler.decide.records.mirror_status import MirrorStatus
+from reconciler.decide.records.notices import Delivery, PostedFailure
 from reconciler.decide.records.operations import Operation
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
 from reconciler.decide.records.servers import (
@@ -38,6 +39,8 @@ RUN: Mapping[str, type[Record]] = {
     "identities": Identity,
     "drills": Drill,
     "mirrors": MirrorRecord,
+    "notices": Delivery,
+    "posts": PostedFailure,
     "inquiries": Inquiry,
     "attributes": Attributes,
 }
