@@ -20,6 +20,7 @@ from reconciler.ports.store import KeyValue, Put, StoreError, Transaction, Uncha
 from specs.notifier import NotifierSpec
 
 QUEUE_LIMIT = 50_000
+SENT_ALONE_LIMIT = 2000
 CATCH_UP_S = 60.0
 """How often the record moves past events that needed no notice."""
 SAVE_AGAIN_S = 2.0
@@ -37,7 +38,7 @@ class Outbox:
         self._stored_revision, self._is_saved = 0, False
         self._newest = since
         self._queue: deque[Waiting] = deque(maxlen=QUEUE_LIMIT)
-        self._sent_alone: set[str] = set()
+        self._sent_alone: dict[str, None] = {}  # ids, oldest first
 
     def configure(self, spec: NotifierSpec) -> None:
         if spec != self.spec:
@@ -69,7 +70,6 @@ class Outbox:
         self._newest = max(self._newest, revision)
         if revision > self._record.through and (waiting := self._waiting(event, revision)):
             self._queue.append(waiting)
-        self._sent_alone.discard(event.id)
         self.wake.set()
 
     def _waiting(self, event: EventRecord, revision: int = 0) -> Waiting | None:
@@ -133,7 +133,7 @@ class Outbox:
             # This was out of turn, and the other servers cannot learn of a new sender now.
             record = record.model_copy(update={"sender": self._record.sender})
             ids = [one.item.event.id for one in own]
-            self._sent_alone.update(ids)
+            self._sent_alone = dict.fromkeys([*self._sent_alone, *ids][-SENT_ALONE_LIMIT:])
             self._link.tell("notified", notifier=self.name, ids=ids)
         self._note(record.model_copy(update={"through": through, "told": found.told}))
 

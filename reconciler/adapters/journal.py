@@ -8,7 +8,7 @@ import json
 import logging
 import os
 from collections import Counter, deque
-from collections.abc import Container, Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -116,10 +116,11 @@ class Journal:
             return ()
         return tuple(self._queue)[-UNSTORED_SHOWN:]
 
-    def mark_notified(self, ids: Container[str], notifier: str) -> None:
+    def mark_notified(self, ids: Iterable[str], notifier: str) -> None:
         """Note in waiting events that they were sent, so that no other server sends them later."""
+        sent = set(ids)
         for record in self._queue:
-            if record.id in ids:
+            if record.id in sent:
                 record.fields.setdefault("notified", []).append(notifier)
 
     def _left_out(self, name: str, fields: Mapping[str, Any]) -> int | None:

@@ -154,30 +154,31 @@ class Sidecars:
         )
 
     async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        answers: Mapping[str, Callable[..., object]] = {
+            "alive": lambda: None,
+            "emit": self._emit,
+            "notified": self._journal.mark_notified,
+            "serving": self._serving,
+            "gauges": self._gauges,
+        }
         while True:
             async with asyncio.timeout(SILENT_S):
                 question = await json_lines.receive(reader)
-                writer.write(json_lines.encode({"answer": self._answer_to(question)}))
+                answer = answers[question.pop("ask")](**question)
+                writer.write(json_lines.encode({"answer": answer}))
                 await writer.drain()
 
-    def _answer_to(self, question: Mapping[str, Any]) -> object:
-        match question["ask"]:
-            case "emit":
-                self.emit(question["name"], question["fields"])
-            case "notified":
-                self._journal.mark_notified(set(question["ids"]), question["notifier"])
-            case "serving" if (snapshot := self._state.snapshot()) is not None:
-                known = (group for group in question["groups"] if group in snapshot.specs.groups)
-                return {group: why_not_serving(snapshot, group) for group in known}
-            case "gauges" if (snapshot := self._state.snapshot()) is not None:
-                return self._gauges(snapshot).model_dump()
-        return None
-
-    def emit(self, name: str, fields: Mapping[str, Any]) -> None:
-        """Record an event of a sidecar."""
+    def _emit(self, name: str, fields: Mapping[str, Any]) -> None:
         self._journal.emit(name, **fields)
 
-    def _gauges(self, snapshot: Snapshot) -> Gauges:
+    def _serving(self, groups: list[str]) -> dict[str, str | None] | None:
+        if (snapshot := self._state.snapshot()) is None:
+            return None
+        return {g: why_not_serving(snapshot, g) for g in groups if g in snapshot.specs.groups}
+
+    def _gauges(self) -> dict[str, Any] | None:
+        if (snapshot := self._state.snapshot()) is None:
+            return None
         return Gauges(
             version=self._version,
             session=session_proven(snapshot),
@@ -190,4 +191,4 @@ class Sidecars:
             },
             serving={g: why_not_serving(snapshot, g) is None for g in snapshot.specs.groups},
             events=self._journal.counts,
-        )
+        ).model_dump()

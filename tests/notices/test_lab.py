@@ -132,7 +132,7 @@ def test_groups_leave_an_unhealthy_server_but_never_the_last(lab: LabUnderTest) 
     remount("rw", "n3")
     eventually(lambda: balanced(lab) == "n3", "the group goes to the one that is well again")
     remount("rw", "n1", "n2")
-    eventually(lambda: "health" not in ctl("status"), "it ends by itself")
+    eventually(lambda: in_process("status", "--check")[0] == 0, "it ends by itself")
 
 
 def test_without_the_store_clients_are_served_and_people_told(lab: LabUnderTest) -> None:
