@@ -14,6 +14,7 @@ from clusterctl.views.mirror import MirrorState, mirror_view
 from clusterctl.views.notices import STATUS_OF
 from clusterctl.views.server import ServerView, server_view
 from clusterctl.views.stored import StoredRecords
+from clusterctl.views.sync import sync_warnings
 from reconciler.decide.records import MonitorState, OperationPhase, Phase
 from reconciler.ports.store import MemberHealth, way_out
 
@@ -127,6 +128,7 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
         *(item for view in groups for item in _of_group(view, view.name in in_specs, records)),
         *(item for view in servers for item in _of_server(view, away)),
         *_of_cordons(cluster),
+        *(Attention(Severity.WARNING, *one) for one in sync_warnings(records, cluster.wall)),
         *_of_operations(records),
         *(item for ref in cluster.refs("Monitor") for item in _of_monitor(cluster, ref.name)),
         *_of_notifiers_and_listeners(cluster),

@@ -97,6 +97,21 @@ class Keys:
     def inquiry(self, ulid: str) -> str:
         return f"{self.root}run/inquiries/{ulid}"
 
+    @property
+    def sync(self) -> str:
+        return f"{self.root}run/sync/"
+
+    @property
+    def sync_status(self) -> str:
+        return f"{self.sync}status"
+
+    @property
+    def sync_control(self) -> str:
+        return f"{self.sync}control"
+
+    def syncer(self, syncer: str) -> str:
+        return f"{self.sync}syncers/{syncer}"
+
     def verdict(self, group: str) -> str:
         return f"{self.root}run/verdicts/{group}"
 
@@ -129,6 +144,9 @@ class Keys:
 
     def agent_answer(self, server: str, inquiry: str) -> str:
         return f"{self.root}status/{server}/agents/{inquiry}"
+
+    def log_batch(self, server: str, inquiry: str) -> str:
+        return f"{self.root}status/{server}/logs/{inquiry}"
 
     def group_status(self, server: str, group: str) -> str:
         return f"{self.root}status/{server}/groups/{group}"
