@@ -14,6 +14,7 @@ import pytest
 
 from tests.integration.lab_under_test import SOURCE, LabUnderTest, eventually, in_process, needs_lab
 from tests.notices.given import SERVERS, document
+from tests.notices.test_report import unpacked
 
 PROGRAMS = ("haproxy", "prometheus", "promtool", "wget")
 pytestmark = [
@@ -135,6 +136,18 @@ def test_groups_leave_an_unhealthy_server_but_never_the_last(lab: LabUnderTest) 
     eventually(lambda: in_process("status", "--check")[0] == 0, "it ends by itself")
 
 
+def test_a_report_has_all_servers_and_not_the_token(lab: LabUnderTest) -> None:
+    ctl("event", "post", f"somebody pasted {TOKEN}")
+    said = lab.output("n1", "clusterctl", "report", "--file", "/srv/report", "-o", "json")
+    files = unpacked(shared(lab, "report"))
+    assert json.loads(said)["missing"] == []
+    assert "somebody pasted [removed]" in files["timeline.txt"]
+    assert files["timeline.txt"].count("agent_started") == 3
+    assert all("group_online" in files[f"logs/{n}/clusterctl-agent.log"] for n in ("n1", "n3"))
+    assert "Traceback" not in str(files)
+    assert json.loads(files["specs/r2.json"])["Group/shop"] is None
+
+
 def test_without_the_store_clients_are_served_and_people_told(lab: LabUnderTest) -> None:
     here = owner("shop")
     stores = [pid for name in SERVERS for pid in lab.server(name)["processes"]["etcd"]]
@@ -146,6 +159,8 @@ def test_without_the_store_clients_are_served_and_people_told(lab: LabUnderTest)
         eventually(lambda: lost in get(lab, f"{url}/metrics"), "the permit is gone", 60)
         eventually(lambda: balanced(lab) == here and get(lab, f"{url}/groups/shop"), "it serves")
         eventually(lambda: notices(lab, "its own only"), "the servers tell by themselves")
+        lab.output("n1", "clusterctl", "report", "--file", "/srv/alone")
+        assert "session_renewal_failed" in unpacked(shared(lab, "alone"))["timeline.txt"]
     finally:
         for pid in stores:
             os.kill(pid, signal.SIGCONT)
