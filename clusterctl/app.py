@@ -77,6 +77,7 @@ COMMANDS: dict[str, dict[str, str]] = {
     },
     "Help": {
         "completion": "Print a shell completion script.",
+        "report": "Write an archive for support, without secrets.",
         "version": "Print versions.",
     },
 }

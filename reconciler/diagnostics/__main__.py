@@ -9,7 +9,7 @@ from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Any
 
-from reconciler.diagnostics import decisions
+from reconciler.diagnostics import decisions, events
 from reconciler.diagnostics.journal import Journal
 from reconciler.diagnostics.log_file import Line, LogFile
 from reconciler.diagnostics.usage import Meter
@@ -83,9 +83,16 @@ def _decisions(query: dict[str, Any]) -> Iterator[dict[str, Any]]:
     yield {"lines": sent, "note": "" if sent == found else "too much to send through the store"}
 
 
+def _events(query: dict[str, Any]) -> Iterator[dict[str, Any]]:
+    found = events.read(Path(query["state_directory"]), query["since_wall"], query["until_wall"])
+    sent, _ = newest_that_fit(found, BATCH_BYTES)
+    yield {"lines": sent, "note": "" if sent == found else "only the newest; choose a shorter time"}
+
+
 def main() -> None:
     query = json.loads(sys.stdin.readline())
-    answer = {"logs": _logs, "usage": _usage, "decisions": _decisions}[query["topic"]]
+    topics = {"logs": _logs, "usage": _usage, "decisions": _decisions, "events": _events}
+    answer = topics[query["topic"]]
     with suppress(BrokenPipeError):
         for number, batch in enumerate(answer(query)):
             sys.stdout.write(json.dumps({"number": number, **batch}) + "\n")

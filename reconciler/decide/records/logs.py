@@ -11,7 +11,7 @@ _FileName = Annotated[str, Field(pattern=r"^[a-zA-Z0-9][a-zA-Z0-9.-]*$")]
 
 
 class LogQuery(BaseModel, frozen=True, defer_build=True):
-    """Part of an `Inquiry`. `topic` is "logs", "usage" or "decisions".
+    """Part of an `Inquiry`. `topic` is "logs", "usage", "events" or "decisions".
 
     Logs are those of `resources` (monitors too), and with `agent` those of the cluster's own
     programs: the last `lines` of them. With `follow`, batches come until the inquiry ends.
