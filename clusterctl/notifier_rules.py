@@ -6,6 +6,10 @@ A mistyped name in a route would otherwise show only as a notice that never come
 import fnmatch
 from collections.abc import Collection, Iterator
 
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
+from clusterctl.views.maintenance import older_agents
+from clusterctl.views.stored import StoredRecords
 from reconciler.events import CATALOGUE
 from specs.errors import SpecProblem, nearest, suggestion
 from specs.notifier import time_zone_problem
@@ -24,9 +28,17 @@ def check_notifiers(specs: SpecSet) -> Iterator[SpecProblem]:
         for number, route in enumerate(notifier.spec.routes):
             at = ("spec", "routes", number)
             yield from _known(item, (*at, "groups"), route.groups, "Group", specs.groups)
-            yield from _known(item, (*at, "servers"), route.servers, "Server", specs.servers)
+            if specs.servers:  # `check` may have the files of one service only
+                yield from _known(item, (*at, "servers"), route.servers, "Server", specs.servers)
             yield from _known(item, (*at, "events"), route.events, "event", CATALOGUE)
             yield from _known(item, (*at, "exceptEvents"), route.except_events, "event", CATALOGUE)
+
+
+def refuse_beside_older_agents(specs: SpecSet, records: StoredRecords) -> None:
+    """Raise `Failure` (5) if an agent would refuse the whole revision for a kind that it lacks."""
+    if (specs.notifiers or specs.listeners) and (older := older_agents(records)):
+        text = f"refused: the agent of {', '.join(older)} is too old for Notifiers and Listeners"
+        raise Failure(f"{text}; upgrade it first", ExitCode.REFUSED, "clusterctl version --all")
 
 
 def _known(
@@ -43,7 +55,7 @@ def _listeners(specs: SpecSet) -> Iterator[SpecProblem]:
     taken: dict[tuple[str | None, int], str] = {}
     for name, listener in specs.listeners.items():
         item, spec = specs.objects[ObjectRef("Listener", name)], listener.spec
-        if spec.network is not None and spec.network not in networks:
+        if networks and spec.network is not None and spec.network not in networks:
             message = f"there is no network {spec.network!r}{suggestion(spec.network, networks)}"
             yield item.problem(("spec", "network"), message, "E0201")
         if (first := taken.setdefault((spec.network, spec.port), name)) != name:

@@ -14,7 +14,9 @@ from reconciler.events import Severity, severity_of
 from specs.notifier import Day, NotifierSpec, Route
 
 ENDS: Mapping[str, tuple[str, ...]] = {
-    "group_online": ("group_*", "frozen_group_ended"),
+    "group_online": ("group_*", "frozen_group_ended", "failover_asked"),
+    "job_succeeded": ("job_failed", "job_missed"),
+    "sync_applied": ("sync_stalled",),
     "group_thawed": ("group_frozen",),
     "resource_started": ("resource_start_failed",),
     "resource_drift_ended": ("resource_drifted",),

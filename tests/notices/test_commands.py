@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from clusterctl.web.series import METRICS
+from reconciler.decide.records import Session
 from reconciler.decide.records.notices import Delivery, ListenerStatus, PostedFailure
 from reconciler.plugin import Registry, installed
 from tests.clusterctl.conftest import KEYS, FakeCluster, TestPdu
@@ -52,8 +53,20 @@ def test_the_yaml_of_the_pages_applies_and_its_trouble_is_shown(cluster: FakeClu
     assert re.search(r"ops +mail +.*failed +0 +4", cluster.run("get", "notifiers").out)
     assert "in use" in cluster.run("describe", "listener/machines").out
     assert "not a lamp" in cluster.run("notify", "off", "ops").err
+    for server in ("n1", "n2", "n3"):
+        cluster.remove(KEYS.session(server))
     assert cluster.run("delete", "notifier/ops").code == 0
     assert "cannot send" not in cluster.run("status").out
+
+
+def test_new_kinds_wait_until_no_agent_of_the_first_release_runs(cluster: FakeCluster) -> None:
+    file = cluster.file("x.yaml", document("Listener", "x", "{network: private}"))
+    cluster.applied().put(
+        KEYS.session("n2"), Session(server="n2", boot_id="b", incarnation="i", lease=1)
+    )
+    result = cluster.run("apply", "-f", file)
+    assert (result.code, "agent of n2 is too old" in result.err) == (5, True)
+    assert cluster.run("check", "-f", file).code == 0
 
 
 def test_page_rules_and_dashboard_name_the_metrics_that_exist() -> None:

@@ -9,6 +9,7 @@ from reconciler.decide.local.monitor_recovery import Step, judge
 from reconciler.decide.local.posts import posted_failure
 from reconciler.decide.local.serving import why_not_serving
 from reconciler.decide.records import CauseCode, MonitorStatus, Phase
+from reconciler.decide.records.maintenance import Pause, pause_name
 from reconciler.decide.records.notices import PostedFailure
 from reconciler.monitors.external import External
 from reconciler.monitors.server_health import ServerHealth
@@ -53,6 +54,14 @@ def test_a_group_without_a_better_place_stays_and_says_so(change: Callable[[Scen
     scene = change(health(Scene().own("n1")))
     assert not settled(scene).releasing
     assert "n1 is unhealthy" in settled(scene, KEYS.verdict("web")).reasons[0]
+
+
+@pytest.mark.parametrize("target", ["monitor/health", "group/web"])
+def test_a_pause_keeps_the_group_where_it_is(target: str) -> None:
+    scene = health(Scene().own("n1")).put(
+        "pauses", pause_name(target), Pause(target=target, for_s=60)
+    )
+    assert not settled(scene).releasing
 
 
 def test_an_unhealthy_server_is_better_than_none() -> None:

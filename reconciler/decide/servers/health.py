@@ -4,6 +4,7 @@ Nothing else is stored, so nothing has to be cleared when a server is well again
 """
 
 from reconciler.decide.records import MonitorState, MonitorStatus
+from reconciler.decide.servers.pause import pause_of
 from reconciler.decide.snapshot import Snapshot
 
 
@@ -28,4 +29,5 @@ def _reports(snapshot: Snapshot, server: str) -> list[MonitorStatus | None]:
         snapshot.monitor_status.get((server, monitor.metadata.name))
         for monitor in snapshot.specs.health_monitors
         if monitor.spec.servers is None or server in monitor.spec.servers
+        if pause_of(snapshot, f"monitor/{monitor.metadata.name}") is None
     ]
