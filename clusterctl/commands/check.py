@@ -13,6 +13,7 @@ from clusterctl.connection import CliContext
 from clusterctl.exit_codes import ExitCode
 from clusterctl.fence_rules import mistakes
 from clusterctl.global_options import ClusterCommand, output_option
+from clusterctl.notifier_rules import check_notifiers
 from clusterctl.spec_files import path_options, require_paths
 from clusterctl.views.stored import StoredRecords
 from specs.check import errors_of
@@ -89,6 +90,7 @@ def _problems(given: SpecSet, base: SpecSet, types: TypeCatalogue) -> list[SpecP
     whole = base.merged(given)
     found = [
         *check_partial(whole),
+        *check_notifiers(whole),
         *check_moves(base, whole),
         *check_written(whole, {str(ref) for ref in given.objects}),
         *(

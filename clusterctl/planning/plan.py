@@ -13,6 +13,7 @@ from clusterctl.device_rules import check_devices
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.fence_rules import check_fences
+from clusterctl.notifier_rules import refuse_beside_older_agents
 from clusterctl.readiness_rules import check_readiness
 from clusterctl.render.table import clean
 from clusterctl.views.preview import Impact
@@ -75,6 +76,7 @@ class Plan:
     def refusal(self) -> Failure | None:
         """Return why the plan cannot be applied as the cluster is now."""
         try:
+            refuse_beside_older_agents(self.proposal.new, self.records)
             guard_removals(self.proposal, self.records, stopping=self.request.stop)
         except Failure as refusal:
             can_stop = self.stops and not self.request.stop

@@ -20,6 +20,7 @@ from clusterctl.connection import Connection
 from clusterctl.device_rules import check_devices
 from clusterctl.failure import Failure, explained
 from clusterctl.fence_rules import check_fences
+from clusterctl.notifier_rules import refuse_beside_older_agents
 from clusterctl.objects import Ref
 from clusterctl.operations import who
 from clusterctl.sync.control import SyncRecords, commit, put, read_sync, synced_specs
@@ -231,6 +232,7 @@ class SyncLoop:
         if proposal.nothing:
             return
         records = await read_run(self._connection)
+        refuse_beside_older_agents(proposal.new, records)
         guard_removals(proposal, records)
         warnings = check_devices(proposal, records) + check_fences(proposal, records, self._types)
         warnings += await check_agents(self._connection, proposal, records)
