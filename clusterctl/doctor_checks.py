@@ -15,6 +15,9 @@ from clusterctl.fence_rules import dies_with_its_fencing, doubt_of, mistakes, wi
 from clusterctl.mirrors import mirrors_in
 from clusterctl.views.cordon import cordon_words, undrain
 from clusterctl.views.liveness import HEARD
+from clusterctl.views.maintenance import (
+    pause_notes,
+)
 from clusterctl.views.mirror import MirrorState
 from clusterctl.views.readiness import differences, reports, unready
 from clusterctl.views.server import server_view
@@ -165,6 +168,11 @@ def _cordons(context: CheckContext) -> Iterator[Check]:
             yield Check("takes-groups", name, Result.PASS, "takes groups")
 
 
+def _pauses(context: CheckContext) -> Iterator[Check]:
+    for subject, text, command in pause_notes(context.records):
+        yield Check("pause", subject.rpartition("/")[2], Result.WARN, text, command)
+
+
 def _fencing(context: CheckContext) -> Iterator[Check]:
     for name, server in sorted(context.specs.servers.items()):
         levels = (
@@ -192,6 +200,7 @@ def _fencing_tests(context: CheckContext, name: str, levels: tuple[str, ...]) ->
     if failed:
         worst = next(t for t in tests if not t.test.ok)
         text = f"fence level {worst.test.level} fails from {', '.join(failed)}: {worst.test.detail}"
+        test = f"on {worst.by}: {test}"  # only servers have the passwords
         return Check("fencing", name, Result.WARN if working else Result.FAIL, text, test)
     oldest = max((t.age_s or 0.0) for t in tests)
     text = f"{', '.join(levels)}: tested by {len(tests)} server(s) in the last {oldest:.0f} s"
@@ -507,6 +516,7 @@ CHECKS: tuple[Callable[[CheckContext], Iterator[Check]], ...] = (
     _space,
     _coordinator,
     _cordons,
+    _pauses,
     _fencing,
     _fence_devices,
     _power_supplies,

@@ -15,6 +15,7 @@ import sys
 from collections.abc import Mapping
 from contextlib import closing
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 import structlog
@@ -22,6 +23,7 @@ import structlog
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd import EtcdStore, TlsFiles
 from reconciler.adapters.journal import Journal
+from reconciler.adapters.linux.diagnostics import answers
 from reconciler.adapters.linux.emergency import AddressProber
 from reconciler.adapters.linux.gauges import LinuxGauges
 from reconciler.adapters.linux.host import LinuxHost
@@ -29,6 +31,8 @@ from reconciler.adapters.linux.local_state import FileLocalState
 from reconciler.adapters.linux.machine import LinuxMachine
 from reconciler.adapters.linux.notify import READY, STOPPING, notify
 from reconciler.adapters.linux.probes import LinuxProbes
+from reconciler.adapters.linux.runners import LinuxRunners
+from reconciler.adapters.linux.shutdown import shut_down
 from reconciler.adapters.peers.pulse_peers import PulsePeers
 from reconciler.adapters.power import RegisteredPower
 from reconciler.binding import LeftoverDriver, bind
@@ -36,7 +40,7 @@ from reconciler.config import DEFAULT_CONFIG, AgentConfig, load_config
 from reconciler.decide.keys import Keys
 from reconciler.decide.local.circumstances import circumstances
 from reconciler.decide.local.elsewhere import elsewhere
-from reconciler.decide.records import Phase
+from reconciler.decide.records import Phase, Record
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.agent_loops import AgentLoops, AgentPorts
 from reconciler.loops.agent_metadata import AgentMetadataLoop
@@ -44,9 +48,14 @@ from reconciler.loops.consents import StoreConsents
 from reconciler.loops.crm_tools import CrmTools
 from reconciler.loops.facts import FactsLoop
 from reconciler.loops.followers import Follow
+from reconciler.loops.job_records import StoreJobRecords
+from reconciler.loops.logs import LogsLoop
 from reconciler.loops.mirror_records import StoreMirrorRecords
+from reconciler.loops.posts import Posts
+from reconciler.loops.procedure import ProcedureLoop
 from reconciler.loops.pulse_setup import PulseSetup
 from reconciler.loops.readiness import StartChecks
+from reconciler.loops.sidecars import Sidecars
 from reconciler.loops.specs import RepositorySpecs
 from reconciler.loops.state import AgentState
 from reconciler.plugin import MonitorType, Place, Registry, ResourceType, Site
@@ -56,6 +65,8 @@ from reconciler.ports.probes import ProbeUnavailable, Sample
 from reconciler.ports.store import StoreError, Unavailable
 from reconciler.repository import RepositoryError, SpecRepository
 from reconciler.spec_revisions import load_stored
+from specs.building import build_models
+from specs.document import Model
 from specs.errors import SpecErrors
 from specs.load import SpecSet
 from specs.monitor import Monitor
@@ -120,6 +131,7 @@ class Agent:
             local_state=FileLocalState(config.state_directory, config.run_directory),
             rng=random.SystemRandom(),
         )
+        self.posts = Posts(self.state)
         ports = AgentPorts(
             version=VERSION,
             specs=RepositorySpecs(self.store, self.keys, self.clock, self.events, self._read_head),
@@ -147,11 +159,18 @@ class Agent:
                 tasks.create_task(self.peers.run())
                 tasks.create_task(self.events.publish(self.store))
                 tasks.create_task(self.pulse_setup.run())
+                tasks.create_task(self._take_part_in_procedures())
                 tasks.create_task(self._end_when_replaced())
+                tasks.create_task(Sidecars(self.state, self.config, self.events, VERSION).run())
                 tasks.create_task(self._facts().run())
-                tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.metadata).run())
+                tasks.create_task(LogsLoop(self.state, partial(answers, self.config)).run())
+                tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
                 tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())
                 tasks.create_task(self.loops.run())
+
+    async def _take_part_in_procedures(self) -> None:
+        with closing(LinuxRunners(self.config.run_directory / "update")) as runners:
+            await ProcedureLoop(self.state, runners, partial(shut_down, self.state.machine)).run()
 
     def _configure_pulse(self, specs: Specs) -> None:
         self.pulse_setup.configure(specs)
@@ -253,6 +272,7 @@ class Agent:
             elsewhere=lambda: elsewhere(self.state.snapshot(), resource.metadata.name),
             records=StoreMirrorRecords(self.state),
             consents=StoreConsents(self.state),
+            jobs=StoreJobRecords(self.state),
         )
 
     async def _sample(self, monitor: Monitor, specs: Specs) -> Sample:
@@ -263,7 +283,8 @@ class Agent:
         groups = specs.server_groups.items()
         within = tuple(group for group, found in groups if server in found.spec.servers)
         site = Site(name, server, self.host, self.probes, specs.resources, within)
-        return await monitor.spec.sample(site)
+        site = replace(site, posted=self.posts.sample)
+        return await monitor.spec.sample(replace(site, monitors=lambda: self.state.monitors))
 
     async def _run_script(
         self,
@@ -305,6 +326,7 @@ def raise_priority() -> str | None:
 
 async def _main(config: AgentConfig) -> int:
     agent = Agent(config)
+    build_models(Record, Model)
     # What was loaded stays for good: a collection that looks through it would delay an answer.
     gc.collect()
     gc.freeze()

@@ -84,8 +84,17 @@ class RecoverySpec(Model):
     )
 
 
-class MonitorSpec(Model):
+class MonitorSpec(Model, defer_build=False):  # `SerializeAsAny` does not build on demand
     """Fields that every type of monitor has."""
+
+    added_fields: ClassVar[frozenset[str]] = frozenset()
+    """Fields that the type got after its first release. Unless a spec writes them, they are left
+    out of its digest, so that the counters of a recovery survive an upgrade."""
+
+    judges_server: ClassVar[bool] = False
+    """Whether a fault means that the server is unhealthy, so that its groups move away."""
+    first_failure_is_sure: ClassVar[bool] = False
+    """Whether the first step of the recovery does not wait for `retry`."""
 
     type: str = monitor_field("Type of the monitor; it decides the other fields.", example="http")
     target: Annotated[str, AfterValidator(_target)] = monitor_field(
@@ -167,6 +176,14 @@ class MonitorSpec(Model):
     def resources(self) -> tuple[tuple[str, str], ...]:
         """Return (field as a user writes it, name) for each resource that the type's own fields
         name."""
+        return ()
+
+    def groups(self) -> tuple[tuple[str, str], ...]:
+        """Return (field, name) for each group whose addresses the monitor probes."""
+        return ()
+
+    def members(self) -> tuple[str, ...]:
+        """Return the monitors whose states this one judges, as its field `monitors` lists them."""
         return ()
 
     def volumes(self) -> tuple[tuple[str, str, str], ...]:

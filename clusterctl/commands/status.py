@@ -12,10 +12,16 @@ from clusterctl.exit_codes import CheckCode, ExitCode
 from clusterctl.failure import explained
 from clusterctl.global_options import ClusterCommand, output_option
 from clusterctl.health import WORDS, Health, Severity, cluster_health
+from clusterctl.quorum import QuorumLost
+from clusterctl.render.jobs import job_lines
 from clusterctl.render.rows import fencing
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, since, table
 from clusterctl.views.liveness import HEARD
+from clusterctl.views.maintenance import (
+    paused_mark,
+)
+from reconciler.ports.store import NoLeader
 
 _CHECK = {
     Severity.OK: CheckCode.OK,
@@ -78,11 +84,13 @@ def _check(cli: CliContext) -> int:
         failure = explained(error)
         if failure is None:
             raise
-        click.echo(f"UNKNOWN - {' '.join(failure.message.split())}")
-        return CheckCode.UNKNOWN
-    first = found.attention[0] if found.attention else None
+        code = CheckCode.CRITICAL if isinstance(error, QuorumLost | NoLeader) else CheckCode.UNKNOWN
+        click.echo(f"{code.name} - {' '.join(failure.message.split())}")
+        return code
+    alarms = found.alarms
+    first = alarms[0] if alarms else None
     text = f"{first.subject} {clean(first.text)}" if first else "all groups and servers are well"
-    more = f" (and {len(found.attention) - 1} more)" if len(found.attention) > 1 else ""
+    more = f" (and {len(alarms) - 1} more)" if len(alarms) > 1 else ""
     click.echo(f"{_CHECK[found.severity].name} - {name}: {text}{more}")
     return _CHECK[found.severity]
 
@@ -96,6 +104,7 @@ def status_lines(name: str, cluster: ClusterState, found: Health, style: Style) 
         *_servers(cluster, found, style),
         "",
         *_groups(cluster, found, style),
+        *job_lines(cluster.records, cluster.wall, style),
     ]
 
 
@@ -106,7 +115,7 @@ def _headline(name: str, found: Health, style: Style) -> str:
     return "  ".join(
         (
             f"Cluster {name}",
-            style.mark(word, word.upper()),
+            style.mark(word, word.upper()) + paused_mark(found.records, "cluster"),
             f"{online}/{len(found.servers)} servers",
             f"store {answer}/{len(found.members)}",
             f"specs r{found.revision}",
@@ -117,7 +126,7 @@ def _headline(name: str, found: Health, style: Style) -> str:
 
 def _attention(found: Health, style: Style) -> list[str]:
     lines = []
-    for item in found.attention:
+    for item in found.alarms:
         state = "critical" if item.severity is Severity.CRITICAL else "warning"
         lines.append("  " + style.mark(state, f"{item.subject}: {clean(item.text)}"))
         if item.next_command:
@@ -161,7 +170,7 @@ def _groups(cluster: ClusterState, found: Health, style: Style) -> list[str]:
     rows = [
         (
             view.name,
-            style.mark(view.phase),
+            style.mark(view.phase) + paused_mark(cluster.records, f"group/{view.name}"),
             view.owner or "-",
             since(view.since_wall, cluster.wall),
             str(view.epoch),

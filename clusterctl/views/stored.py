@@ -31,8 +31,12 @@ from reconciler.decide.records import (
     Verdict,
 )
 from reconciler.decide.records.agent_metadata import Attributes
+from reconciler.decide.records.jobs import JobRecord
+from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
+from reconciler.decide.records.notices import Delivery, ListenerStatus, PostedFailure
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
+from reconciler.decide.records.sync import SyncControl, Syncer, SyncStatus
 from reconciler.decide.records.table import OF_SERVERS, ON_SERVERS, RUN
 
 _R = TypeVar("_R", bound=Record)
@@ -51,11 +55,20 @@ class StoredRecords:
     coordinator: Coordinator | None = None
     fence_slot: FenceIntent | None = None
     store_life: StoreLife | None = None
+    sync_status: SyncStatus | None = None
+    sync_control: SyncControl | None = None
+    syncers: Mapping[str, Syncer] = field(default_factory=dict)
     cordons: Mapping[str, Cordon] = field(default_factory=dict)
     holds: Mapping[str, Hold] = field(default_factory=dict)
+    pauses: Mapping[str, Pause] = field(default_factory=dict)
+    returns: Mapping[str, WayBack] = field(default_factory=dict)
+    procedures: Mapping[str, Procedure] = field(default_factory=dict)
+    jobs: Mapping[str, JobRecord] = field(default_factory=dict)
     identities: Mapping[str, Identity] = field(default_factory=dict)
     drills: Mapping[str, Drill] = field(default_factory=dict)
     mirrors: Mapping[str, MirrorRecord] = field(default_factory=dict)
+    notices: Mapping[str, Delivery] = field(default_factory=dict)
+    posts: Mapping[str, PostedFailure] = field(default_factory=dict)
     inquiries: Mapping[str, Inquiry] = field(default_factory=dict)
     attributes: Mapping[str, Attributes] = field(default_factory=dict)
     sessions: Mapping[str, Session] = field(default_factory=dict)
@@ -70,6 +83,7 @@ class StoredRecords:
     server_facts: Mapping[str, ServerFacts] = field(default_factory=dict)
     server_readiness: Mapping[str, ServerReadiness] = field(default_factory=dict)
     group_status: Mapping[tuple[str, str], GroupStatus] = field(default_factory=dict)
+    listener_status: Mapping[tuple[str, str], ListenerStatus] = field(default_factory=dict)
     monitor_status: Mapping[tuple[str, str], MonitorStatus] = field(default_factory=dict)
     mirror_status: Mapping[tuple[str, str], MirrorStatus] = field(default_factory=dict)
     unreadable: tuple[str, ...] = ()
@@ -103,12 +117,12 @@ class _Reader:
 
     def named(self, area: str, model: type[_R]) -> dict[str, _R]:
         """Read run/<area>/<name>."""
-        found = {}
+        found, folder = {}, ("run", *area.split("/"))
         for path in self._items:
-            if len(path) == 3 and path[:2] == ("run", area):
+            if path[:-1] == folder:
                 record = self.one(path, model)
                 if record is not None:
-                    found[path[2]] = record
+                    found[path[-1]] = record
         return found
 
     def of_server(self, what: str, model: type[_R]) -> dict[str, _R]:
@@ -149,8 +163,12 @@ def read_records(keys: Keys, items: Iterable[tuple[str, bytes]]) -> StoredRecord
         coordinator=reader.one(("run", "coordinator"), Coordinator),
         fence_slot=_open(reader.one(("run", "fence-slot"), FenceIntent)),
         store_life=reader.one(("run", "store"), StoreLife),
+        sync_status=reader.one(("run", "sync", "status"), SyncStatus),
+        sync_control=reader.one(("run", "sync", "control"), SyncControl),
+        syncers=reader.named("sync/syncers", Syncer),
         **named,
         **of_servers,
+        listener_status=reader.status_of("listeners", ListenerStatus),
         **on_servers,
         unreadable=tuple(sorted(set(reader.unreadable))),
     )

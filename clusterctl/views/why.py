@@ -11,11 +11,15 @@ from typing import Any
 from clusterctl.views.cordon import cordon_words, undrain
 from clusterctl.views.group import GroupView, group_view, iso
 from clusterctl.views.liveness import fence_reason
+from clusterctl.views.maintenance import (
+    pause_for,
+)
 from clusterctl.views.monitor import monitor_view
 from clusterctl.views.server import server_view
 from clusterctl.views.stored import StoredRecords
 from clusterctl.views.timeline import Step, chain_of_group, chain_of_monitor, chain_of_server
 from reconciler.decide.records import Candidate, EventRecord, Ownership, Phase, Proof
+from reconciler.decide.records.maintenance import pause_words
 
 
 @dataclass(frozen=True, slots=True)
@@ -24,6 +28,7 @@ class Explanation:
 
     `because` holds the sentences that answer the question, the most important one first. `decided`
     is the last decision, made by `decided_by`. `chosen` is the server that won among `candidates`.
+    `candidates_wall` is when these were judged, if that was for an earlier choice.
     """
 
     subject: str
@@ -35,6 +40,7 @@ class Explanation:
     decided_by: str = ""
     proof: str = ""
     candidates: tuple[Candidate, ...] = ()
+    candidates_wall: float = 0.0
     chosen: str | None = None
     steps: tuple[Step, ...] = ()
     next_command: str = ""
@@ -74,12 +80,14 @@ class Explanation:
 
 def explain_group(name: str, records: StoredRecords, events: Sequence[EventRecord]) -> Explanation:
     view = group_view(name, records)
-    ownership = records.groups.get(name)
+    ownership, verdict = records.groups.get(name), records.verdicts.get(name)
     granted = _granted(name, ownership, events)
     troubled = view.phase in (Phase.BLOCKED, Phase.FAILED, Phase.OFFLINE)
     because = view.reasons or ((view.cause,) if view.cause else ())
     if not troubled and view.cause and view.cause not in because:
         because = (view.cause, *because)
+    if (pause := pause_for(records, f"group/{name}")) is not None:
+        because = (pause_words(pause), *because)
     by = granted.server if granted else (ownership.decided_by if ownership else "")
     at = granted.at_wall if granted else (ownership.since_wall if ownership else 0.0)
     return Explanation(
@@ -92,6 +100,7 @@ def explain_group(name: str, records: StoredRecords, events: Sequence[EventRecor
         decided_by=by,
         proof=_proof(name, ownership, records),
         candidates=view.candidates,
+        candidates_wall=0.0 if verdict is not None and verdict.candidates else at,
         chosen=None if troubled else view.owner,
         steps=chain_of_group(name, ownership, at, troubled, events),
         next_command=view.next_command,
@@ -167,7 +176,7 @@ def explain_resource(
     start = f"clusterctl start resource/{name}"
     return Explanation(
         subject=f"resource/{name}",
-        state=resource.state if resource else "unknown",
+        state=resource.state if resource else "unknown" if view.owner else "inactive",
         where=view.owner or "",
         because=tuple(because),
         decided=of_group.decided,

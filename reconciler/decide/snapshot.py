@@ -9,7 +9,7 @@ import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from reconciler.decide.hearing import PeersView
 from reconciler.decide.pairing import Pairing
@@ -37,11 +37,16 @@ from reconciler.decide.records import (
     Verdict,
 )
 from reconciler.decide.records.agent_metadata import Attributes
+from reconciler.decide.records.jobs import JobRecord
+from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
+from reconciler.decide.records.notices import Delivery, PostedFailure
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
 from specs.cluster import Cluster, Timing
 from specs.group import Group
+from specs.listener import Listener
 from specs.monitor import Monitor
+from specs.notifier import Notifier
 from specs.relations import Relations, relations_of
 from specs.resource import Resource
 from specs.server import Server
@@ -71,6 +76,8 @@ class Specs:
     groups: Mapping[str, Group] = field(default_factory=dict)
     resources: Mapping[str, Resource] = field(default_factory=dict)
     monitors: Mapping[str, Monitor] = field(default_factory=dict)
+    notifiers: Mapping[str, Notifier] = field(default_factory=dict)
+    listeners: Mapping[str, Listener] = field(default_factory=dict)
     pairings: Mapping[str, Pairing] = field(default_factory=dict)
     """Only groups with a hybrid disk, and those derived from them, are in it; see
     `mirrors.hybrid`."""
@@ -100,7 +107,15 @@ class Specs:
         if found.spec.server_groups is not None:
             known = (self.server_groups.get(name) for name in found.spec.server_groups)
             return tuple(dict.fromkeys(s for one in known if one for s in one.spec.servers))
+        return self._all_servers
+
+    @cached_property
+    def _all_servers(self) -> tuple[str, ...]:
         return tuple(sorted(self.servers))
+
+    @cached_property
+    def health_monitors(self) -> tuple[Monitor, ...]:
+        return tuple(one for _, one in sorted(self.monitors.items()) if one.spec.judges_server)
 
     @cached_property
     def relations(self) -> Relations:
@@ -163,6 +178,7 @@ class LocalGroup:
     left: tuple[str, ...] = ()
     fails_everywhere: bool = False
     migrated_to: str = ""
+    paused: bool = False  # its runner only watches
 
 
 @dataclass(frozen=True, slots=True)
@@ -271,12 +287,19 @@ class Snapshot:
     store_life: Stored[StoreLife] | None = None
     cordons: Mapping[str, Stored[Cordon]] = field(default_factory=dict)
     holds: Mapping[str, Stored[Hold]] = field(default_factory=dict)
+    pauses: Mapping[str, Stored[Pause]] = field(default_factory=dict)
+    returns: Mapping[str, Stored[WayBack]] = field(default_factory=dict)
+    procedures: Mapping[str, Stored[Procedure]] = field(default_factory=dict)
+    jobs: Mapping[str, Stored[JobRecord]] = field(default_factory=dict)
     identities: Mapping[str, Stored[Identity]] = field(default_factory=dict)
     drills: Mapping[str, Stored[Drill]] = field(default_factory=dict)
     mirrors: Mapping[str, Stored[MirrorRecord]] = field(default_factory=dict)
+    notices: Mapping[str, Stored[Delivery]] = field(default_factory=dict)
+    posts: Mapping[str, Stored[PostedFailure]] = field(default_factory=dict)
     inquiries: Mapping[str, Stored[Inquiry]] = field(default_factory=dict)
     attributes: Mapping[str, Stored[Attributes]] = field(default_factory=dict)
     mirror_status: Mapping[tuple[str, str], MirrorStatus] = field(default_factory=dict)
     readiness: Mapping[str, ServerReadiness] = field(default_factory=dict)
     machine_actions: tuple[PastAction, ...] = ()
     system_uuid: str = ""
+    memo: dict[object, Any] | None = field(default=None, init=False, compare=False, repr=False)

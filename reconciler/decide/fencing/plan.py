@@ -32,11 +32,16 @@ from reconciler.decide.servers.membership import (
     Standing,
     agreed_silent,
     can_judge,
+    owned_by,
     proven_off,
     session_of,
     slot_open,
     standing,
     unreadable,
+)
+from reconciler.decide.servers.pause import (
+    is_spared,
+    still_unpaused,
 )
 from reconciler.decide.servers.store_life import in_doubt
 from reconciler.decide.snapshot import Snapshot, StoreMember
@@ -79,9 +84,9 @@ def matters(snapshot: Snapshot, server: str) -> bool:
     session = session_of(snapshot, server)
     if (session is not None and not is_leaving(snapshot, server)) or in_doubt(snapshot, server):
         return True
-    for name, stored in snapshot.ownerships.items():
+    for name, stored in owned_by(snapshot).get(server, {}).items():
         own = stored.record
-        if own.owner != server or proven_off(snapshot, server, own.boot_id):
+        if proven_off(snapshot, server, own.boot_id):
             continue
         release = snapshot.releases.get(name)
         if release is None or release.record.epoch != own.epoch:
@@ -174,6 +179,7 @@ def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> F
         and standing(snapshot, name) in (Standing.SUSPECT, Standing.SILENT, Standing.OFFLINE)
         and matters(snapshot, name)
         and _is_suspect(snapshot, name)
+        and not is_spared(snapshot, name)
         and not (cold and snapshot.peers.peers[name].heard_at is None)
     ]
     requested = fences_requested(snapshot)
@@ -199,6 +205,7 @@ def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> F
     victims = [n for n in suspects if suspicion(snapshot, n) is Suspicion.DEAD_OR_ISOLATED]
     victims += [n for n in cut_off(snapshot) if not _rests(snapshot, n)]
     victims += [n for n in deserters(snapshot) if n not in victims]
+    victims = [n for n in victims if not is_spared(snapshot, n)]
     victims += [n for n in requested if n not in victims]
     victims += [n for n in to_switch_off(snapshot) if n not in victims]
     if role is Role.DEPUTY and snapshot.coordinator is not None:
@@ -373,7 +380,7 @@ def _depends(
             (keys.drill(victim), drill.mod_revision),
             (keys.cordon(victim), cordon.mod_revision),
         )
-    return _signs_of_life(snapshot, keys, victim)
+    return (*_signs_of_life(snapshot, keys, victim), *still_unpaused(snapshot, keys))
 
 
 def _signs_of_life(snapshot: Snapshot, keys: Keys, victim: str) -> tuple[tuple[str, int], ...]:

@@ -15,6 +15,8 @@ from reconciler.decide.operations.steps import open_operations
 from reconciler.decide.ownership.placement import Placing, candidates, choose
 from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.records import MonitorState, MonitorStatus, Phase
+from reconciler.decide.records.maintenance import Pause, pause_words
+from reconciler.decide.servers.pause import pause_of, pause_of_group
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import is_recent
 from specs.monitor import MonitorSpec
@@ -85,6 +87,8 @@ def _failed(
     status: MonitorStatus, spec: MonitorSpec, obstacles: Mapping[Step, Obstacle]
 ) -> tuple[MonitorStatus, Step | None]:
     failures = min(status.failures + 1, spec.retry + 1)
+    if spec.first_failure_is_sure and status.state is not MonitorState.FAULTY:
+        failures = spec.retry + 1
     new = status.model_copy(update={"failures": failures, "healthy": 0, "waiting": ""})
     if failures <= spec.retry:
         climbing = status.state in (MonitorState.FAULTY, MonitorState.PARKED)
@@ -142,17 +146,26 @@ def groups_of(snapshot: Snapshot, spec: MonitorSpec) -> tuple[str, ...]:
     return (name,) if name in mine else ()
 
 
+def pause_before(snapshot: Snapshot, spec: MonitorSpec, monitor: str) -> Pause | None:
+    """Return the pause that withholds this monitor's recovery here."""
+    of_groups = (pause_of_group(snapshot, group) for group in groups_of(snapshot, spec))
+    return pause_of(snapshot, f"monitor/{monitor}") or next(filter(None, of_groups), None)
+
+
 def obstacles_to(
     snapshot: Snapshot,
     spec: MonitorSpec,
     *,
     restarts_left: bool = True,
     final_wall: float | None = None,
+    monitor: str = "",
 ) -> dict[Step, Obstacle]:
     """Explain for each step why it cannot be taken now; steps that can be taken are left out.
     `restarts_left`: the group's own `restarts` allow one more on this server. `final_wall`: when
     this monitor took its final action here last."""
     groups = groups_of(snapshot, spec)
+    if (pause := pause_before(snapshot, spec, monitor)) is not None:
+        return dict.fromkeys(Step, Obstacle(pause_words(pause), passes=True))
     if not groups and spec.target != "server":
         return dict.fromkeys(Step, Obstacle("the target does not run on this server", passes=True))
     found: dict[Step, Obstacle] = {}
@@ -202,7 +215,7 @@ def _stays(snapshot: Snapshot, group: str) -> str:
     spec = snapshot.specs.groups[group].spec if group in snapshot.specs.groups else None
     if spec is None:
         return f"group {group} is not in the specs"
-    if spec.failover.mode == "manual":
+    if spec.failover.needs_person:
         return f"failover of group {group} is manual"
     verdict = snapshot.verdicts.get(group)
     failures = verdict.record.failures if verdict else ()

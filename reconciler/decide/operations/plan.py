@@ -13,6 +13,7 @@ from reconciler.decide.operations.drill_requests import drill_step
 from reconciler.decide.operations.fence_requests import confirm_step, fence_step
 from reconciler.decide.operations.group_order import others_before, wait_step
 from reconciler.decide.operations.mirror_requests import mirror_step
+from reconciler.decide.operations.paused import refusal_by_pause
 from reconciler.decide.operations.recovery_lock import GROUP_KINDS, recovery_before
 from reconciler.decide.operations.steps import (
     CLOSED,
@@ -23,6 +24,7 @@ from reconciler.decide.operations.steps import (
     waiting_for,
 )
 from reconciler.decide.ownership.placement import Placing, candidates
+from reconciler.decide.ownership.readiness import lacking
 from reconciler.decide.ownership.relations import Places, left_behind, places_of
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records import (
@@ -33,10 +35,11 @@ from reconciler.decide.records import (
     OperationPhase,
     Ownership,
     Phase,
+    Requester,
     Wanted,
 )
 from reconciler.decide.servers.agent_hold import hold_step
-from reconciler.decide.servers.drain import drain_result, plan_cordon, undrain_write
+from reconciler.decide.servers.drain import drain_result, plan_cordon, plan_undrain
 from reconciler.decide.servers.membership import unreadable
 from reconciler.decide.snapshot import Snapshot, Stored
 
@@ -88,7 +91,10 @@ def plan_operations(
         operation = stored.record
         if operation.id in cancelled:
             continue
-        if recovery_before(snapshot, operation):
+        step: Write | None
+        if (paused := refusal_by_pause(snapshot, operation)) is not None:
+            step = finish(snapshot, keys, stored, False, paused)
+        elif recovery_before(snapshot, operation):
             step = waiting_for(keys, stored, recovery_before(snapshot, operation))
         elif operation.kind in GROUP_KINDS:
             first = operation.target not in started
@@ -203,7 +209,7 @@ def _refusal(
     left = None if operation.kind is OperationKind.START else owner
     fit = [c for c in found if c.eligible and operation.to in (None, c.server) and c.server != left]
     if fit:
-        return None
+        return _unready(snapshot, operation, name, fit[0].server)
     said = "; ".join(f"{c.server}: {c.reason}" for c in found if c.server != left)
     who = operation.to or "no other server"
     verb = "cannot" if operation.to else "can"
@@ -213,6 +219,20 @@ def _refusal(
         to = f" --to {operation.to}" if operation.to else ""
         return False, Advice(text, f"clusterctl move {leader}{to}")
     return False, text
+
+
+def _unready(
+    snapshot: Snapshot, operation: Operation, name: str, server: str
+) -> tuple[bool, Advice] | None:
+    """Refuse to stop a group for a server that reports that it could not start it. The report may
+    be wrong, so the operator can insist."""
+    is_move = operation.kind is OperationKind.MOVE and operation.requester is Requester.PERSON
+    if not is_move or operation.even_unready or not runs(snapshot, name):
+        return None
+    if (lack := lacking(snapshot, name).get(server)) is None:
+        return None
+    text = f"{server} is not ready for group {name} ({lack}); mend that, or try it all the same"
+    return False, Advice(text, f"clusterctl move {name} --to {server} --force")
 
 
 def _taking_along(snapshot: Snapshot, name: str, found: Candidate, places: Places) -> Candidate:
@@ -311,7 +331,7 @@ def stopped_resources(snapshot: Snapshot, group: str, record: Ownership) -> tupl
         resource = snapshot.specs.resources.get(name)
         if scope != "resource" or resource is None or resource.spec.group != group:
             continue
-        if recovery_before(snapshot, operation):
+        if recovery_before(snapshot, operation) or refusal_by_pause(snapshot, operation):
             continue
         if operation.kind is OperationKind.STOP:
             stopped.add(name)
@@ -330,8 +350,7 @@ def _drain_step(
     if server not in snapshot.specs.servers:
         return finish(snapshot, keys, stored, False, f"there is no server {server}"), []
     if operation.kind is OperationKind.UNDRAIN:
-        end = undrain_write(keys, server, snapshot.cordons.get(server))
-        text = f"{server} takes groups again" if end else f"{server} was not drained"
+        end, text = plan_undrain(snapshot, keys, operation)
         return finish(snapshot, keys, stored, True, text), [end] if end else []
     if operation.phase is OperationPhase.PENDING:
         cordon = plan_cordon(snapshot, keys, operation)

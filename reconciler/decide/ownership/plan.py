@@ -17,6 +17,7 @@ from reconciler.decide.ownership.case import (
     verdict_of,
     waiting,
 )
+from reconciler.decide.ownership.evacuation import evacuation
 from reconciler.decide.ownership.grant import first_start, park, start_unowned, take_over
 from reconciler.decide.ownership.migration import target_of
 from reconciler.decide.ownership.placement import candidates, choose
@@ -44,6 +45,9 @@ from reconciler.decide.servers.membership import (
     session_of,
     standing,
     unreadable,
+)
+from reconciler.decide.servers.pause import (
+    pause_of_group,
 )
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
@@ -91,7 +95,7 @@ def plan_deleted(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
             }
         )
         return ownership_write(snapshot, keys, name, new, Reason.of("group_removed", group=name))
-    if record.releasing:
+    if record.releasing or pause_of_group(snapshot, name):
         return None
     new = record.model_copy(update={"releasing": True, "wanted": Wanted.OFFLINE})
     return ownership_write(snapshot, keys, name, new, Reason.of("group_stop_requested", group=name))
@@ -304,6 +308,8 @@ def _owned_by_healthy(case: GroupCase, record: Ownership) -> GroupPlan:
         return _hand_over(
             case, record, Cause(f"{whole} has joined and may be able to run the whole group")
         )
+    if (health := evacuation(case, record)) is not None:
+        return _hand_over(case, record, health) if isinstance(health, Cause) else health
     listed = snapshot.specs.servers_of(case.name)
     if case.spec.failback != "auto" and owner in listed:
         return GroupPlan(verdict=quiet(case))

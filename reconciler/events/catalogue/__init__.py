@@ -6,12 +6,15 @@ from reconciler.events.catalogue import (
     coordinator,
     fencing,
     groups,
+    maintenance,
     mirrors,
     monitors,
+    notices,
     peers,
     resources,
     server,
     store,
+    sync,
 )
 from reconciler.events.entry import EventType
 
@@ -20,9 +23,12 @@ SECTIONS: Mapping[str, tuple[EventType, ...]] = {
     "Resources": resources.EVENTS,
     "Mirrored disks": mirrors.EVENTS,
     "Monitors": monitors.EVENTS,
+    "Notices, listeners and posts": notices.EVENTS,
     "Servers as others hear them": peers.EVENTS,
     "Fencing": fencing.EVENTS,
     "Coordinator and operations": coordinator.EVENTS,
+    "Maintenance and jobs": maintenance.EVENTS,
+    "Following files": sync.EVENTS,
     "Store and sessions": store.EVENTS,
     "This server": server.EVENTS,
 }
