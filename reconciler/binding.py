@@ -16,6 +16,7 @@ from specs.resource import STANDBY_SUFFIX, Resource
 GIVE_UP_TIMEOUT_S = 6.0
 UNMOUNT_GRACE_S = 5.0
 UNIT_GRACE_S = 20.0
+REMOTE_UNMOUNT_S = 20.0
 PREPARED_FOR_S = 1.0
 """A preparation older than this is repeated: another machine may use the address by now."""
 
@@ -259,6 +260,7 @@ async def leftovers(host: Host) -> dict[str, int]:
     found = {held.owner: held.epoch or 0 for held in await host.network.addresses() if held.owner}
     found.update((name, claim.epoch) for name, claim in host.disks.claims().items())
     found.update((name, claim.epoch) for name, claim in host.units.claims().items())
+    found.update((name, claim.epoch) for name, claim in host.claims.all().items())
     for name in host.runners.names():
         found[name] = (await host.runners.observe(name)).epoch or 0
     return found
@@ -268,6 +270,7 @@ async def clear(host: Host, name: str, epoch: int) -> None:
     """Stop what the named resource holds from an epoch <= `epoch`, without its spec: the runner
     gets SIGTERM and 20 s, a unit of systemd is stopped, a disk is unmounted, its mirror's engine
     ends, addresses go. Raises `HostError` when something does not go."""
+    await _end_claim(host, name, epoch)
     await host.runners.stop(name, epoch, StopPlan())
     started = host.units.claims().get(name)
     if started is not None and started.epoch <= epoch:
@@ -289,6 +292,20 @@ async def clear(host: Host, name: str, epoch: int) -> None:
     for held in await host.network.addresses():
         if held.owner == name and (held.epoch or 0) <= epoch:
             await host.network.remove_address(held)
+
+
+async def _end_claim(host: Host, name: str, epoch: int) -> None:
+    """Unmount a remote file system while its FUSE program can still write back. A name stays in
+    the DNS until the next owner replaces it."""
+    claim = host.claims.all().get(name)
+    if claim is None or claim.epoch > epoch:
+        return
+    if claim.mount_point:
+        if not claim.started:
+            await host.runners.kill(name, epoch)
+        lazy = not claim.exclusive
+        await host.remote_mounts.unmount(claim.mount_point, REMOTE_UNMOUNT_S, lazy=lazy)
+    await host.claims.drop(name)
 
 
 async def _served_since(host: Host, mirror: str) -> int | None:

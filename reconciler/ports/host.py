@@ -10,11 +10,17 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Protocol
 
+from reconciler.ports.claims import Claims
+from reconciler.ports.config_files import ConfigFiles
+from reconciler.ports.daemons import Daemons
 from reconciler.ports.disks import Disks
 from reconciler.ports.driver import Permit
 from reconciler.ports.inventory import Inventory
 from reconciler.ports.mirrors import Mirrors
+from reconciler.ports.names import Names
+from reconciler.ports.remote_mounts import RemoteMounts
 from reconciler.ports.resource_agents import ResourceAgents
+from reconciler.ports.routing import Routing
 from reconciler.ports.units import Units
 from reconciler.ports.virtual_machines import VirtualMachines
 from reconciler.ports.volumes import Volumes
@@ -280,3 +286,21 @@ class Host(Protocol):
 
     @property
     def units(self) -> Units: ...
+
+    @property
+    def claims(self) -> Claims: ...
+
+    @property
+    def routing(self) -> Routing: ...
+
+    @property
+    def names(self) -> Names: ...
+
+    @property
+    def remote_mounts(self) -> RemoteMounts: ...
+
+    @property
+    def daemons(self) -> Daemons: ...
+
+    @property
+    def config_files(self) -> ConfigFiles: ...

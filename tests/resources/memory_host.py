@@ -6,10 +6,13 @@ A `Wire` joins the hosts of one subnet, so that a probe on one finds an address 
 import asyncio
 import hashlib
 import ipaddress
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 
+from reconciler.adapters.clock import MonotonicClock
+from reconciler.adapters.memory import MemoryState, MemoryStore
+from reconciler.decide.keys import Keys
 from reconciler.decide.records.agent_metadata import AgentAction, AgentMetadata, AgentParameter
 from reconciler.decide.records.readiness import Lack, LackCode
 from reconciler.ports.driver import Permit, PermitExpired
@@ -34,6 +37,15 @@ from tests.resources.memory_disks import (
     MemoryVolumes,
 )
 from tests.resources.memory_machines import MemoryVirtualMachines
+from tests.resources.memory_services import (
+    MemoryClaims,
+    MemoryConfigFiles,
+    MemoryDaemons,
+    MemoryNames,
+    MemoryRemoteMounts,
+    MemoryRouting,
+    OwnedArchive,
+)
 
 
 @dataclass
@@ -127,6 +139,7 @@ class MemoryRunners:
         self.exit_codes: dict[str, int] = {}
         self.hangs = False
         self.started = 0
+        self.on_start: Callable[[Workload], None] = lambda _: None
         self.changes = Changes()
 
     def names(self) -> tuple[str, ...]:
@@ -146,6 +159,7 @@ class MemoryRunners:
         permit.check()
         self.started += 1
         self.workloads[name] = workload
+        self.on_start(workload)
         self.views[name] = RunnerView(
             RunnerState.RUNNING, permit.epoch, 1000 + self.started, is_held=True
         )
@@ -373,11 +387,24 @@ class MemoryHost:
         self.virtual_machines = MemoryVirtualMachines(self.runners)
         self.records = MemoryRecords()
         self.consents = MemoryConsents()
+        self.claims = MemoryClaims()
+        self.routing = MemoryRouting(self.network)
+        self.names = MemoryNames()
+        self.remote_mounts = MemoryRemoteMounts(self.volumes)
+        self.runners.on_start = self.remote_mounts.obey
+        self.daemons = MemoryDaemons()
+        self.config_files = MemoryConfigFiles()
+        self.store = MemoryStore(MemoryState(MonotonicClock()))
+
+    def archive(self, resource: str) -> OwnedArchive:
+        return OwnedArchive(self.store, Keys("demo"), resource)
 
     def hang(self) -> None:
         self.network.hangs = self.runners.hangs = self.agents.hangs = self.units.hangs = True
         self.mirrors.hangs = self.volumes.hangs = self.disks.hangs = True
         self.inventory.hangs = True
+        self.claims.hangs = self.routing.hangs = self.names.hangs = True
+        self.remote_mounts.hangs = self.daemons.hangs = self.config_files.hangs = True
         self.virtual_machines.hangs = True
 
     def wipe(self) -> None:
@@ -391,6 +418,8 @@ class MemoryHost:
         self.mirrors.running.clear()
         self.volumes.mounts.clear()
         self.disks.holders.clear()
+        self.claims.held.clear()
+        self.claims.changes.tell()
         self.volumes.changes.tell()
         self.mirrors.changes.tell()
         self.network.changes.tell()
@@ -404,4 +433,5 @@ class MemoryHost:
         mirrors, mounts = self.mirrors.serving.items(), self.volumes.mounts.items()
         reserved = sorted(self.disks.holders.items())
         units = (*sorted(self.units.claimed.items()), *sorted(self.units.running))
-        return (*ours, *views, *units, *sorted(mirrors), *sorted(mounts), *reserved)
+        claims = sorted(self.claims.held.items())
+        return (*ours, *views, *claims, *units, *sorted(mirrors), *sorted(mounts), *reserved)

@@ -86,6 +86,7 @@ def driver_of(
         server_groups=lambda: {"left": ("n1",), "right": ("n2",)},
         records=getattr(host, "records", NoRecords()),
         consents=getattr(host, "consents", NoConsents()),
+        archive=getattr(host, "archive", None),
     )
     return bind(resource.model_copy(update={"spec": spec}), place)
 

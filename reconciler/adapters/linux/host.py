@@ -3,12 +3,18 @@
 from pathlib import Path
 from typing import Self
 
+from reconciler.adapters.linux.claims import LinuxClaims
+from reconciler.adapters.linux.config_files.files import LinuxConfigFiles
+from reconciler.adapters.linux.daemons import LinuxDaemons
 from reconciler.adapters.linux.disks import LinuxDisks
 from reconciler.adapters.linux.inventory import LinuxInventory
 from reconciler.adapters.linux.mirror_engines import LinuxMirrorEngines
+from reconciler.adapters.linux.names import LinuxNames
 from reconciler.adapters.linux.network import LinuxNetwork
 from reconciler.adapters.linux.probes import LinuxProbes
+from reconciler.adapters.linux.remote_mounts import LinuxRemoteMounts
 from reconciler.adapters.linux.resource_agents import LinuxResourceAgents
+from reconciler.adapters.linux.routing import LinuxRouting
 from reconciler.adapters.linux.runners import LinuxRunners
 from reconciler.adapters.linux.scripts import LinuxScripts
 from reconciler.adapters.linux.unit_runners import UnitRunners
@@ -48,6 +54,12 @@ class LinuxHost:
         self.virtual_machines = LinuxVirtualMachines(run_directory, pki)
         self.units = LinuxUnits(run_directory)
         self.unit_runners = UnitRunners(self.units)
+        self.claims = LinuxClaims(run_directory)
+        self.routing = LinuxRouting()
+        self.names = LinuxNames()
+        self.remote_mounts = LinuxRemoteMounts()
+        self.daemons = LinuxDaemons(run_directory)
+        self.config_files = LinuxConfigFiles(state_directory or run_directory)
 
     async def __aenter__(self) -> Self:
         return self

@@ -1,0 +1,49 @@
+"""Shows how two versions of synchronised files differ."""
+
+import difflib
+import stat
+from collections.abc import Iterator, Mapping
+
+from clusterctl.render.table import clean
+from reconciler.config_sync.manifest import Entry, Manifest, differences, is_within
+
+MOST_LINES = 5000
+"""Comparing takes time by the square of the lines."""
+
+
+def diff_lines(
+    old: Manifest, new: Manifest, contents: Mapping[str, bytes], *, secrets: bool
+) -> Iterator[str]:
+    """Yield a line for each entry that differs, and below it how."""
+    private = {entry.path for entry in (*old.entries, *new.entries) if _is_private(entry)}
+    for before, after in differences(old.entries, new.entries):
+        entry = next(one for one in (after, before) if one is not None)
+        yield clean(f"{'changed' if before and after else 'added' if after else 'removed'} {entry}")
+        if before and after:
+            yield from (clean(f"  {line}") for line in _attributes(before, after))
+        one, other = (
+            contents[side.digest] if side and side.digest else b"" for side in (before, after)
+        )
+        if one != other and not secrets and is_within(entry.path, private):
+            yield "  not everybody may read it; --show-secrets shows the content"
+        elif one != other:
+            yield from (clean(f"  {line.expandtabs()}") for line in _content(one, other))
+
+
+def _is_private(entry: Entry) -> bool:
+    return not entry.mode & (stat.S_IXOTH if entry.kind == "directory" else stat.S_IROTH)
+
+
+def _attributes(before: Entry, after: Entry) -> Iterator[str]:
+    for form in ("{0.kind}", "owner {0.user}:{0.group}", "mode {0.mode:04o}"):
+        if not after.key and form.format(before) != form.format(after):
+            yield f"{form.format(before)} → {form.format(after)}"
+    if names := {name for name, _ in before.xattrs.items() ^ after.xattrs.items()}:
+        yield f"extended attributes: {', '.join(sorted(names))}"
+
+
+def _content(before: bytes, after: bytes) -> list[str]:
+    old, new = (content.decode(errors="replace").splitlines() for content in (before, after))
+    if b"\0" in before + after or old == new or max(len(old), len(new)) > MOST_LINES:
+        return [f"other content: {len(before)} → {len(after)} bytes"]
+    return list(difflib.unified_diff(old, new, lineterm=""))[2:]

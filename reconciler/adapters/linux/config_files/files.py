@@ -1,0 +1,96 @@
+"""Reads, writes and watches in threads, so that a slow disk never holds up the agent."""
+
+import asyncio
+import threading
+from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
+from typing import TypeVar
+
+from reconciler.adapters.linux.config_files import reading, writing
+from reconciler.config_sync.manifest import RestorePlan, Scan, Selection, is_within
+from reconciler.ports.driver import Permit
+from reconciler.ports.host import HostError
+
+_T = TypeVar("_T")
+DISK_S = 60.0
+QUIET_MS, LONGEST_BURST_MS, FIRST_WAKE_MS = 50, 500, 250
+POLL_S = 2.0
+
+
+class LinuxConfigFiles:
+    """Keeps copies of replaced files in `<state directory>/replaced/<resource>`."""
+
+    def __init__(self, state_directory: Path) -> None:
+        self._replaced = state_directory / "replaced"
+        self._threads = ThreadPoolExecutor(4, "config")
+        self._writing: dict[str, threading.Lock] = {}
+
+    async def scan(self, selections: tuple[Selection, ...]) -> Scan:
+        return await self._in_thread(lambda: reading.scan(selections))
+
+    async def restore(
+        self, resource: str, plan: RestorePlan, contents: Mapping[str, bytes], permit: Permit
+    ) -> str:
+        given_up, lock = threading.Event(), self._writing.setdefault(resource, threading.Lock())
+        # A thread cannot be cancelled, but it must rename nothing once nobody waits for it.
+        awaited = Permit(permit.epoch, lambda: not given_up.is_set() and permit.is_valid())
+
+        def work() -> str:
+            with lock:
+                return writing.restore(plan, contents, self._replaced / resource, awaited)
+
+        try:
+            return await self._in_thread(work)
+        finally:
+            given_up.set()
+
+    def watch(self, scan: Scan, wake: Callable[[], None]) -> Callable[[], None]:
+        loop, ended = asyncio.get_running_loop(), threading.Event()
+
+        def tell() -> None:
+            with suppress(RuntimeError):  # the loop is closed
+                loop.call_soon_threadsafe(wake)
+
+        arguments = (scan.selections, tuple(scan.directories), tell, ended)
+        threading.Thread(target=_watch, args=arguments, name="config watch").start()
+        return ended.set
+
+    async def _in_thread(self, work: Callable[[], _T]) -> _T:
+        try:
+            async with asyncio.timeout(DISK_S):
+                return await asyncio.get_running_loop().run_in_executor(self._threads, work)
+        except TimeoutError:
+            raise HostError(f"the files do not answer within {DISK_S:g} s") from None
+
+
+def _watch(
+    selections: tuple[Selection, ...],
+    directories: tuple[str, ...],
+    tell: Callable[[], None],
+    ended: threading.Event,
+) -> None:
+    import watchfiles
+
+    def concerns(_: object, path: str) -> bool:
+        return any(one.covers(path) or is_within(one.path, (path,)) for one in selections)
+
+    while not ended.is_set():
+        batches = watchfiles.watch(
+            *directories,
+            watch_filter=concerns,
+            debounce=LONGEST_BURST_MS,
+            step=QUIET_MS,
+            stop_event=ended,
+            rust_timeout=FIRST_WAKE_MS,
+            yield_on_timeout=True,
+            recursive=False,
+        )
+        try:
+            for number, changes in enumerate(batches):
+                if changes or not number:  # something may have changed before the watch began
+                    tell()
+        except (OSError, RuntimeError):  # a directory is gone, or the kernel has no watches left
+            tell()
+            ended.wait(POLL_S)

@@ -1,0 +1,194 @@
+"""Reads selected files, and leaves out those that are half-written or cannot be published."""
+
+import errno
+import fcntl
+import grp
+import os
+import pwd
+import signal
+import stat
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from reconciler.config_sync.manifest import (
+    FILE_BYTES,
+    KEYED_FILE_BYTES,
+    MOST_ENTRIES,
+    TOTAL_BYTES,
+    Entry,
+    Scan,
+    Selection,
+    digest_of,
+)
+from reconciler.config_sync.single_keys import read_keys
+from reconciler.ports.host import HostError
+from specs.scalars import format_size
+
+WRITER_PATIENCE_S = 10.0
+"""Some programs never close their file. It counts as complete after this time without a write."""
+DEEPEST = 32
+LOCAL_XATTRS = ("security.selinux", "security.ima", "security.evm", "trusted.overlay.")
+
+
+class _Unfinished(ValueError):
+    """The file is being written."""
+
+
+@contextmanager
+def opened(name: str | Path, parent: int | None = None, flags: int = 0) -> Iterator[int]:
+    """Open for reading. Inside a `parent`, a symbolic link is refused."""
+    flags |= os.O_RDONLY | os.O_NONBLOCK | (0 if parent is None else os.O_NOFOLLOW)
+    descriptor = os.open(name, flags, dir_fd=parent)
+    try:
+        yield descriptor
+    finally:
+        os.close(descriptor)
+
+
+def read_xattrs(descriptor: int) -> dict[str, str]:
+    """Return the extended attributes, without those that each server derives for itself."""
+    try:
+        names = [name for name in os.listxattr(descriptor) if not name.startswith(LOCAL_XATTRS)]
+    except OSError as error:
+        if error.errno != errno.ENOTSUP:
+            raise
+        return {}
+    if not all(name.isprintable() for name in names):
+        raise ValueError("the name of one of its extended attributes is not text")
+    return {name: os.getxattr(descriptor, name).hex() for name in sorted(names)}
+
+
+def read_content(descriptor: int, limit: int) -> bytes:
+    with os.fdopen(descriptor, "rb", closefd=False) as file:
+        content = file.read(min(os.fstat(descriptor).st_size, limit) + 1)
+    if len(content) > limit:
+        raise ValueError(f"it is larger than {format_size(limit)}")
+    return content
+
+
+def scan(selections: tuple[Selection, ...]) -> Scan:
+    """Read everything. Raises `HostError` as soon as it is more than the limits allow."""
+    reader = _Reader()
+    for selection in selections:
+        reader.read(selection)
+    return Scan(
+        selections,
+        tuple(reader.entries),
+        reader.contents,
+        reader.skipped,
+        reader.is_unfinished,
+        reader.directories,
+    )
+
+
+class _Reader:
+    """Collects one scan."""
+
+    def __init__(self) -> None:
+        self.entries: list[Entry] = []
+        self.contents: dict[str, bytes] = {}
+        self.skipped: dict[str, str] = {}
+        self.directories: dict[str, int] = {}
+        self.is_unfinished = False
+        self._bytes = 0
+        self._owner = cache(_owner)
+
+    def read(self, selection: Selection) -> None:
+        path = Path(selection.path)
+        try:
+            nearest = next(above for above in path.parents if above.is_dir())
+            self.directories[str(nearest)] = nearest.stat().st_ino
+            with opened(path.parent) as parent:
+                self._visit(selection, selection.path, parent)
+        except OSError as error:
+            self.skipped[selection.path] = str(error.strerror)
+
+    def _visit(self, selection: Selection, path: str, parent: int) -> None:
+        try:
+            self._read_any(selection, path, parent)
+        except OSError as error:
+            self.skipped[path] = str(error.strerror)
+            self.is_unfinished |= error.errno == errno.ENOENT and path != selection.path
+        except ValueError as error:
+            self.skipped[os.fsencode(path).decode(errors="replace")] = str(error)
+            self.is_unfinished |= isinstance(error, _Unfinished)
+        if len(self.entries) + len(self.skipped) > MOST_ENTRIES or self._bytes > TOTAL_BYTES:
+            most = f"{MOST_ENTRIES} files or {format_size(TOTAL_BYTES)}"
+            raise HostError(f"{selection.path} makes it more than {most}: exclude some")
+
+    def _read_any(self, selection: Selection, path: str, parent: int) -> None:
+        name = path.rpartition("/")[2]
+        if not name.isprintable() or path.count("/") > DEEPEST:
+            raise ValueError("its name is not printable text, or it lies too deep")
+        found = os.lstat(name, dir_fd=parent)
+        if stat.S_ISLNK(found.st_mode):
+            if path == selection.path:
+                raise HostError(f"{path} is a symbolic link: write {os.path.realpath(path)}")
+            digest = self._keep(os.fsencode(os.readlink(name, dir_fd=parent)))
+            self.entries.append(Entry(path=path, kind="link", digest=digest, **self._of(found)))
+        elif stat.S_ISDIR(found.st_mode):
+            with opened(name, parent, os.O_DIRECTORY) as descriptor:
+                self._read_directory(selection, path, descriptor)
+        elif stat.S_ISREG(found.st_mode):
+            with opened(name, parent) as descriptor:
+                self._read_file(selection, path, descriptor)
+
+    def _read_directory(self, selection: Selection, path: str, descriptor: int) -> None:
+        if selection.keys:
+            raise ValueError("it is a directory, which has no keys")
+        found, xattrs = os.fstat(descriptor), read_xattrs(descriptor)
+        with os.scandir(descriptor) as listing:
+            inside = sorted(f"{path}/{one.name}" for one in listing)
+        self.directories[path] = found.st_ino
+        self.entries.append(Entry(path=path, kind="directory", xattrs=xattrs, **self._of(found)))
+        for below in filter(selection.covers, inside):
+            self._visit(selection, below, descriptor)
+
+    def _read_file(self, selection: Selection, path: str, descriptor: int) -> None:
+        found = os.fstat(descriptor)
+        content = read_content(descriptor, KEYED_FILE_BYTES if selection.format else FILE_BYTES)
+        is_fresh = abs(time.time() - found.st_mtime) < WRITER_PATIENCE_S
+        is_open, after = is_fresh and _has_writer(descriptor), os.fstat(descriptor)
+        if is_open or (after.st_ctime_ns, after.st_size) != (found.st_ctime_ns, len(content)):
+            raise _Unfinished("it is still being written")
+        values = read_keys(content, selection.format, selection.keys) if selection.format else {}
+        for key, value in values.items():
+            digest, mode = self._keep(value), found.st_mode & stat.S_IROTH
+            self.entries.append(Entry(path=path, kind="key", key=key, digest=digest, mode=mode))
+        if not selection.keys:
+            more = {"xattrs": read_xattrs(descriptor), **self._of(found)}
+            self.entries.append(Entry(path=path, kind="file", digest=self._keep(content), **more))
+
+    def _keep(self, content: bytes) -> str:
+        digest = digest_of(content)
+        self.contents[digest] = content
+        self._bytes += len(content)
+        return digest
+
+    def _of(self, found: os.stat_result) -> dict[str, Any]:
+        return {"mode": stat.S_IMODE(found.st_mode), **self._owner(found.st_uid, found.st_gid)}
+
+
+def _owner(uid: int, gid: int) -> dict[str, str]:
+    names = {"user": str(uid), "group": str(gid)}
+    with suppress(KeyError):
+        names["user"] = pwd.getpwuid(uid).pw_name
+    with suppress(KeyError):
+        names["group"] = grp.getgrgid(gid).gr_name
+    return names
+
+
+def _has_writer(descriptor: int) -> bool:
+    """Return whether a program has the file open for writing: then the kernel grants no lease."""
+    try:
+        # A writer that comes during the lease would send us SIGIO, which ends a process.
+        fcntl.fcntl(descriptor, fcntl.F_SETSIG, signal.SIGURG)
+        fcntl.fcntl(descriptor, fcntl.F_SETLEASE, fcntl.F_RDLCK)
+        fcntl.fcntl(descriptor, fcntl.F_SETLEASE, fcntl.F_UNLCK)
+    except OSError as error:
+        return error.errno == errno.EAGAIN
+    return False

@@ -1,0 +1,111 @@
+"""NFS, CIFS and FUSE mounts (`ports.remote_mounts.RemoteMounts`), touched only by children."""
+
+import asyncio
+import errno
+import os
+import sys
+from collections.abc import Sequence
+from pathlib import Path
+
+from reconciler.adapters.linux import mount_table
+from reconciler.adapters.linux.command import failed, run
+from reconciler.ports.host import HostError
+from reconciler.ports.remote_mounts import MountAnswer
+from specs.program import DEFAULT_PATH
+
+LOOK_S = 10.0
+_ENVIRONMENT = {
+    "PATH": DEFAULT_PATH,
+    "LC_ALL": "C",
+    "PYTHONPATH": str(Path(__file__).resolve().parents[3]),
+}
+_DEAD = (os.strerror(errno.ENOTCONN), os.strerror(errno.ESTALE))
+_UMOUNT = ("umount", "--no-canonicalize", "--internal-only")
+"""Without these options, umount asks the server that may be gone."""
+
+
+class LinuxRemoteMounts:
+    """`_asking` has one question for each directory, so that those that hang do not pile up."""
+
+    def __init__(self) -> None:
+        self._asking: dict[str, asyncio.Task[tuple[int, str]]] = {}
+        self._ending: set[asyncio.Task[tuple[int, str]]] = set()
+
+    def mounted(self, directory: str) -> str | None:
+        try:
+            return mount_table.at(directory)
+        except OSError as error:
+            raise HostError(f"the mount table cannot be read: {error.strerror}") from error
+
+    async def make_mount_point(self, directory: str) -> None:
+        for command in (("mkdir", "-p", "-m", "755"), ("realpath",)):
+            code, output = await run([*command, directory], LOOK_S, _ENVIRONMENT, limit=4096)
+            if code:
+                raise failed(f"{directory} cannot be made", output)
+        if output != directory:  # the mount table would have it under the other name
+            raise HostError(f"{directory} leads through a symbolic link: write {output}")
+
+    async def ask(self, directory: str, timeout_s: float) -> tuple[MountAnswer, str]:
+        asking = self._asking.get(directory)
+        if asking is None or asking.done():
+            asking = self._asking[directory] = self._begin(("stat", "-f", "-c", "%T", directory))
+        await asyncio.wait([asking], timeout=timeout_s)
+        if not asking.done() or asking.cancelled():
+            return MountAnswer.HANGS, f"{directory} does not answer within {timeout_s:g} s"
+        code, output = asking.result()
+        if not code:
+            return MountAnswer.WORKS, f"{directory} answers"
+        answer = MountAnswer.DEAD if output.endswith(_DEAD) else MountAnswer.FAILS
+        return answer, f"{directory}: {output.rpartition(': ')[2]}"
+
+    async def unmount(self, directory: str, limit_s: float, *, lazy: bool) -> str:
+        if (asking := self._asking.pop(directory, None)) is not None:
+            asking.cancel()
+        if self.mounted(directory) is None:
+            return ""
+        problem = await self._unmount_in_order(directory, limit_s * 0.8)
+        if problem and not lazy:
+            raise HostError(f"{directory} cannot be unmounted: {problem}")
+        for option in ("--force", "--lazy"):
+            if self.mounted(directory) is not None:
+                await self._step((*_UMOUNT, option, directory), limit_s * 0.1)
+        if self.mounted(directory) is not None:
+            raise HostError(f"{directory} is still mounted: {problem or 'it has several mounts'}")
+        return problem
+
+    async def _unmount_in_order(self, directory: str, limit_s: float) -> str:
+        """Return why the directory could not be unmounted with all its data written, or ""."""
+        clock = asyncio.get_running_loop().time
+        deadline = clock() + limit_s
+        result = await self._flush_and_unmount(directory, limit_s * 0.4)
+        if result and self.mounted(directory) is not None:
+            grace = f"{limit_s * 0.15:.3f}"
+            ender = (sys.executable, "-m", f"{__package__}.mount_users", directory, grace)
+            await self._step(ender, (deadline - clock()) * 0.7)
+            result = await self._flush_and_unmount(directory, deadline - clock())
+        return result
+
+    async def _flush_and_unmount(self, directory: str, limit_s: float) -> str:
+        # The kernel takes a mount out of the table before it writes back, so flush first. A dead
+        # mount fails at once, and can write nothing later.
+        if await self._step(("sync", "--file-system", directory), limit_s * 0.7) is None:
+            return "its server does not answer"
+        ended = await self._step((*_UMOUNT, directory), limit_s * 0.3)
+        if ended is None:
+            return "umount does not end"
+        return ended[1] if ended[0] and self.mounted(directory) is not None else ""
+
+    async def _step(self, command: Sequence[str], limit_s: float) -> tuple[int, str] | None:
+        """Run a command. At the deadline, kill it and return None without waiting for its end."""
+        running = self._begin(command)
+        try:
+            await asyncio.wait([running], timeout=limit_s)
+            return running.result() if running.done() else None
+        finally:
+            running.cancel()
+
+    def _begin(self, command: Sequence[str]) -> asyncio.Task[tuple[int, str]]:
+        running = asyncio.create_task(run(command, 86400.0, _ENVIRONMENT))
+        self._ending.add(running)
+        running.add_done_callback(self._ending.discard)
+        return running

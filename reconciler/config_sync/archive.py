@@ -1,0 +1,261 @@
+"""The versions of one `config-sync` resource in the store.
+
+Contents and manifests are blobs, named by their digests. The head lists the versions, so a version
+of any size appears in one step. Every transaction compares the head, and a publisher's also the
+ownership of its group. A blob that no version needs is listed as `loose` until it is deleted, so an
+interrupted publication leaks nothing.
+"""
+
+import asyncio
+import secrets
+import zlib
+from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TypeVar
+
+from pydantic import BaseModel, ConfigDict, ValidationError
+
+from reconciler.config_sync.manifest import FILE_BYTES, Manifest, differences, digest_of
+from reconciler.decide.keys import Keys
+from reconciler.decide.records import Ownership, Record, Release
+from reconciler.ports.store import Delete, Put, Store, Transaction, Unchanged, WatchBatch
+
+HISTORY_BYTES = 8 << 20
+"""Old versions are dropped early once later ones have added this much."""
+BATCH_BYTES, BATCH_KEYS = 256 << 10, 100
+NAMED_CHANGES = 3
+CALL_S = 5.0
+
+_R = TypeVar("_R", bound=Record)
+
+
+class ArchiveError(Exception):
+    """A version cannot be read or published. The message is one sentence."""
+
+
+class Overtaken(ArchiveError):
+    """The head or the ownership has changed since it was read. Nothing was published."""
+
+
+class Version(BaseModel):
+    """One line of the history. `author` is a server, or the person who `restored` an older version.
+    `changed` names the first of its `changes`."""
+
+    model_config = ConfigDict(frozen=True, defer_build=True)
+
+    number: int
+    manifest: str
+    wall: float
+    author: str
+    epoch: int = 0
+    restored: int = 0
+    added_bytes: int = 0
+    changes: int = 0
+    changed: tuple[str, ...] = ()
+
+
+class Head(Record):
+    """config/<resource>/head: the versions, oldest first. `pending` means that a person has chosen
+    the newest one, and that no owner has written it to its files yet."""
+
+    model_config = ConfigDict(defer_build=True)
+
+    versions: tuple[Version, ...] = ()
+    pending: bool = False
+    loose: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Publisher:
+    """A server that believes to own the group at this epoch."""
+
+    server: str
+    group: str
+    epoch: int
+
+
+class ConfigArchive:
+    """One reader and writer, for one task at a time. Call `refresh` first: everything else works on
+    the `head` that it has read. Methods raise `StoreError` or `ArchiveError`."""
+
+    def __init__(self, store: Store, keys: Keys, resource: str) -> None:
+        self._store, self._keys, self._resource = store, keys, resource
+        self._key = keys.config_head(resource)
+        self._revision = 0
+        self._digests: dict[str, frozenset[str]] = {}
+        self.head = Head()
+
+    async def refresh(self) -> None:
+        self._revision, head = await self._record(self._key, Head)
+        self.head = head or Head()
+
+    def changes(self) -> AsyncIterator[WatchBatch]:
+        return self._store.watch(self._key)
+
+    async def check_access(self) -> None:
+        """Raise `Denied` unless this server may publish. The transaction can never succeed."""
+        impossible = (Unchanged(self._key, 0), Unchanged(self._key, 1))
+        await self._store.commit(Transaction(impossible, (Delete(self._blob("none")),)))
+
+    async def manifest(self, version: Version) -> Manifest:
+        found = _parsed(await self._content(version.manifest), Manifest, f"v{version.number}")
+        self._digests[version.manifest] = found.digests | {version.manifest}
+        return found
+
+    async def newest(self) -> Manifest:
+        """Return the newest version, or one that covers nothing."""
+        return await self.manifest(self.head.versions[-1]) if self.head.versions else Manifest()
+
+    async def contents(self, digests: Iterable[str]) -> dict[str, bytes]:
+        wanted, found = sorted(set(digests) - {""}), []
+        for start in range(0, len(wanted), 32):
+            found += await asyncio.gather(*map(self._content, wanted[start : start + 32]))
+        return dict(zip(wanted, found, strict=True))
+
+    async def stored(self) -> frozenset[str]:
+        """Return the digests of all blobs that a version needs."""
+        self._digests = {
+            version.manifest: await self._needed_by(version) for version in self.head.versions
+        }
+        return frozenset().union(*self._digests.values())
+
+    async def publish(
+        self, who: Publisher, new: Manifest, contents: Mapping[str, bytes], wall: float, keep: int
+    ) -> Version:
+        """Add a version, and keep at most `keep`. `contents` has at least what the store lacks."""
+        text = new.model_dump_json(exclude_defaults=True).encode()
+        if len(text) > FILE_BYTES:
+            raise ArchiveError("the names and extended attributes take more than 1MiB")
+        guards, stored, name = await self._ownership(who), await self.stored(), digest_of(text)
+        needed, contents = new.digests | {name}, {**contents, name: text}
+        puts = await asyncio.to_thread(
+            lambda: [
+                Put(self._blob(d), zlib.compress(contents[d])) for d in sorted(needed - stored)
+            ]
+        )
+        version = (await self._next(new, name, who.server, wall)).model_copy(
+            update={"epoch": who.epoch, "added_bytes": sum(len(put.value) for put in puts)}
+        )
+        *early, last = _batches(puts)
+        for batch in early:
+            await self._commit(guards, batch, loose=_sorted({*self.head.loose, *needed} - stored))
+        versions = _retained((*self.head.versions, version), keep)
+        needed = needed.union(*(self._digests[old.manifest] for old in versions[:-1]))
+        loose = _sorted({*self.head.loose, *stored} - needed)
+        await self._commit(guards, last, versions=versions, loose=loose)
+        return version
+
+    async def sweep(self) -> None:
+        """Delete the blobs that no version needs."""
+        while loose := self.head.loose:
+            batch = [Delete(self._blob(digest)) for digest in loose[:BATCH_KEYS]]
+            await self._commit((), batch, loose=loose[BATCH_KEYS:])
+
+    async def choose(self, old: Version, person: str, wall: float) -> Version:
+        """Make an older version the newest again. The owner then writes it to its files."""
+        version = await self._next(await self.manifest(old), old.manifest, person, wall)
+        version = version.model_copy(update={"restored": old.number})
+        await self._commit((), (), versions=(*self.head.versions, version), pending=True)
+        return version
+
+    async def confirm(self, who: Publisher) -> None:
+        """Record that the files are those of the chosen version."""
+        await self._commit(await self._ownership(who), (), pending=False)
+
+    async def forget(self) -> None:
+        """Delete all versions."""
+        everything = (Delete(self._key), Delete(self._blob(""), prefix=True))
+        await self._store.commit(Transaction((), everything), timeout_s=CALL_S)
+
+    async def _needed_by(self, version: Version) -> frozenset[str]:
+        if version.manifest not in self._digests:
+            try:
+                await self.manifest(version)
+            except ArchiveError:
+                return frozenset()  # a damaged old version must not stop the new ones
+        return self._digests[version.manifest]
+
+    async def _next(self, new: Manifest, name: str, author: str, wall: float) -> Version:
+        try:
+            pairs = differences((await self.newest()).entries, new.entries)
+        except ArchiveError:
+            pairs = []  # going back is the way out of a damaged version
+        return Version(
+            number=self.head.versions[-1].number + 1 if self.head.versions else 1,
+            manifest=name,
+            wall=wall,
+            author=author,
+            changes=len(pairs),
+            changed=tuple(str(old or now)[-200:] for old, now in pairs[:NAMED_CHANGES]),
+        )
+
+    async def _ownership(self, who: Publisher) -> tuple[Unchanged, ...]:
+        """Return what must not change for the publisher to be the owner still."""
+        group, release = self._keys.group(who.group), self._keys.release(who.group)
+        (owned_at, owned), (released_at, released) = await asyncio.gather(
+            self._record(group, Ownership), self._record(release, Release)
+        )
+        is_owner = owned is not None and (owned.owner, owned.epoch) == (who.server, who.epoch)
+        if not is_owner or (released is not None and released.epoch >= who.epoch):
+            raise ArchiveError(f"epoch {who.epoch} of group {who.group} is over")
+        return (Unchanged(group, owned_at), Unchanged(release, released_at))
+
+    async def _commit(
+        self, guards: Sequence[Unchanged], blobs: Sequence[Put | Delete], **changes: object
+    ) -> None:
+        head = self.head.model_copy(update={**changes, "nonce": secrets.token_hex(8)})
+        compares = (*guards, Unchanged(self._key, self._revision))
+        # Not hedged: several copies of large values would delay the writes of a failover.
+        transaction = Transaction(compares, (*blobs, Put(self._key, head.to_bytes())))
+        result = await self._store.commit(transaction, timeout_s=CALL_S)
+        if not result.succeeded:
+            raise Overtaken(f"somebody else changed {self._resource} at the same time")
+        self.head, self._revision = head, result.revision
+
+    async def _record(self, key: str, model: type[_R]) -> tuple[int, _R | None]:
+        found = await self._store.get(key, timeout_s=CALL_S)
+        return (found.mod_revision, _parsed(found.value, model, key)) if found else (0, None)
+
+    async def _content(self, digest: str) -> bytes:
+        found = await self._store.get(self._blob(digest), timeout_s=CALL_S)
+        try:
+            content = zlib.decompressobj().decompress(found.value if found else b"", FILE_BYTES)
+        except zlib.error:
+            content = b""
+        if digest_of(content) != digest:
+            raise ArchiveError(f"{self._blob(digest)} is missing or damaged in the store")
+        return content
+
+    def _blob(self, digest: str) -> str:
+        return self._keys.config_blob(self._resource, digest)
+
+
+def _parsed(value: bytes, model: type[_R], what: str) -> _R:
+    try:
+        return model.from_bytes(value)
+    except ValidationError:
+        raise ArchiveError(f"{what} is damaged, or was written by a newer version") from None
+
+
+def _sorted(digests: Iterable[str]) -> tuple[str, ...]:
+    return tuple(sorted(digests))
+
+
+def _batches(puts: Iterable[Put]) -> Iterator[list[Put]]:
+    """Yield at least one list, each small enough for a transaction."""
+    batch: list[Put] = []
+    size = 0
+    for put in puts:
+        if batch and (len(batch) == BATCH_KEYS or size + len(put.value) > BATCH_BYTES):
+            yield batch
+            batch, size = [], 0
+        batch.append(put)
+        size += len(put.value)
+    yield batch
+
+
+def _retained(versions: tuple[Version, ...], keep: int) -> tuple[Version, ...]:
+    versions = versions[-keep:]
+    while sum(version.added_bytes for version in versions[1:]) > HISTORY_BYTES:
+        versions = versions[1:]
+    return versions

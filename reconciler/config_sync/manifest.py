@@ -1,0 +1,165 @@
+"""One version of synchronised files, and what follows from comparing two. Pure."""
+
+import hashlib
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
+from typing import Literal
+
+from pydantic import BaseModel, ConfigDict, Field
+
+from reconciler.decide.records.base import Record
+
+MOST_ENTRIES = 1000
+FILE_BYTES = 1 << 20
+KEYED_FILE_BYTES = 128 << 10
+TOTAL_BYTES = 4 << 20
+STAGED_PREFIX = ".clusterctl-staged-"
+NEVER = (f"{STAGED_PREFIX}*", "*~", ".*.sw?", ".#*", "*.dpkg-new", "*.dpkg-tmp")
+"""Names of files that only exist while another one is written."""
+
+Format = Literal["ini", "yaml", "json"]
+
+
+class Selection(BaseModel):
+    """A file, a folder without what `exclude` matches, or only the `keys` of a file."""
+
+    model_config = ConfigDict(frozen=True, defer_build=True)
+
+    path: str
+    exclude: tuple[str, ...] = ()
+    keys: tuple[str, ...] = ()
+    format: Format | None = None
+
+    def covers(self, path: str, key: str = "") -> bool:
+        if key or self.keys or path == self.path:
+            return path == self.path and key in (self.keys or ("",))
+        if not path.startswith(f"{self.path}/"):
+            return False
+        parts = path[len(self.path) + 1 :].split("/")
+        names = {*parts, *("/".join(parts[: end + 1]) for end in range(len(parts)))}
+        excluded = (fnmatchcase(name, form) for name in names for form in (*NEVER, *self.exclude))
+        return names.isdisjoint(("", ".", "..")) and not any(excluded)
+
+
+class Entry(BaseModel):
+    """A file, directory, symbolic link, or one key of a file.
+
+    `digest` names its content; that of a link is its target. `user` and `group` are names, since
+    numbers may differ between servers. The values of `xattrs` are hexadecimal. The `mode` of a key
+    only says whether everybody may read it.
+    """
+
+    model_config = ConfigDict(frozen=True, defer_build=True)
+
+    path: str
+    kind: Literal["file", "directory", "link", "key"]
+    key: str = ""
+    digest: str = ""
+    mode: int = 0
+    user: str = ""
+    group: str = ""
+    xattrs: dict[str, str] = Field(default_factory=dict)
+
+    @property
+    def where(self) -> tuple[str, str]:
+        return (self.path, self.key)
+
+    def __str__(self) -> str:
+        return f"{self.path} [{self.key}]" if self.key else self.path
+
+
+class Manifest(Record):
+    """One version. What `selections` cover and `entries` lack did not exist, unless it is at or
+    below a path that is `unknown`."""
+
+    model_config = ConfigDict(defer_build=True)
+
+    selections: tuple[Selection, ...] = ()
+    entries: tuple[Entry, ...] = ()
+    unknown: tuple[str, ...] = ()
+
+    @property
+    def digests(self) -> frozenset[str]:
+        return frozenset(entry.digest for entry in self.entries if entry.digest)
+
+
+@dataclass(frozen=True, slots=True)
+class Scan:
+    """What a server has now. `contents` are by digest. `skipped` says for each path that cannot be
+    published why; `is_unfinished` means that one of them is still being written. `directories` are
+    those to watch, with their inodes."""
+
+    selections: tuple[Selection, ...]
+    entries: tuple[Entry, ...] = ()
+    contents: Mapping[str, bytes] = field(default_factory=dict, repr=False)
+    skipped: Mapping[str, str] = field(default_factory=dict)
+    is_unfinished: bool = False
+    directories: Mapping[str, int] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class RestorePlan:
+    """What to write and remove. The paths in `save` hold something that no version has."""
+
+    selections: tuple[Selection, ...]
+    write: tuple[Entry, ...]
+    remove: tuple[Entry, ...]
+    save: tuple[str, ...]
+
+
+def digest_of(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()
+
+
+def is_within(path: str, others: Iterable[str]) -> bool:
+    return any(path == other or path.startswith(f"{other}/") for other in others)
+
+
+def next_manifest(scan: Scan, previous: Manifest) -> Manifest:
+    """Return the version to publish. What had to be skipped stays as it was published before."""
+    kept = [
+        entry
+        for entry in previous.entries
+        if is_within(entry.path, scan.skipped) and _is_covered(entry, scan.selections)
+    ]
+    return Manifest(
+        selections=scan.selections,
+        entries=tuple(sorted((*scan.entries, *kept), key=lambda entry: entry.where)),
+        unknown=tuple(sorted(set(scan.skipped) - {entry.path for entry in kept})),
+    )
+
+
+def plan_restore(scan: Scan, version: Manifest, known: frozenset[str]) -> RestorePlan:
+    """Return what makes a server equal to a version, as far as it and today's spec cover a path.
+
+    `known` are the digests that the store has.
+    """
+    write, remove, save = [], [], set()
+    for here, wanted in differences(scan.entries, version.entries):
+        if wanted is not None and _is_covered(wanted, scan.selections):
+            write.append(wanted)
+            if wanted.path in scan.skipped:
+                save.add(wanted.path)
+        elif here and _is_covered(here, version.selections):
+            if is_within(here.path, version.unknown):
+                continue
+            remove.append(here)
+        else:
+            continue
+        if here is not None and here.digest and here.digest not in known:
+            save.add(here.path)
+    return RestorePlan(scan.selections, tuple(write), tuple(remove), tuple(sorted(save)))
+
+
+def differences(
+    old: Iterable[Entry], new: Iterable[Entry]
+) -> list[tuple[Entry | None, Entry | None]]:
+    """Return (old, new) for everything that differs, a directory before what is in it."""
+    before, after = ({entry.where: entry for entry in entries} for entries in (old, new))
+    pairs = ((before.get(where), after.get(where)) for where in sorted({*before, *after}))
+    return [(one, other) for one, other in pairs if one != other]
+
+
+def _is_covered(entry: Entry, selections: Iterable[Selection]) -> bool:
+    return any(selection.covers(*entry.where) for selection in selections)

@@ -1,0 +1,45 @@
+"""Events: routes, names, remote mounts, spools and synchronised files."""
+
+from reconciler.events.entry import EventType, info, warning
+
+EVENTS: tuple[EventType, ...] = (
+    warning(
+        "route_not_withdrawn",
+        "resource reason",
+        "A routed address is gone from this server, but its daemon did not confirm the withdrawal.",
+        "Look at the routing daemon: routers may send clients here until its session ends.",
+    ),
+    warning(
+        "name_not_updated",
+        "resource reason",
+        "The records of a name are not as they should be.",
+        "Read the reason. While the resource runs, the update is tried again.",
+    ),
+    info("name_corrected", "resource reason", "The records of a name were put right."),
+    warning(
+        "mount_detached",
+        "resource reason",
+        "A remote file system could not be unmounted in order, and was forced off or detached.",
+        "Check the files that were written last: their writes may be lost, or arrive late.",
+    ),
+    warning(
+        "spool_not_synchronous",
+        "resource directory",
+        "The file system of a spool refuses `chattr +S`, so a crash may lose the newest jobs.",
+        "Install e2fsprogs, or mount the disk with the option `sync`.",
+    ),
+    info("config_published", "resource version changes", "Changed files are in the store."),
+    info("config_restored", "resource version changes", "Files were made those of a version."),
+    warning(
+        "config_replaced",
+        "resource directory",
+        "A restore replaced or removed files whose content no version has.",
+        "Their copies are in the directory on this server. Copy back what is needed.",
+    ),
+    warning(
+        "config_not_published",
+        "resource reason",
+        "The store lacks a change, so another server would start without it.",
+        "Read the reason. `clusterctl config history` shows what the store has.",
+    ),
+)

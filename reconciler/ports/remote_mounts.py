@@ -1,0 +1,41 @@
+"""Mounts whose server may stop answering at any time: NFS, CIFS and FUSE.
+
+The agent never touches such a directory itself. Each call does that in a child with a deadline, and
+raises `HostError`.
+"""
+
+from enum import StrEnum
+from typing import Protocol
+
+
+class MountAnswer(StrEnum):
+    """What a file system did when it was asked. DEAD means that only a new mount helps."""
+
+    WORKS = "works"
+    HANGS = "hangs"
+    DEAD = "dead"
+    FAILS = "fails"
+
+
+class RemoteMounts(Protocol):
+    """The mount itself is made by a runner, which keeps the program of a FUSE file system."""
+
+    def mounted(self, directory: str) -> str | None:
+        """Return what the mount table has on the directory, or None."""
+        ...
+
+    async def make_mount_point(self, directory: str) -> None:
+        """Create the directory. One that leads through a symbolic link is refused."""
+        ...
+
+    async def ask(self, directory: str, timeout_s: float) -> tuple[MountAnswer, str]:
+        """Ask the file system for its free space. Return how that went, and a sentence."""
+        ...
+
+    async def unmount(self, directory: str, limit_s: float, *, lazy: bool) -> str:
+        """Write everything back, end the programs that use the directory, and unmount it.
+
+        If that fails and `lazy` allows it, the mount is forced off or detached, and the reason is
+        returned. Otherwise the result is "".
+        """
+        ...

@@ -1,0 +1,71 @@
+"""Parts of `readiness` and of field checks that several types share."""
+
+import posixpath
+from collections.abc import Iterable
+from typing import Annotated
+
+from pydantic import AfterValidator, Field
+
+from reconciler.decide.records.readiness import Lack, LackCode
+from reconciler.ports.driver import ResourceError
+from reconciler.ports.inventory import StartCheck
+from reconciler.secret_source import SecretSource, SecretUnavailable
+
+
+def _one_line(text: str) -> str:
+    if not text.isprintable():
+        raise ValueError("must be one line without control characters")
+    return text
+
+
+def _own_path(text: str) -> str:
+    if not text.startswith("/"):
+        raise ValueError(f"{text!r} is not an absolute path")
+    path = posixpath.normpath("/" + text.lstrip("/"))
+    if path == "/":
+        raise ValueError("the root directory cannot belong to a resource")
+    return path
+
+
+Line = Annotated[str, Field(max_length=1024), AfterValidator(_one_line)]
+OwnPath = Annotated[Line, AfterValidator(_own_path)]
+
+
+def lacking(sentence: object) -> StartCheck:
+    """Return a lack that has no code of its own."""
+    return StartCheck((Lack(code=LackCode.OTHER, name=str(sentence)),))
+
+
+def check_secrets(sources: Iterable[SecretSource]) -> StartCheck:
+    """Return a lack for each secret that cannot be read here."""
+    found = StartCheck()
+    for source in sources:
+        found += StartCheck(looked=(str(source.file),) if source.file else ())
+        try:
+            source.read()
+        except SecretUnavailable as error:
+            found += lacking(error)
+    return found
+
+
+def read_secret(source: SecretSource) -> str:
+    """Return a secret for a start. Raises `ResourceError`."""
+    try:
+        return source.read()
+    except SecretUnavailable as error:
+        raise ResourceError(str(error), retry=False) from None
+
+
+def require_unique(names: Iterable[str], what: str) -> None:
+    """Raise `ValueError` if two names differ at most in case."""
+    seen = set()
+    for name in names:
+        if name.lower() in seen:
+            raise ValueError(f"{what} {name!r} is listed twice")
+        seen.add(name.lower())
+
+
+def refuse_newer(running: int | None, epoch: int) -> None:
+    """Raise `ResourceError` if a start comes after that of a later epoch."""
+    if running is not None and running > epoch:
+        raise ResourceError(f"it runs at the newer epoch {running} already", retry=False)

@@ -1,0 +1,226 @@
+"""The base of types that run a daemon of their own, with its state on the group's disk.
+
+The daemon is held by a runner, so the dead-man and the freeze reach it like any other program. Its
+configuration is made from the spec at each start, under /run.
+"""
+
+import hashlib
+import json
+from abc import abstractmethod
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Annotated, ClassVar
+
+from pydantic import AfterValidator, Field
+
+from reconciler.decide.records.readiness import LackCode
+from reconciler.plugin import Place, ResourceType, Site, StartLevel
+from reconciler.ports.driver import Observation, Permit, PermitExpired, ResourceError, ResourceState
+from reconciler.ports.host import Host, HostError, RunnerState, RunnerView, StopPlan, Workload
+from reconciler.ports.inventory import Need, StartCheck
+from reconciler.ports.probes import Sample
+from reconciler.resources._checks import OwnPath, refuse_newer
+from reconciler.resources._program import ended, last_words
+from specs.declaration import resource_field
+from specs.program import DEFAULT_PATH
+from specs.resource import Use
+from specs.scalars import Address, Port
+
+TOOL_S = 20.0
+CONNECT_EVERY_S = 0.02
+LONGEST_STATE_DIRECTORY = 70
+"""Daemons put sockets below it, and the path of a socket has at most 107 bytes."""
+
+
+def _plain_path(text: str) -> str:
+    if not all(letter.isascii() and (letter.isalnum() or letter in "/._-+") for letter in text):
+        raise ValueError("may contain only letters, digits and / . _ - +")
+    if len(text) > LONGEST_STATE_DIRECTORY:
+        raise ValueError(f"may have at most {LONGEST_STATE_DIRECTORY} characters")
+    return text
+
+
+class Daemon(ResourceType):
+    """A daemon that listens on addresses of its group."""
+
+    level: ClassVar[StartLevel] = StartLevel.SHARE
+    programs: ClassVar[tuple[str, ...]]
+    """The daemon, and then its tools."""
+
+    listen: Annotated[tuple[Address, ...], Field(min_length=1, max_length=16)] = resource_field(
+        "Addresses of the group that it serves on.", example=["10.77.2.120"]
+    )
+    port: Port = resource_field("TCP port that it serves on.", example=445)
+    state_directory: Annotated[OwnPath, AfterValidator(_plain_path)] = resource_field(
+        "Directory on the group's disk for everything that must survive a failover. It is created "
+        "if it is missing.",
+        example="/var/lib/office/state",
+    )
+
+    @abstractmethod
+    def _files(self, run: str, name: str) -> Mapping[str, str]:
+        """Return the configuration, by the names of its files in the directory `run`."""
+
+    @abstractmethod
+    def _command(self, run: str) -> tuple[str, ...]:
+        """Return the command that runs the daemon in the foreground."""
+
+    @abstractmethod
+    async def _set_up(self, place: Place, run: str) -> None:
+        """Check the configuration before it is written, and make the directories that it names."""
+
+    @abstractmethod
+    async def _configure(self, place: Place, run: str, permit: Permit, *, is_new: bool) -> None:
+        """Make the running daemon follow the spec. `is_new` means that it has just started."""
+
+    @abstractmethod
+    async def _ask(self, host: Host, name: str, timeout_s: float) -> Sample:
+        """Ask the running daemon as a client would."""
+
+    async def _close(self, place: Place, run: str) -> None:
+        """Let clients go before the daemon is ended. Raises nothing."""
+
+    @property
+    def has_main_process(self) -> bool:
+        return True
+
+    def uses(self) -> tuple[Use, ...]:
+        ports = (
+            Use("listen", f"port {self.port} of {address}", below=(number,))
+            for number, address in enumerate(self.listen)
+        )
+        return (Use("stateDirectory", self.state_directory), *ports)
+
+    def data_directories(self) -> tuple[Use, ...]:
+        return (Use("stateDirectory", self.state_directory),)
+
+    async def observe(self, place: Place) -> Observation:
+        view = await place.host.runners.observe(place.name)
+        if view.state is RunnerState.ABSENT:
+            return Observation(ResourceState.INACTIVE)
+        if view.state is not RunnerState.RUNNING:
+            return Observation(ResourceState.FAILED, self._how_it_ended(view), view.epoch)
+        if difference := await self._difference(place):
+            return Observation(ResourceState.PARTIAL, difference, view.epoch)
+        return Observation(ResourceState.ACTIVE, "", view.epoch, {"pid": str(view.pid)})
+
+    async def prepare(self, place: Place) -> None:
+        await place.host.runners.prepare()
+
+    async def readiness(self, place: Place) -> StartCheck:
+        needs = [Need(LackCode.PROGRAM, self.programs[0], compared=True)]
+        needs += [Need(LackCode.PROGRAM, name) for name in self.programs[1:]]
+        if (await place.host.runners.observe(place.name)).state is RunnerState.ABSENT:
+            needs += self._ports()
+        return await place.look_for(*needs)
+
+    async def activate(self, place: Place, permit: Permit) -> None:
+        host, run = place.host, place.host.daemons.directory(place.name)
+        view = await host.runners.observe(place.name)
+        refuse_newer(view.epoch, permit.epoch)
+        is_new = (view.state, view.epoch) != (RunnerState.RUNNING, permit.epoch)
+        if not is_new and not await self._difference(place):
+            return
+        permit.check()
+        if is_new:
+            await self.deactivate(place, permit.epoch)
+            await self._require_place(place)
+            await host.daemons.remove(run)
+        await host.daemons.make_directory(run, 0o755)
+        await self._set_up(place, run)
+        for name, text in self._files(run, place.name).items():
+            await host.daemons.write(f"{run}/{name}", text, 0o644)
+        try:
+            if is_new:
+                workload = Workload(self._command(run), {"PATH": DEFAULT_PATH})
+                await host.runners.start(place.name, workload, permit)
+            await self._until_it_listens(place)
+            await self._configure(place, run, permit, is_new=is_new)
+        except PermitExpired:
+            if is_new:
+                await host.runners.stop(place.name, permit.epoch, StopPlan(grace_s=0.0))
+            raise
+        await host.daemons.write(f"{run}/applied", self._digest)
+
+    async def deactivate(self, place: Place, epoch: int) -> None:
+        view = await place.host.runners.observe(place.name)
+        if view.epoch is None or view.epoch > epoch:
+            return
+        if view.state is RunnerState.RUNNING:
+            await self._close(place, place.host.daemons.directory(place.name))
+        await place.host.runners.stop(place.name, epoch, StopPlan(grace_s=self.stop_timeout * 0.4))
+
+    async def changed(self, place: Place) -> None:
+        await place.host.runners.changed(place.name)
+
+    async def health(self, site: Site, name: str, timeout_s: float) -> Sample:
+        state = (await site.host.runners.observe(name)).state
+        found = Sample(False, f"{self.programs[0]} does not run")
+        if state is RunnerState.RUNNING:
+            # The monitor's own time-out must come first: it is a failure, a tool's is unknown.
+            found = await self._ask(site.host, name, timeout_s + 1.0)
+        return replace(found, changed=lambda: site.host.runners.changed(name, state))
+
+    async def _difference(self, place: Place) -> str:
+        """Say how the configuration of the running daemon differs from the spec, or return ""."""
+        daemons, run = place.host.daemons, place.host.daemons.directory(place.name)
+        if await daemons.read(f"{run}/applied") != self._digest:
+            return f"{self.programs[0]} is not configured completely"
+        for name, text in self._files(run, place.name).items():
+            if await daemons.read(f"{run}/{name}") != text:
+                return f"{run}/{name} was changed by hand"
+        return ""
+
+    async def _require_place(self, place: Place) -> None:
+        """Refuse a start at which another program, or another machine, would answer instead."""
+        held = {one.address for one in await place.host.network.addresses()}
+        if missing := [address for address in self.listen if address not in held]:
+            raise ResourceError(
+                f"{missing[0]} is not an address of {place.server}: give the group a floating-ip "
+                "or virtual-ip for it"
+            )
+        if taken := (await place.look_for(*self._ports())).lacks:
+            text = f"another program listens on {taken[0].name}"
+            raise ResourceError(f"{text}: is it the system's {self.programs[0]}?", retry=False)
+
+    async def _until_it_listens(self, place: Place) -> None:
+        while not await place.host.network.accepts(self.listen[0], self.port, timeout_s=1.0):
+            view = await place.host.runners.observe(place.name)
+            if view.state is not RunnerState.RUNNING:
+                output = place.host.runners.log_tail(place.name)
+                raise HostError(f"{self._how_it_ended(view)}{last_words(place)}", output)
+            await place.clock.sleep(CONNECT_EVERY_S)
+
+    async def _remembered(self, place: Place) -> dict[str, str]:
+        """Return what specs have put into the daemon's own state, to tell it from manual work."""
+        text = await place.host.daemons.read(f"{self.state_directory}/clusterctl.json")
+        try:
+            return dict(json.loads(text or "{}"))
+        except (ValueError, TypeError):
+            return {}
+
+    async def _remember(self, place: Place, made: Mapping[str, str]) -> None:
+        path = f"{self.state_directory}/clusterctl.json"
+        await place.host.daemons.write(path, json.dumps(made, sort_keys=True))
+
+    def _ports(self) -> list[Need]:
+        return [Need(LackCode.PORT, f"{address}:{self.port}") for address in self.listen]
+
+    def _how_it_ended(self, view: RunnerView) -> str:
+        return f"{self.programs[0]} {ended(view.exit_code)}"
+
+    @property
+    def _digest(self) -> str:
+        return hashlib.sha256(json.dumps(self.to_json(), sort_keys=True).encode()).hexdigest()
+
+
+async def run_tool(host: Host, what: str, *command: str, stdin: str = "") -> str:
+    """Return the output of a tool. If it fails, raise `HostError` with `what` and its last line."""
+    code, output = await host.daemons.run(command, TOOL_S, stdin)
+    if code:
+        raise HostError(f"{what}: {final_line(output) or f'{command[0]} {ended(code)}'}")
+    return output
+
+
+def final_line(output: str) -> str:
+    return output.strip().rpartition("\n")[2].strip()[:200]

@@ -1,0 +1,44 @@
+"""Checks that data which must follow a group are on its disks, and are synchronised only once."""
+
+from collections.abc import Iterator
+from pathlib import PurePosixPath
+
+from specs.errors import SpecProblem
+from specs.spec_set import ObjectRef, SpecSet
+
+
+def check_directories(specs: SpecSet) -> Iterator[SpecProblem]:
+    """Yield directories that would stay behind at a failover, and nested synchronised paths."""
+    mounted = {
+        (resource.spec.group, PurePosixPath(use.name))
+        for resource in specs.resources.values()
+        for use in resource.spec.uses()
+        if use.is_mount_point
+    }
+    for name, resource in specs.resources.items():
+        group = resource.spec.group
+        for use in resource.spec.data_directories():
+            path = PurePosixPath(use.name)
+            if mounted.isdisjoint((group, above) for above in (path, *path.parents)):
+                message = f"{path} is on no disk of group {group!r}: a failover leaves it behind"
+                yield specs.objects[ObjectRef("Resource", name)].problem(use.path, message, "W0660")
+    yield from _nested(specs)
+
+
+def _nested(specs: SpecSet) -> Iterator[SpecProblem]:
+    """Yield paths inside the folder of another resource, whose restore would undo their changes."""
+    synced = {
+        PurePosixPath(use.name): (name, use)
+        for name, resource in specs.resources.items()
+        if resource.spec.type == "config-sync" and resource.spec.group in specs.groups
+        for use in resource.spec.uses()
+    }
+    for path, (name, use) in synced.items():
+        for above in synced.keys() & path.parents:
+            other = synced[above][0]
+            one, two = (
+                specs.eligible_servers(specs.resources[n].spec.group) for n in (name, other)
+            )
+            if set(one) & set(two):
+                message = f"{path} lies inside {above}, which resource {other!r} synchronises"
+                yield specs.objects[ObjectRef("Resource", name)].problem(use.path, message, "E0306")

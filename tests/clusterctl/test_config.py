@@ -1,0 +1,43 @@
+"""`clusterctl config` on versions that a driver has published."""
+
+import asyncio
+import json
+
+import pytest
+
+from reconciler.adapters.memory import MemoryStore
+from tests.clusterctl.conftest import KEYS, FakeCluster
+from tests.config_sync.servers import Servers
+
+
+@pytest.fixture(autouse=True)
+def two_versions(cluster: FakeCluster) -> None:
+    servers = Servers(cluster.directory, MemoryStore(cluster.state))
+    servers.write(open="one\n", closed="old secret\n")
+    for name, mode in (("", 0o755), ("open", 0o644), ("closed", 0o600)):
+        (servers.folder / name).chmod(mode)
+    asyncio.run(servers.change(open="two\x1b[2J\n", closed="new secret\n"))
+
+
+def test_a_diff_hides_what_not_everybody_may_read(cluster: FakeCluster) -> None:
+    found = cluster.run("config", "diff", "resource/one")
+    assert found.code == 1
+    assert "  -one\n  +two [2J\n" in found.out
+    assert "new secret" not in found.out
+    assert "+new secret" in cluster.run("config", "diff", "one", "v1", "2", "--show-secrets").out
+    assert cluster.run("config", "diff", "one", "2").code == 0
+
+
+def test_a_restore_is_a_new_version_that_waits_for_a_server(cluster: FakeCluster) -> None:
+    assert "+one" in cluster.run("config", "restore", "one", "--to", "1", "--dry-run").out
+    assert "at the next start" in cluster.run("config", "restore", "one", "--to", "1").out
+    newest = json.loads(cluster.run("config", "history", "one", "-o", "json").out)[0]
+    assert (newest["version"], newest["restored"], newest["pending"]) == (3, 1, True)
+    assert "as v1: " in cluster.run("config", "history", "one").out
+
+
+def test_unknown_versions_and_forgotten_resources(cluster: FakeCluster) -> None:
+    assert "only v1 to v2" in cluster.run("config", "restore", "one", "--to", "9").err
+    assert cluster.run("config", "forget", "one").code == 0
+    assert cluster.records(KEYS.config) == {}
+    assert cluster.run("config", "history", "one").code == 2

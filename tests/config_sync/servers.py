@@ -1,0 +1,71 @@
+"""Servers that share a store in memory, and take turns with one real folder."""
+
+from dataclasses import replace
+from pathlib import Path
+
+from reconciler.adapters.linux.config_files.files import LinuxConfigFiles
+from reconciler.binding import BoundDriver
+from reconciler.config_sync.archive import ConfigArchive
+from reconciler.decide.keys import Keys
+from reconciler.decide.records import Ownership
+from reconciler.ports.store import Put, Store, Transaction
+from tests.resources.memory_host import MemoryHost
+from tests.resources.places import driver_of, permit
+from tests.services.bed import resource
+
+KEYS = Keys("demo")
+
+
+class Servers:
+    def __init__(self, directory: Path, store: Store) -> None:
+        self.folder, self.store, self.epoch = directory / "etc", store, 0
+        self.folder.mkdir()
+        self._drivers: list[BoundDriver] = []
+
+    def write(self, **files: str) -> None:
+        for name, text in files.items():
+            (self.folder / name).write_text(text)
+
+    def files(self) -> dict[str, str]:
+        return {path.name: path.read_text() for path in self.folder.rglob("*") if path.is_file()}
+
+    async def next_owner(self, **path: object) -> BoundDriver:
+        """Give the group to a server on which nothing runs."""
+        self.epoch += 1
+        record = Ownership(group="web", epoch=self.epoch, owner="n1")
+        await self.store.commit(Transaction((), (Put(KEYS.group("web"), record.to_bytes()),)))
+        host = MemoryHost()
+        host.config_files = LinuxConfigFiles(self.folder.parent)
+        spec = resource("config-sync", paths=[{"path": str(self.folder), **path}], versions=3)
+        driver = driver_of(spec, host)
+        driver.place = replace(driver.place, archive=lambda n: ConfigArchive(self.store, KEYS, n))
+        self._drivers.append(driver)
+        return driver
+
+    async def start(self, *, watching: bool = False, **path: object) -> BoundDriver:
+        driver = await self.next_owner(**path)
+        await driver.activate(permit(self.epoch))
+        if not watching:
+            await driver.close()
+        return driver
+
+    async def change(self, **files: str) -> None:
+        """Start, write the files, and stop."""
+        driver = await self.start()
+        self.write(**files)
+        await driver.deactivate(self.epoch)
+
+    async def archive(self) -> ConfigArchive:
+        archive = ConfigArchive(self.store, KEYS, "one")
+        await archive.refresh()
+        return archive
+
+    async def published(self) -> dict[str, str]:
+        archive = await self.archive()
+        newest = await archive.newest()
+        texts = await archive.contents(newest.digests)
+        return {Path(e.path).name: texts[e.digest].decode() for e in newest.entries if e.digest}
+
+    async def close(self) -> None:
+        for driver in self._drivers:
+            await driver.close()

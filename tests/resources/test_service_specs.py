@@ -1,0 +1,81 @@
+"""Mistakes in specs of routes, names, mounts, shares, printers and synchronised files."""
+
+import pytest
+
+from specs.directory_rules import check_directories
+from specs.errors import SpecErrors
+from specs.load import Source, load
+from tests.integration.lab_under_test import SOURCE
+from tests.resources.memory_host import MemoryHost
+from tests.resources.places import REGISTRY, driver_of
+from tests.services.bed import lacks, resource
+
+DAEMON = {"listen": ["10.0.0.1"], "stateDirectory": "/d"}
+KEY = {"name": "k", "secret": {"env": "K"}}
+SOUND = {
+    "vip": {"address": "10.88.0.1"},
+    "vcom": {"name": "a.b", "network": "private", "nameServers": ["10.0.0.1"], "key": KEY},
+    "nas": {"source": "[fd00::1]:/a", "mountPoint": "/a"},
+    "cifs": {**DAEMON, "shares": [{"name": "a", "path": "/a"}]},
+    "spool": {**DAEMON, "printers": [{"name": "a", "device": "socket://a"}]},
+    "regsync": {},
+}
+
+
+@pytest.mark.parametrize(
+    ("kind", "wrong", "reason"),
+    [
+        ("vip", {"address": "10.88.0.1/24"}, "write 10.88.0.1"),
+        ("vcom", {"name": "shop"}, "with its domain"),
+        ("vcom", {"addresses": ["10.0.0.2"]}, "exactly one of"),
+        ("nas", {"source": "//a/b"}, "SERVER:/PATH"),
+        ("nas", {"options": "ro,password=hidden"}, "everybody could read"),
+        ("nas", {"options": "username=a%hidden"}, "everybody could read"),
+        ("nas", {"options": "bg"}, "after the group has left"),
+        ("nas", {"mountPoint": "/a/.."}, "root directory"),
+        ("cifs", {"shares": [{"name": "a", "path": "/a", "comment": "a\n[b]"}]}, "one line"),
+        ("cifs", {"shares": [{"name": "a", "path": "/a/%U"}]}, "Samba would replace"),
+        ("cifs", {"shares": [{"name": n, "path": "/a"} for n in "aA"]}, "listed twice"),
+        ("cifs", {"settings": {"Private Dir": "/a"}}, "set by the cluster"),
+        ("spool", {"printers": [{"name": "a", "device": "smb://u:hidden@a/b"}]}, "a login"),
+        ("regsync", {"paths": [{"path": "/etc"}]}, "each server's own"),
+        ("regsync", {"paths": [{"path": "/a"}, {"path": "/a/b"}]}, "inside another"),
+        ("regsync", {"paths": [{"path": "/a.conf", "keys": ["a"]}]}, "need a format"),
+    ],
+)
+def test_it_is_refused(kind: str, wrong: dict[str, object], reason: str) -> None:
+    with pytest.raises(SpecErrors, match=reason) as raised:
+        resource(kind, **{**SOUND[kind], **wrong})
+    assert "hidden" not in str(raised.value)
+
+
+@pytest.mark.parametrize(
+    ("kind", "program"), [("nas", "mount.nfs"), ("cifs", "smbd"), ("spool", "cupsd")]
+)
+async def test_a_missing_component_is_known_before_a_failover(kind: str, program: str) -> None:
+    host = MemoryHost()
+    host.inventory.missing.add(program)
+    assert await lacks(driver_of(resource(kind, **SOUND[kind]), host)) == f"program {program}"
+
+
+def test_a_routed_address_inside_a_network_of_the_servers_is_refused() -> None:
+    ((_, reason),) = resource("vip", **SOUND["vip"]).spec.refusals(["10.88.0.0/24"])
+    assert "use type floating-ip" in reason
+
+
+def codes(text: str) -> list[str]:
+    return [found.code for found in check_directories(load([Source("a", text.encode())], REGISTRY))]
+
+
+def test_state_beside_the_disk_is_a_warning() -> None:
+    text = (SOURCE / "examples/16-file-server/files.yaml").read_text()
+    assert codes(text) == []
+    assert codes(text.replace("files/samba", "files-samba")) == ["W0660"]
+
+
+def test_two_resources_do_not_synchronise_one_file() -> None:
+    text = (SOURCE / "examples/21-config-sync/kiosk.yaml").read_text()
+    inner = text.split("---\n")[1].replace("-settings", "-inner").replace("/kiosk", "/kiosk/a")
+    server = "apiVersion: clusterctl/v1\nkind: Server\nmetadata: {name: n1}\n"
+    server += "spec: {addresses: {private: 10.0.0.1}}\n"
+    assert codes(f"{text}---\n{inner}---\n{server}") == ["E0306"]
