@@ -52,6 +52,7 @@ COMMANDS: dict[str, dict[str, str]] = {
         "barrier": "Start groups without waiting for missing servers.",
         "fence": "Power off a server, test fencing, or confirm a server off.",
         "mirror": "Show mirrored disks; copy, compare, or choose a side.",
+        "config": "List, compare and restore versions of synchronised files.",
         "agent": "Put an agent on hold for maintenance; show all agents.",
         "drain": "Move all groups off a server, and keep it free.",
         "undrain": "Let a drained server take groups again.",

@@ -33,6 +33,7 @@ from reconciler.adapters.peers.pulse_peers import PulsePeers
 from reconciler.adapters.power import RegisteredPower
 from reconciler.binding import LeftoverDriver, bind
 from reconciler.config import DEFAULT_CONFIG, AgentConfig, load_config
+from reconciler.config_sync.archive import ConfigArchive
 from reconciler.decide.keys import Keys
 from reconciler.decide.local.circumstances import circumstances
 from reconciler.decide.local.elsewhere import elsewhere
@@ -253,6 +254,7 @@ class Agent:
             elsewhere=lambda: elsewhere(self.state.snapshot(), resource.metadata.name),
             records=StoreMirrorRecords(self.state),
             consents=StoreConsents(self.state),
+            archive=lambda name: ConfigArchive(self.store, self.keys, name),
         )
 
     async def _sample(self, monitor: Monitor, specs: Specs) -> Sample:

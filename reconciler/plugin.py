@@ -18,6 +18,7 @@ from typing import Any, ClassVar, Literal, Self, TypeVar, cast, get_args
 
 from pydantic import BaseModel, field_validator
 
+from reconciler.config_sync.archive import ConfigArchive
 from reconciler.decide.local.circumstances import Circumstances
 from reconciler.decide.local.elsewhere import Elsewhere
 from reconciler.decide.records import MonitorStatus
@@ -69,7 +70,8 @@ class Place:
     short commands; `circumstances` says why the group is being started or stopped now. `servers`
     are those that may run the group, each with its addresses by network, `server_groups` those of
     each server group; `mount_points` are the directories on which the cluster mounts disks;
-    `records` say which of them have all data of a mirrored disk."""
+    `records` say which of them have all data of a mirrored disk; `archive` opens the stored
+    versions of a resource's files."""
 
     name: str
     group: str
@@ -86,6 +88,7 @@ class Place:
     elsewhere: Callable[[], Elsewhere] = Elsewhere
     records: MirrorRecords = NoRecords()  # noqa: RUF009 - it has no state
     consents: Consents = NoConsents()  # noqa: RUF009 - it has no state
+    archive: Callable[[str], ConfigArchive] | None = None
 
     async def look_for(self, *needs: Need) -> StartCheck:
         """Look for what a resource needs from this server, for its `readiness`. What lies on a disk
@@ -234,6 +237,11 @@ class ResourceType(_Typed, ResourceSpec):
     @abstractmethod
     async def changed(self, place: Place) -> None:
         """Returns when the kernel reports something that may have changed the state."""
+
+    async def health(self, site: "Site", name: str, timeout_s: float) -> Sample:  # noqa: ARG002
+        """Check the resource `name` more deeply than `observe`, for the monitor of its type.
+        Changes nothing. Raises `HostError` when it could not look."""
+        return Sample(None, f"a {self.type} has no check of its own")
 
     async def keep(self, place: Place, permit: Permit) -> None:
         """Periodic work while active (such as announcing an address), run after `activate` until

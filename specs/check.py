@@ -6,6 +6,7 @@ The rules of a single document are in its model.
 from collections.abc import Iterator
 
 from specs.address_rules import check_addresses
+from specs.directory_rules import check_directories
 from specs.disk_rules import check_disks
 from specs.errors import Severity, SpecProblem
 from specs.heartbeat_rules import check_heartbeat_paths
@@ -34,6 +35,7 @@ def check(specs: SpecSet) -> list[SpecProblem]:
         *check_cycles(specs),
         *check_addresses(specs),
         *check_disks(specs),
+        *check_directories(specs),
         *check_mirrors(specs),
         *check_migrations(specs),
         *check_volumes(specs),

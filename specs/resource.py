@@ -162,6 +162,11 @@ class ResourceSpec(Model):
         this."""
         return ()
 
+    def data_directories(self) -> tuple[Use, ...]:
+        """Return directories that should be on a disk of the group. Types with any override
+        this."""
+        return ()
+
     def device_at(self, server: str, server_groups: Sequence[str]) -> str | None:  # noqa: ARG002
         """Return the block device of the resource on this server, which is in `server_groups`; None
         if there is none. Types with any override this."""

@@ -74,6 +74,7 @@ def belongs(keys: Keys, key: str) -> bool:
         path[0] == "spec"
         or path[:2] in (("run", "groups"), ("run", "mirrors"), ("run", "consents"))
         or path == ("run", "store")
+        or path[0] == "config"
         or (path[0] == "tokens" and path[1].startswith("server-"))
     )
 

@@ -113,7 +113,7 @@ async def secure(admin: EtcdAdmin, keys: Keys, server: str) -> None:
 async def admit_agent(admin: Access, keys: Keys, server: str) -> None:
     """Give the agent of `server` its rights.
 
-    It may read everything, and write run/, events/ and its own status.
+    It may read everything, and write run/, config/, events/ and its own status.
     """
     user = agent_user(server)
     await admin.set_role(
@@ -121,6 +121,7 @@ async def admit_agent(admin: Access, keys: Keys, server: str) -> None:
         (
             Permission(keys.root, write=False),
             Permission(keys.run, write=True),
+            Permission(keys.config, write=True),
             Permission(keys.events, write=True),
             Permission(f"{keys.status}{server}/", write=True),
         ),

@@ -133,6 +133,17 @@ class Keys:
     def mirror_status(self, server: str, resource: str) -> str:
         return f"{self.root}status/{server}/mirrors/{resource}"
 
+    # config/: the files of config-sync, outside run/ so that no agent's cache holds them
+    @property
+    def config(self) -> str:
+        return f"{self.root}config/"
+
+    def config_head(self, resource: str) -> str:
+        return f"{self.root}config/{resource}/head"
+
+    def config_blob(self, resource: str, digest: str) -> str:
+        return f"{self.root}config/{resource}/blobs/{digest}"
+
     # events/ and tokens/
     @property
     def events(self) -> str:

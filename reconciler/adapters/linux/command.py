@@ -44,6 +44,7 @@ async def run(
     timeout_s: float,
     environment: Mapping[str, str] | None = None,
     limit: int = 300,
+    stdin: bytes = b"",
 ) -> tuple[int, str]:
     """Return (exit code, the last `limit` characters of the output). Raises `HostError`."""
     if shutil.which(command[0], path=(environment or os.environ).get("PATH")) is None:
@@ -52,7 +53,7 @@ async def run(
         process = await asyncio.create_subprocess_exec(
             *_leash(),
             *command,
-            stdin=asyncio.subprocess.DEVNULL,
+            stdin=asyncio.subprocess.PIPE if stdin else asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
             stderr=asyncio.subprocess.STDOUT,
             env=environment,
@@ -61,7 +62,7 @@ async def run(
         raise HostError(f"{command[0]} cannot be run: {error.strerror}") from error
     try:
         async with asyncio.timeout(timeout_s):
-            output, _ = await process.communicate()
+            output, _ = await process.communicate(stdin or None)
     except BaseException as error:  # also if cancelled: the program must not outlive its caller
         await _end(process)
         if isinstance(error, TimeoutError):

@@ -24,7 +24,8 @@ class Circumstances:
     another server, the group's owner, if it reports that the resource is active there.
 
     `receives` is the epoch at which this server gets the group while it runs (0: it does not).
-    `migrated` means that it has come that way: what was copied here is to be resumed."""
+    `migrated` means that it has come that way: what was copied here is to be resumed. `deleted`
+    means that the specs no longer have the resource."""
 
     cluster: str = ""
     event: str = START
@@ -36,6 +37,7 @@ class Circumstances:
     active_on: str = ""
     receives: int = 0
     migrated: bool = False
+    deleted: bool = False
 
 
 def circumstances(snapshot: Snapshot | None, group: str, resource: str = "") -> Circumstances:
@@ -59,6 +61,7 @@ def circumstances(snapshot: Snapshot | None, group: str, resource: str = "") -> 
         active_on=_active_on(snapshot, record, resource),
         receives=receives_at(snapshot, record),
         migrated=resumes(snapshot, record),
+        deleted=bool(resource) and resource not in snapshot.specs.resources,
     )
 
 

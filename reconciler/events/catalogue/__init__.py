@@ -8,6 +8,7 @@ from reconciler.events.catalogue import (
     groups,
     mirrors,
     monitors,
+    names_and_files,
     peers,
     resources,
     server,
@@ -18,6 +19,7 @@ from reconciler.events.entry import EventType
 SECTIONS: Mapping[str, tuple[EventType, ...]] = {
     "Groups": groups.EVENTS,
     "Resources": resources.EVENTS,
+    "Routes, names and files": names_and_files.EVENTS,
     "Mirrored disks": mirrors.EVENTS,
     "Monitors": monitors.EVENTS,
     "Servers as others hear them": peers.EVENTS,
