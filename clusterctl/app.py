@@ -4,6 +4,7 @@ A command is `clusterctl/commands/<name>.py` with a `command`. It is imported on
 """
 
 import contextlib
+import gc
 import importlib
 import importlib.util
 import logging
@@ -21,6 +22,7 @@ from clusterctl.failure import Failure, explained
 from clusterctl.global_options import global_options
 
 _SIGPIPE_STATUS = 141  # what a shell reports for a program that lost its reader
+_OBJECTS_BETWEEN_COLLECTIONS = 100_000  # imports make many objects and no garbage
 
 # Short help is kept here, so that `--help` and completion import no command.
 COMMANDS: dict[str, dict[str, str]] = {
@@ -28,15 +30,22 @@ COMMANDS: dict[str, dict[str, str]] = {
         "apply": "Apply specs from files to the cluster.",
         "create": "Print the YAML of a new group, with comments.",
         "diff": "Show what apply would change (exit 1 if anything).",
+        "plan": "Show what apply would stop and start, and for how long.",
+        "check": "Check spec files without a cluster.",
         "delete": "Delete an object that is no longer used.",
         "history": "List the revisions of the specs.",
         "rollback": "Go back to the specs of an earlier revision.",
+        "sync": "Follow a folder or a branch of git.",
+        "override": "Hold one object off the followed files for a time.",
         "schema": "Print the JSON Schema of a kind.",
         "explain": "Explain a kind or a field of a spec.",
     },
     "See": {
         "status": "Show the whole cluster on one screen, worst first.",
         "get": "List objects with their state.",
+        "top": "Show live what servers and resources use.",
+        "topology": "Show servers, groups and resources as a tree.",
+        "logs": "Show the output of programs, from all servers.",
         "describe": "Show everything about one object.",
         "why": "Explain the last decision about an object.",
         "events": "Show what happened, in order of time.",
@@ -56,9 +65,13 @@ COMMANDS: dict[str, dict[str, str]] = {
         "agent": "Put an agent on hold for maintenance; show all agents.",
         "drain": "Move all groups off a server, and keep it free.",
         "undrain": "Let a drained server take groups again.",
+        "pause": "Start, stop, move and fence nothing for a time.",
+        "resume": "Say what the end of a pause would do, and end it.",
+        "update": "Update the servers one at a time.",
+        "server": "Reboot a server or shut it down, in a safe order.",
     },
     "Servers": {
-        "cluster": "Create a cluster, and join servers to it.",
+        "cluster": "Create a cluster, join servers to it, or shut it down.",
         "cert": "Show and renew the certificates of servers.",
         "backup": "Back up the store, and restore it.",
         "store": "Confirm a restored store; free space in the store.",
@@ -176,7 +189,10 @@ def _ended(error: BaseException, context: CliContext) -> int:
 
 def main() -> None:
     """Run the `clusterctl` script."""
-    sys.exit(run(sys.argv[1:]))
+    gc.set_threshold(_OBJECTS_BETWEEN_COLLECTIONS)
+    status = run(sys.argv[1:])
+    gc.freeze()  # spares the collections at the exit
+    sys.exit(status)
 
 
 if __name__ == "__main__":

@@ -76,6 +76,22 @@ class Keys:
     def cordon(self, server: str) -> str:
         return f"{self.root}run/cordons/{server}"
 
+    def pause(self, name: str) -> str:
+        return f"{self.root}run/pauses/{name}"
+
+    def way_back(self, group: str) -> str:
+        return f"{self.root}run/returns/{group}"
+
+    def procedure(self, scope: str) -> str:
+        return f"{self.root}run/procedures/{scope}"
+
+    @property
+    def update_command(self) -> str:
+        return f"{self.root}spec/update"
+
+    def job(self, resource: str) -> str:
+        return f"{self.root}run/jobs/{resource}"
+
     def mirror(self, resource: str) -> str:
         return f"{self.root}run/mirrors/{resource}"
 
@@ -90,6 +106,21 @@ class Keys:
 
     def inquiry(self, ulid: str) -> str:
         return f"{self.root}run/inquiries/{ulid}"
+
+    @property
+    def sync(self) -> str:
+        return f"{self.root}run/sync/"
+
+    @property
+    def sync_status(self) -> str:
+        return f"{self.sync}status"
+
+    @property
+    def sync_control(self) -> str:
+        return f"{self.sync}control"
+
+    def syncer(self, syncer: str) -> str:
+        return f"{self.sync}syncers/{syncer}"
 
     def verdict(self, group: str) -> str:
         return f"{self.root}run/verdicts/{group}"
@@ -123,6 +154,9 @@ class Keys:
 
     def agent_answer(self, server: str, inquiry: str) -> str:
         return f"{self.root}status/{server}/agents/{inquiry}"
+
+    def log_batch(self, server: str, inquiry: str) -> str:
+        return f"{self.root}status/{server}/logs/{inquiry}"
 
     def group_status(self, server: str, group: str) -> str:
         return f"{self.root}status/{server}/groups/{group}"

@@ -6,6 +6,7 @@ from reconciler.events.catalogue import (
     coordinator,
     fencing,
     groups,
+    maintenance,
     mirrors,
     monitors,
     names_and_files,
@@ -13,6 +14,7 @@ from reconciler.events.catalogue import (
     resources,
     server,
     store,
+    sync,
 )
 from reconciler.events.entry import EventType
 
@@ -25,6 +27,8 @@ SECTIONS: Mapping[str, tuple[EventType, ...]] = {
     "Servers as others hear them": peers.EVENTS,
     "Fencing": fencing.EVENTS,
     "Coordinator and operations": coordinator.EVENTS,
+    "Maintenance and jobs": maintenance.EVENTS,
+    "Following files": sync.EVENTS,
     "Store and sessions": store.EVENTS,
     "This server": server.EVENTS,
 }
