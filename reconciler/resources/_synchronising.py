@@ -77,6 +77,9 @@ class Synchroniser:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self._follow_store())
                 tasks.create_task(self._follow_files(permit))
+        except Exception:
+            self._report("changes are not published any more: restart the agent")
+            raise
         finally:
             self._end_watch()
 

@@ -249,8 +249,14 @@ class CifsShare(Daemon):
         for old in (key for key, text in before.items() if wanted.get(key) != text):
             kind, _, name = old.partition(" ")
             permit.check()
-            if kind == "user":  # this fails if somebody has deleted it already
-                await host.daemons.run((*accounts, "-x", name), TOOL_S)
+            if kind == "user":
+                code, output = await host.daemons.run((*accounts, "-x", name), TOOL_S)
+                if code and "Failed to find entry" not in output:
+                    wanted[old] = ""  # the next start tries again
+                    reason = final_line(output)
+                    place.events.emit(
+                        "account_not_removed", resource=place.name, user=name, reason=reason
+                    )
             elif not is_new:
                 await run_tool(host, f"{old} stays open", *control, "close-share", name)
         for name, source in self.users.items():

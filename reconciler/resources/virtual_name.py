@@ -94,7 +94,7 @@ class VirtualName(Claimed):
         "Addresses of the name, such as the group's floating address. Exactly one of `addresses`, "
         "`network` and `byServer`.",
         default=None,
-        alias="addresses",
+        key="addresses",
         example=["10.77.2.100"],
     )
     network: Name | None = live_field(

@@ -6,8 +6,10 @@ import json
 import pytest
 
 from reconciler.adapters.memory import MemoryStore
-from tests.clusterctl.conftest import KEYS, FakeCluster
+from reconciler.decide.records import Session
+from tests.clusterctl.conftest import KEYS, SPECS, FakeCluster
 from tests.config_sync.servers import Servers
+from tests.services.bed import resource
 
 
 @pytest.fixture(autouse=True)
@@ -41,3 +43,13 @@ def test_unknown_versions_and_forgotten_resources(cluster: FakeCluster) -> None:
     assert cluster.run("config", "forget", "one").code == 0
     assert cluster.records(KEYS.config) == {}
     assert cluster.run("config", "history", "one").code == 2
+
+
+def test_the_type_is_refused_while_an_agent_cannot_read_it(cluster: FakeCluster) -> None:
+    added = json.dumps(resource("config-sync", paths=[{"path": "/etc/shop"}]).to_json())
+    file = cluster.file("all.yaml", f"{SPECS}---\n{added}\n")
+    cluster.put(KEYS.session("n2"), Session(server="n2", boot_id="b", incarnation="i", lease=1))
+    assert "the agent on n2 is too old" in cluster.run("apply", "-f", file).err
+    cluster.remove(KEYS.session("n2"))
+    assert cluster.run("apply", "-f", file).code == 0
+    assert cluster.run("config", "forget", "one").code == 5

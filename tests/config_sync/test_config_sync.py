@@ -109,6 +109,12 @@ async def test_changes_are_published_and_a_chosen_version_is_written(servers: Se
     (servers.folder / "other").mkdir()
     servers.write(**{"other/b": "3"})
     await until_published(servers, a="1", b="3")
+    for text in "45":
+        shutil.rmtree(servers.folder / "other")
+        (servers.folder / "other").mkdir()
+        await until_published(servers, a="1")
+        servers.write(**{"other/b": text})
+        await until_published(servers, a="1", b=text)
 
 
 async def test_half_a_file_is_not_published(

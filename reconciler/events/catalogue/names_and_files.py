@@ -23,6 +23,12 @@ EVENTS: tuple[EventType, ...] = (
         "Check the files that were written last: their writes may be lost, or arrive late.",
     ),
     warning(
+        "account_not_removed",
+        "resource user reason",
+        "Samba keeps the account of a user that the spec no longer has.",
+        "Remove it with `smbpasswd -x`. The next start tries again.",
+    ),
+    warning(
         "spool_not_synchronous",
         "resource directory",
         "The file system of a spool refuses `chattr +S`, so a crash may lose the newest jobs.",

@@ -10,7 +10,7 @@ from typing import TypeVar
 
 from reconciler.adapters.linux.config_files import reading, writing
 from reconciler.config_sync.manifest import RestorePlan, Scan, Selection, is_within
-from reconciler.ports.driver import Permit
+from reconciler.ports.driver import Permit, PermitExpired
 from reconciler.ports.host import HostError
 
 _T = TypeVar("_T")
@@ -63,6 +63,10 @@ class LinuxConfigFiles:
                 return await asyncio.get_running_loop().run_in_executor(self._threads, work)
         except TimeoutError:
             raise HostError(f"the files do not answer within {DISK_S:g} s") from None
+        except (HostError, PermitExpired):
+            raise
+        except Exception as error:  # no content of a file may end the agent, or get into its log
+            raise HostError(f"the files cannot be handled: {type(error).__name__}") from error
 
 
 def _watch(
@@ -91,6 +95,8 @@ def _watch(
             for number, changes in enumerate(batches):
                 if changes or not number:  # something may have changed before the watch began
                     tell()
+                if any(path in directories for _, path in changes):
+                    break  # it may be a new directory with the inode of the old one
         except (OSError, RuntimeError):  # a directory is gone, or the kernel has no watches left
             tell()
             ended.wait(POLL_S)
