@@ -11,6 +11,7 @@ PACKAGES = ("specs", "reconciler", "clusterctl")
 # Import names that differ from the package's name, and parts of a package that pins them.
 NAMES = {
     "dbus_fast": "dbus-fast",
+    "dns": "dnspython",
     "grpc": "grpcio",
     "pyipmi": "python-ipmi",
     "ruamel": "ruamel.yaml",

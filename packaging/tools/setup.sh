@@ -77,6 +77,10 @@ missing_packages() {
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
   [ "$wish" = long ] || return 0
+  for pair in bird:bird2 vtysh:frr named:bind9 dig:bind9-dnsutils avahi-publish:avahi-utils \
+    smbd:samba smbclient:smbclient cupsfilter:cups mount.fuse3:fuse3 bindfs:bindfs; do
+    have "${pair%%:*}" || printf '%s ' "${pair##*:}"
+  done
   have debootstrap || printf 'debootstrap '
   [ -d /usr/lib/ocf/resource.d/heartbeat ] || printf 'resource-agents '
   # What resource agents need, and the services that `create` makes groups of.

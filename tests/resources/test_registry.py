@@ -23,7 +23,7 @@ def test_an_alias_means_its_type() -> None:
 
 
 def test_an_unknown_name_is_no_type() -> None:
-    assert REGISTRY.resource_model("vip") is None
+    assert REGISTRY.resource_model("vipw") is None
 
 
 def test_two_types_of_one_name_are_refused() -> None:
