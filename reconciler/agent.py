@@ -52,9 +52,11 @@ from reconciler.loops.followers import Follow
 from reconciler.loops.job_records import StoreJobRecords
 from reconciler.loops.logs import LogsLoop
 from reconciler.loops.mirror_records import StoreMirrorRecords
+from reconciler.loops.posts import Posts
 from reconciler.loops.procedure import ProcedureLoop
 from reconciler.loops.pulse_setup import PulseSetup
 from reconciler.loops.readiness import StartChecks
+from reconciler.loops.sidecars import Sidecars
 from reconciler.loops.specs import RepositorySpecs
 from reconciler.loops.state import AgentState
 from reconciler.plugin import MonitorType, Place, Registry, ResourceType, Site
@@ -130,6 +132,7 @@ class Agent:
             local_state=FileLocalState(config.state_directory, config.run_directory),
             rng=random.SystemRandom(),
         )
+        self.posts = Posts(self.state)
         ports = AgentPorts(
             version=VERSION,
             specs=RepositorySpecs(self.store, self.keys, self.clock, self.events, self._read_head),
@@ -159,6 +162,7 @@ class Agent:
                 tasks.create_task(self.pulse_setup.run())
                 tasks.create_task(self._take_part_in_procedures())
                 tasks.create_task(self._end_when_replaced())
+                tasks.create_task(Sidecars(self.state, self.config, self.events, VERSION).run())
                 tasks.create_task(self._facts().run())
                 tasks.create_task(LogsLoop(self.state, partial(answers, self.config)).run())
                 tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
@@ -281,6 +285,7 @@ class Agent:
         groups = specs.server_groups.items()
         within = tuple(group for group, found in groups if server in found.spec.servers)
         site = Site(name, server, self.host, self.probes, specs.resources, within)
+        site = replace(site, posted=self.posts.sample)
         return await monitor.spec.sample(replace(site, monitors=lambda: self.state.monitors))
 
     async def _run_script(
