@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from specs.address_rules import check_addresses
+from specs.directory_rules import check_directories
 from specs.disk_rules import check_disks
 from specs.errors import MAX_PROBLEMS, Severity, SpecProblem
 from specs.heartbeat_rules import check_heartbeat_paths
@@ -38,6 +39,7 @@ def check(specs: SpecSet) -> list[SpecProblem]:
         *check_cycles(specs),
         *check_addresses(specs),
         *check_disks(specs),
+        *check_directories(specs),
         *check_mirrors(specs),
         *check_migrations(specs),
         *check_volumes(specs),

@@ -78,6 +78,10 @@ missing_packages() {
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
   [ "$wish" = long ] || return 0
+  for pair in bird:bird2 vtysh:frr named:bind9 dig:bind9-dnsutils avahi-publish:avahi-utils \
+    smbd:samba smbclient:smbclient cupsfilter:cups mount.fuse3:fuse3 bindfs:bindfs; do
+    have "${pair%%:*}" || printf '%s ' "${pair##*:}"
+  done
   have debootstrap || printf 'debootstrap '
   for pair in promtool:prometheus snmptrapd:snmptrapd rsyslogd:rsyslog; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
