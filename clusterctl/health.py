@@ -17,6 +17,7 @@ from clusterctl.views.maintenance import (
     pause_for,
 )
 from clusterctl.views.mirror import MirrorState, mirror_view
+from clusterctl.views.notices import STATUS_OF
 from clusterctl.views.server import ServerView, server_view
 from clusterctl.views.stored import StoredRecords
 from clusterctl.views.sync import sync_warnings
@@ -141,6 +142,7 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
         *(Attention(Severity.WARNING, *one) for one in sync_warnings(records, cluster.wall)),
         *_of_operations(records),
         *(item for ref in cluster.refs("Monitor") for item in _of_monitor(cluster, ref.name)),
+        *_of_notifiers_and_listeners(cluster),
         *(item for name in sorted(cluster.records.mirrors) for item in _of_mirror(cluster, name)),
     ]
     return Health(
@@ -235,6 +237,11 @@ def _of_group(view: GroupView, in_specs: bool, records: StoredRecords) -> list[A
     if not in_specs:
         gone = f"is still owned by {view.owner}, but no longer in the specs"
         found.append(Attention(Severity.WARNING, subject, gone))
+    found += [
+        Attention(Severity.WARNING, subject, f"{one.name} is unknown: {one.reason}", look)
+        for one in view.resources
+        if view.phase is Phase.ONLINE and one.state == "unknown" and one.reason
+    ]
     stopped = [resource.name for resource in view.resources if resource.stopped]
     if stopped:
         gone = f"stopped by an operator: {', '.join(stopped)}"
@@ -256,6 +263,16 @@ def _of_monitor(cluster: ClusterState, name: str) -> list[Attention]:
     text += f"; its recovery waits: {worst.waiting}" if worst.waiting else ""
     look = f"clusterctl describe monitor/{name}"
     return [Attention(Severity.WARNING, f"monitor/{name}", text, look)]
+
+
+def _of_notifiers_and_listeners(cluster: ClusterState) -> list[Attention]:
+    refs = [ref for kind in STATUS_OF for ref in cluster.refs(kind)]
+    found = {ref.short: STATUS_OF[ref.kind](ref.name, cluster.records) for ref in refs}
+    return [
+        Attention(Severity.WARNING, subject, text, status["nextCommand"])
+        for subject, status in found.items()
+        for text in status["reasons"]
+    ]
 
 
 def _of_mirror(cluster: ClusterState, name: str) -> list[Attention]:
