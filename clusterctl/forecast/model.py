@@ -1,0 +1,310 @@
+"""Plays a cluster forward in virtual time. Every decision is made by the agents' own `decide`.
+
+The model supplies the world around it: who hears whom, who reaches the store, and starts, stops and
+fences, which take as long as they did before. Starts and stops succeed, and a server that is off
+stays off.
+"""
+
+import copy
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from functools import cache
+from typing import Any, Self
+
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
+from clusterctl.forecast.model_store import LONG_AGO, ModelStore
+from clusterctl.forecast.scenario import FENCE, START, STOP, Faults, Subject
+from clusterctl.forecast.wiring import Wiring
+from reconciler.decide.actions import Decision, ExecuteFence, LocalWant, Reason, ResetSelf, Want
+from reconciler.decide.decide import decide
+from reconciler.decide.fencing.plan import SPARE_S
+from reconciler.decide.hearing import PathView, PeersView, PeerView
+from reconciler.decide.local.rights import may_activate
+from reconciler.decide.mirrors.eligibility import side_of
+from reconciler.decide.records import (
+    Answer,
+    Coordinator,
+    FenceIntent,
+    FenceOutcome,
+    GroupStatus,
+    MirrorRecord,
+    Phase,
+)
+from reconciler.decide.snapshot import LocalFence, LocalGroup, OwnSession, Snapshot, StoreMember
+from specs.cluster import Timing
+
+STEP_S = 0.005
+"""About the time of one write to the store."""
+
+LOOK_AGAIN_S = 1.0
+MOST_STEPS = 5000
+
+
+class Model:
+    """One cluster. `story` has (time, server, reason) of what was decided since the faults."""
+
+    def __init__(self, subject: Subject) -> None:
+        self.specs, self.history, self._wall = subject.specs, subject.history, subject.wall
+        self.store, self.wiring = ModelStore(subject), Wiring.of(subject)
+        self.now = self.began = self._busy_at = 0.0
+        self.story: list[tuple[float, str, Reason]] = []
+        self.outages: dict[str, float] = {}
+        self.unmeasured: set[tuple[str, str]] = set()
+        self.stop_causes: dict[str, str] = {}
+        self.suspended: set[str] = set()  # groups whose mirrored disk takes no writes
+        self._sessions = {name: one.record for name, one in self.store.area("sessions").items()}
+        self._local = dict(self._running_at_first())
+        self._dropped: dict[tuple[str, str], int] = {}
+        self._due: dict[tuple[str, str], float] = {}  # ends of starts and stops
+        self._fencing: dict[str, tuple[float, FenceIntent]] = {}
+        self._fenced: dict[str, LocalFence] = {}
+        self._heard_at = dict.fromkeys(self.wiring.hearing, 0.0)
+        self._proof_at = dict.fromkeys(self._sessions, 0.0)
+        self._known = dict.fromkeys(self._sessions, self.store.tables)
+
+    def _running_at_first(self) -> Iterator[tuple[tuple[str, str], LocalGroup]]:
+        for group, stored in self.store.area("groups").items():
+            where = (stored.record.owner, group)
+            report = self.store.tables["group_status"].get(where)
+            if report and (report.epoch, report.phase) == (stored.record.epoch, Phase.ONLINE):
+                yield where, LocalGroup(group, report.epoch, Phase.ONLINE)
+
+    def after(self, faults: Faults, *, timed: bool = True) -> Self:
+        """Return a copy that has met the faults and come to rest. Unless `timed`, starts, stops
+        and fences take no time, which needs fewer steps."""
+        other = copy.copy(self)
+        for name, value in vars(self).items():
+            if isinstance(value, dict | set | ModelStore):
+                setattr(other, name, copy.copy(value))
+        other.history = self.history if timed else {}
+        other.story, other.outages, other.unmeasured = [], {}, set()
+        other.wiring, other.began = self.wiring.with_faults(faults), self.now
+        other.come_to_rest(self.serving())
+        return other
+
+    def running(self) -> dict[str, list[str]]:
+        """Map each group that runs to its servers: one, unless it accepts the proof `none`."""
+        found: dict[str, list[str]] = {}
+        for (server, group), local in self._local.items():
+            if local.phase is Phase.ONLINE and server not in self.wiring.off:
+                found.setdefault(group, []).append(server)
+        return found
+
+    def serving(self) -> set[str]:
+        """Return the groups that run, can write, and are reached by their clients."""
+        return {
+            group
+            for group, servers in self.running().items()
+            if group not in self.suspended
+            and not all(self.wiring.cut_addresses(server, group) for server in servers)
+        }
+
+    def come_to_rest(self, served: set[str]) -> None:
+        """Run until all groups that `served` do so again, or no time-out is left to help them."""
+        timing, self._busy_at = self.specs.timing, self.now
+        noticed_s = timing.silence + timing.challenge_timeout + LOOK_AGAIN_S
+        for _ in range(MOST_STEPS):
+            wake_at = self._step()
+            down = served - self.serving()
+            cut_off = any(not self.wiring.reaches_store(server) for server in self._agents())
+            quiet_s = longest_silence_s(timing) if down or cut_off else noticed_s
+            is_busy = self._due or self._fencing or wake_at <= self.now + STEP_S
+            if not is_busy and self.now - self._busy_at > quiet_s:
+                return
+            for group in down:
+                self.outages[group] = self.outages.get(group, 0.0) + wake_at - self.now
+            self.now = wake_at
+        text = f"the cluster has not come to rest {self.now - self.began:.0f} s after the faults"
+        raise Failure(text, ExitCode.FAILED, "clusterctl rehearse")
+
+    def _agents(self) -> list[str]:
+        return sorted(self._sessions.keys() & self.specs.servers.keys() - self.wiring.off)
+
+    def _step(self) -> float:
+        """Let each agent decide once. Return when the next step is due."""
+        revision, timing = self.store.revision, self.specs.timing
+        self._finish_what_is_due()
+        self._keep_sessions()
+        peers = self._hear()
+        wake = [self.now + LOOK_AGAIN_S, self.began + timing.silence]
+        wake.append(self.began + 2 * timing.heartbeat_interval)
+        for server in self._agents():
+            snapshot = self._snapshot(server, peers[server])
+            decision = decide(snapshot)
+            self._carry_out(snapshot, decision)
+            wake.append(decision.wake_at or LONG_AGO)
+        if self.store.revision != revision or self._busy_at == self.now:
+            return self.now + STEP_S
+        wake += [*self._due.values(), *(at for at, _ in self._fencing.values())]
+        return min(at for at in wake if at >= self.now) + STEP_S
+
+    def _finish_what_is_due(self) -> None:
+        for (server, group), at in tuple(self._due.items()):
+            if at <= self.now:
+                del self._due[server, group]
+                local = self._local[server, group]
+                phase = Phase.ONLINE if local.phase is Phase.STARTING else Phase.OFFLINE
+                self._set(server, replace(local, phase=phase))
+        for nonce, (at, intent) in tuple(self._fencing.items()):
+            if at <= self.now:
+                del self._fencing[nonce]
+                why = self.wiring.why_no_fence(intent)
+                outcome = FenceOutcome.FAILED if why else FenceOutcome.CONFIRMED_OFF
+                self._fenced[nonce] = LocalFence(outcome, why)
+                fencing = self.specs.servers[intent.victim].spec.fencing
+                if not why:
+                    self._switch_off(intent.victim)
+                elif fencing and intent.attempt < len(fencing.levels) * len(self._agents()):
+                    self._busy_at = self.now  # another server or level has yet to be tried
+
+    def _switch_off(self, server: str) -> None:
+        self.wiring = self.wiring.with_faults(Faults(killed=frozenset({server})))
+        self._busy_at = self.now
+
+    def _keep_sessions(self) -> None:
+        store, ttl_s = self.store, self.specs.timing.session_ttl
+        for server, stored in store.area("sessions").items():
+            if self.wiring.reaches_store(server):
+                self._proof_at[server] = self.now
+                asked, said = (store.area(area).get(server) for area in ("challenges", "answers"))
+                if asked and (said is None or said.record.nonce != asked.record.nonce):
+                    boot = stored.record.boot_id
+                    answer = Answer(server=server, boot_id=boot, nonce=asked.record.nonce)
+                    store.put(store.keys.answer(server), answer, self.now)
+            elif self.wiring.has_quorum and self.now >= self._proof_at[server] + ttl_s:
+                store.end_session(server, self.now)
+
+    def _hear(self) -> dict[str, dict[str, PeerView]]:
+        """Return what the pulse of each server knows of the others."""
+        timing, servers = self.specs.timing, self.specs.servers
+        self._heard_at |= dict.fromkeys(self.wiring.hearing, self.now)
+
+        def missed(me: str, peer: str) -> int:
+            return int((self.now - self._heard_at.get((me, peer), LONG_AGO)) / interval)
+
+        interval, most = timing.heartbeat_interval, timing.heartbeat_misses
+        silent = {
+            a: frozenset(b for b in servers if a != b and missed(a, b) >= most) for a in servers
+        }
+
+        @cache
+        def view(peer: str, at: float, count: int) -> PeerView:
+            boot = self._sessions[peer].boot_id if peer in self._sessions else None
+            paths = {"all": PathView(at, count)}
+            return PeerView(peer, paths, at, count >= 2, count >= most, boot, silent[peer])
+
+        return {
+            me: {
+                peer: view(peer, self._heard_at.get((me, peer), LONG_AGO), missed(me, peer))
+                for peer in servers
+                if peer != me
+            }
+            for me in servers
+        }
+
+    def _snapshot(self, me: str, peers: dict[str, PeerView]) -> Snapshot:
+        if self.wiring.reaches_store(me):
+            self._known[me] = self.store.tables
+        session, proof_at, timing = self._sessions[me], self._proof_at[me], self.specs.timing
+        pulse = PeersView(self.now, peers, pulse_alive=True, holds=True)
+        return Snapshot(
+            now=self.now,
+            wall=self._wall + self.now,
+            me=me,
+            boot_id=session.boot_id,
+            specs=self.specs,
+            peers=replace(pulse, dead_man_s=session.dead_man_s, watchdog_s=session.watchdog_s),
+            own_session=OwnSession(session.incarnation, 1, 1, proof_at + timing.session_ttl),
+            fresh_at=proof_at,
+            proof_at=proof_at,
+            revision=self.store.revision,
+            complete_since=LONG_AGO,
+            store_members=tuple(
+                StoreMember(name, self.now if name in self.wiring.voters else None)
+                for name in self.wiring.members
+            ),
+            local_groups=_of(me, self._local.items()),
+            dropped_epochs=_of(me, self._dropped.items()),
+            local_fences=self._fenced,
+            **self._known[me],
+        )
+
+    def _carry_out(self, snapshot: Snapshot, decision: Decision) -> None:
+        me, store = snapshot.me, self.store
+        if self.wiring.reaches_store(me):
+            if decision.take_coordinator:
+                holder = Coordinator(server=me, incarnation=self._sessions[me].incarnation)
+                store.put(store.keys.coordinator, holder, self.now)
+            for write in (*decision.own_writes, *decision.writes):
+                nonce = {"nonce": str(store.revision)}
+                record = write.record and write.record.model_copy(update=nonce)
+                store.put(write.key, record, self.now)
+                self.story += [(self.now, me, write.reason)] if write.reason else []
+        for group, want in decision.local.items():
+            self._obey(snapshot, group, want)
+        for effect in decision.effects:
+            if isinstance(effect, ResetSelf):
+                self._switch_off(me)
+            elif isinstance(effect, ExecuteFence) and effect.intent.nonce not in self._fencing:
+                intent = effect.intent
+                fails = self.wiring.why_no_fence(intent)
+                takes = intent.valid_for_s - SPARE_S if fails else self._takes(FENCE, intent.victim)
+                self._fencing[intent.nonce] = (self.now + takes, intent)
+
+    def _obey(self, snapshot: Snapshot, group: str, want: LocalWant) -> None:
+        where = (snapshot.me, group)
+        local = self._local.get(where, LocalGroup(group, 0, Phase.OFFLINE))
+        if want.want is Want.RELEASE:
+            self._dropped[where] = want.epoch
+        if want.want is Want.RUN:
+            if local.phase is Phase.ONLINE:
+                self._mirror(snapshot, group, want.epoch)
+            elif where not in self._due and may_activate(snapshot, group, want.epoch) is None:
+                self._due[where] = self.now + self._takes(START, group)
+                self._set(snapshot.me, LocalGroup(group, want.epoch, Phase.STARTING))
+        elif local.phase in (Phase.ONLINE, Phase.STARTING) or local.epoch != want.epoch:
+            self._due[where] = self.now + self._takes(STOP, group)
+            self.stop_causes[group] = f"{snapshot.me} stops it: {want.cause.text}"
+            self._set(snapshot.me, LocalGroup(group, want.epoch, Phase.STOPPING))
+
+    def _mirror(self, snapshot: Snapshot, group: str, epoch: int) -> None:
+        """Record which copies of the group's disks stay current. Writes wait for that record."""
+        self.suspended.discard(group)
+        for name, resource in self.specs.resources_of(group).items():
+            if (mirror := resource.spec.mirror()) is None:
+                continue
+            peers = self.wiring.linked(snapshot.me, mirror.networks)
+            peers &= set(self.specs.servers_of(group))
+            sides = {side for peer in peers if (side := side_of(snapshot, resource, peer))}
+            stored = snapshot.mirrors.get(name)
+            if not sides or (stored and sides >= set(stored.record.servers)):
+                continue
+            if not self.wiring.reaches_store(snapshot.me):
+                self.suspended.add(group)
+                continue
+            current = tuple(sorted(sides.intersection(stored.record.servers if stored else sides)))
+            record = MirrorRecord(resource=name, servers=current, generation="", epoch=epoch)
+            self.store.put(self.store.keys.mirror(name), record, self.now)
+
+    def _takes(self, what: str, name: str) -> float:
+        if (what, name) not in self.history:
+            self.unmeasured.add((what, name))
+        return self.history.get((what, name), 0.0)
+
+    def _set(self, server: str, local: LocalGroup) -> None:
+        group, self._busy_at = local.group, self.now
+        self._local[server, group] = local
+        if self.wiring.reaches_store(server):
+            report = GroupStatus(group=group, server=server, epoch=local.epoch, phase=local.phase)
+            self.store.report(report)
+
+
+def longest_silence_s(timing: Timing) -> float:
+    """Return how long a cluster may seem to do nothing about a fault: a session runs out, and then
+    the deadline of its server."""
+    return 2 * timing.session_ttl + timing.dead_man
+
+
+def _of(server: str, items: Iterable[tuple[tuple[str, str], Any]]) -> dict[str, Any]:
+    return {group: value for (there, group), value in items if there == server}

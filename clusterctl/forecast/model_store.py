@@ -1,0 +1,85 @@
+"""Holds the records of a model, in the shape that a `Snapshot` takes them."""
+
+from collections.abc import Mapping
+from typing import Any
+
+from clusterctl.forecast.scenario import Subject
+from clusterctl.views.preview import LEFT_OUT
+from clusterctl.views.stored import StoredRecords
+from reconciler.decide.keys import Keys
+from reconciler.decide.records import Coordinator, GroupStatus, Record, Session
+from reconciler.decide.records.table import RUN, in_snapshot
+from reconciler.decide.snapshot import Specs, Stored
+
+LONG_AGO = -1e6
+_SINGLES = {"coordinator": "coordinator", "fence-slot": "fence_slot", "store": "store_life"}
+
+
+class ModelStore:
+    """`tables` is replaced at each write, so a server that is cut off keeps what it saw last."""
+
+    def __init__(self, subject: Subject) -> None:
+        records = subject.records or _just_installed(subject.specs)
+        self.keys, self.revision = Keys(subject.specs.cluster.metadata.name), 1
+        tables: dict[str, Any] = {
+            "coordinator": records.coordinator and Stored(records.coordinator, 1, LONG_AGO),
+            "store_life": records.store_life and Stored(records.store_life, 1, LONG_AGO),
+            "group_status": records.group_status,
+            "monitor_status": records.monitor_status,
+            "mirror_status": records.mirror_status,
+            "readiness": records.server_readiness,
+            "unreadable": frozenset(records.unreadable),
+            "absent_since": {},
+        }
+        for area in RUN:
+            found = {} if area in LEFT_OUT else getattr(records, area)
+            tables[in_snapshot(area)] = {n: Stored(one, 1, LONG_AGO) for n, one in found.items()}
+        self.tables: Mapping[str, Any] = tables
+
+    def area(self, name: str) -> Mapping[str, Stored[Any]]:
+        found: Mapping[str, Stored[Any]] = self.tables[in_snapshot(name)]
+        return found
+
+    def put(self, key: str, record: Record | None, now: float) -> None:
+        """Write a key under run/; without a record, delete it."""
+        _, area, *name = self.keys.parse(key)
+        self.revision += 1
+        stored = record and Stored(record, self.revision, now)
+        if name:
+            self._change(in_snapshot(area), name[0], stored)
+        else:
+            self.tables = {**self.tables, _SINGLES[area]: stored}
+
+    def report(self, status: GroupStatus) -> None:
+        self._change("group_status", (status.server, status.group), status)
+
+    def end_session(self, server: str, now: float) -> None:
+        self.put(self.keys.session(server), None, now)
+        self._change("absent_since", server, now)
+        if (holder := self.tables["coordinator"]) and holder.record.server == server:
+            self.put(self.keys.coordinator, None, now)
+
+    def _change(self, table: str, name: object, value: object) -> None:
+        changed = {**self.tables[table], name: value}
+        if value is None:
+            del changed[name]
+        self.tables = {**self.tables, table: changed}
+
+
+def _just_installed(specs: Specs) -> StoredRecords:
+    """Return the records of a cluster whose agents all run, and have started nothing yet."""
+    sessions = {
+        name: Session(
+            server=name,
+            boot_id=name,
+            incarnation=name,
+            lease=1,
+            watchdog_s=server.spec.watchdog.timeout if server.spec.watchdog else 0.0,
+            dead_man_s=specs.timing.dead_man,
+        )
+        for name, server in specs.servers.items()
+    }
+    first = min(sessions, default="")
+    return StoredRecords(
+        coordinator=Coordinator(server=first, incarnation=first), sessions=sessions
+    )

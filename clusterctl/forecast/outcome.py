@@ -1,0 +1,212 @@
+"""Tells what has become of each group after the faults, and which further fault would stop one."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Any
+
+from clusterctl.forecast.model import Model
+from clusterctl.forecast.scenario import FENCE, START, STOP, Faults, Subject
+from clusterctl.render.style import Style
+from clusterctl.render.table import clean, table
+from clusterctl.views.timeline import Step
+from reconciler.decide.actions import Reason
+from reconciler.decide.records import EventRecord
+
+_TOLD = ("fence_confirmed", "fence_failed", "group_granted", "failover_asked")
+
+
+class Fate(StrEnum):
+    STAYS = "stays"
+    MOVES = "moves"
+    STARTS = "starts"
+    OFFLINE = "offline"  # before and after
+    DOWN = "down"
+    UNREACHABLE = "unreachable"  # it runs, but serves nobody
+    TWICE = "twice"
+
+
+_MARKS = {Fate.STAYS: "ok", Fate.MOVES: "ok", Fate.STARTS: "ok", Fate.OFFLINE: "offline"}
+
+
+@dataclass(frozen=True)
+class GroupOutcome:
+    """`at_least` means that a part of the outage was never measured."""
+
+    name: str
+    before: str | None
+    after: Sequence[str]
+    serves: bool
+    outage_s: float = 0.0
+    at_least: bool = False
+    reason: str = ""
+    next_command: str = ""
+
+    @property
+    def fate(self) -> Fate:
+        if not self.after:
+            return Fate.DOWN if self.before else Fate.OFFLINE
+        if len(self.after) > 1:
+            return Fate.TWICE
+        if not self.serves:
+            return Fate.UNREACHABLE
+        return {None: Fate.STARTS, self.after[0]: Fate.STAYS}.get(self.before, Fate.MOVES)
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """`story` has seconds since the faults, and what happened. `weak_points` maps each server and
+    network to the groups that its loss would then stop; None if that is not known."""
+
+    groups: Sequence[GroupOutcome]
+    story: Sequence[tuple[float, str]]
+    has_quorum: bool
+    weak_points: Mapping[str, Sequence[str]] | None
+    notes: Sequence[str] = ()
+
+    @property
+    def is_survived(self) -> bool:
+        return all(group.fate in _MARKS for group in self.groups)
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the contract of `simulate -o json` and `rehearse -o json`."""
+        groups = [
+            {
+                "name": one.name,
+                "result": one.fate,
+                "before": one.before,
+                "after": one.after,
+                "outageSeconds": round(one.outage_s, 2) if one.serves else None,
+                "outageIsLowerBound": one.at_least,
+                "reason": one.reason,
+                "next": one.next_command,
+            }
+            for one in self.groups
+        ]
+        weak = [{"object": n, "stops": stops} for n, stops in (self.weak_points or {}).items()]
+        return {
+            "survived": self.is_survived,
+            "quorum": self.has_quorum,
+            "groups": groups,
+            "steps": [{"seconds": round(at, 2), "text": text} for at, text in self.story],
+            "singlePointsOfFailure": None if self.weak_points is None else weak,
+            "notes": self.notes,
+        }
+
+    def lines(self, style: Style) -> Iterator[str]:
+        if self.story:
+            yield from (*(f"{at:6.2f} s  {clean(text)}" for at, text in self.story), "")
+        rows = (_row(one, style) for one in self.groups)
+        yield from table(("GROUP", "RESULT", "BEFORE", "AFTER", "OUTAGE"), rows)
+        yield ""
+        causes: dict[tuple[str, str], list[str]] = {}
+        for one in self.groups:
+            if one.reason:
+                causes.setdefault((one.reason, one.next_command), []).append(one.name)
+        for (reason, way_out), names in causes.items():
+            yield clean(f"{', '.join(names)}: {reason}")
+            yield from [clean(f"  the way out would be: {way_out}")] if way_out else []
+        if not self.has_quorum:
+            yield style.mark("critical", "the store has no quorum: nothing starts or moves")
+        if self.weak_points is not None and any(one.serves for one in self.groups):
+            yield "single points of failure then:" + ("" if self.weak_points else " none")
+            yield from (f"  {name}: {', '.join(lost)}" for name, lost in self.weak_points.items())
+        yield from (f"note: {note}" for note in self.notes)
+
+
+def _row(one: GroupOutcome, style: Style) -> tuple[str, ...]:
+    outage = f"{'at least' if one.at_least else 'about'} {one.outage_s:.1f} s"
+    outage = (outage if one.outage_s else "none") if one.serves else "lasts" if one.before else ""
+    result = style.mark(_MARKS.get(one.fate, "failed"), one.fate)
+    return one.name, result, one.before or "", ",".join(one.after), outage
+
+
+def simulate(subject: Subject, faults: Faults) -> Outcome:
+    before = Model(subject)
+    if subject.has_new_specs:
+        before = before.after(Faults(), timed=False)
+        before.history = subject.history
+    after = before.after(faults)
+    events = [event_of(reason, server, at) for at, server, reason in after.story]
+    return Outcome(
+        groups=list(_groups(before, after)),
+        story=story_of(events, after.began),
+        has_quorum=after.wiring.has_quorum,
+        weak_points=dict(_weak_points(after)),
+        notes=list(_notes(after, faults)),
+    )
+
+
+def event_of(reason: Reason, server: str, at: float) -> EventRecord:
+    fields = dict(reason.fields)
+    return EventRecord(id="", name=reason.name, server=server, at_wall=at, fields=fields)
+
+
+def story_of(events: Sequence[EventRecord], began: float) -> list[tuple[float, str]]:
+    """Return the main steps; one that is tried again, only the first time."""
+    first: dict[str, float] = {}
+    for event in events:
+        if event.name in _TOLD and event.at_wall >= began:
+            timeless = event.model_copy(update={"fields": event.fields | {"duration_ms": 0}})
+            first.setdefault(Step.of(timeless).text, event.at_wall - began)
+    return [(at, text) for text, at in first.items()]
+
+
+def _written(model: Model) -> set[str]:
+    """Return the groups without those that only follow a hybrid disk."""
+    following = {name for name, pairing in model.specs.pairings.items() if pairing.follows}
+    return model.specs.groups.keys() - following
+
+
+def _groups(before: Model, after: Model) -> Iterator[GroupOutcome]:
+    ran, runs, serving = before.running(), after.running(), after.serving()
+    for name in sorted(_written(after)):
+        was, servers = ran.get(name, [""])[0], runs.get(name, [])
+        reason, way_out = ("", "") if name in serving else _why_not(after, name, servers)
+        unknown = after.unmeasured & {(START, name), (STOP, name), (FENCE, was)}
+        outage_s = after.outages.get(name, 0.0)
+        yield GroupOutcome(
+            name, was or None, servers, name in serving, outage_s, bool(unknown), reason, way_out
+        )
+
+
+def _why_not(model: Model, group: str, servers: Sequence[str]) -> tuple[str, str]:
+    if servers and group in model.suspended:
+        return "writes wait, because the mirror has lost both its peer and the store", ""
+    if servers:
+        return (
+            f"clients cannot reach {', '.join(model.wiring.cut_addresses(servers[0], group))}",
+            "",
+        )
+    if not model.wiring.has_quorum:
+        return model.stop_causes.get(group, "no server may start it without the store"), ""
+    if (verdict := model.store.area("verdicts").get(group)) and verdict.record.reasons:
+        said = verdict.record
+        refused = [f"{one.server}: {one.reason}" for one in said.candidates if not one.eligible]
+        return "; ".join((*said.reasons, *refused)), said.next_command
+    return model.stop_causes.get(group, ""), ""
+
+
+def _weak_points(model: Model) -> Iterator[tuple[str, list[str]]]:
+    servers = sorted(model.specs.servers.keys() - model.wiring.off)
+    further = {f"server/{name}": Faults(killed=frozenset({name})) for name in servers}
+    for network in model.specs.cluster.spec.networks:
+        cuts = frozenset((name, network.name) for name in servers)
+        if cuts - model.wiring.cuts:
+            further[f"network/{network.name}"] = Faults(cuts=cuts)
+    serving = model.serving() & _written(model)
+    for name, faults in further.items():
+        if serving and (lost := serving - model.after(faults, timed=False).serving()):
+            yield name, sorted(lost)
+
+
+def _notes(model: Model, faults: Faults) -> Iterator[str]:
+    verbs = {START: "starting", STOP: "stopping", FENCE: "fencing"}
+    for what, verb in verbs.items():
+        names = sorted(name for kind, name in model.unmeasured if kind == what)
+        if names and model.outages.keys() & model.serving():
+            yield f"never measured, so counted as no time: {verb} {', '.join(names)}"
+    if faults.cuts and model.specs.monitors:
+        yield "monitors are not simulated; one that notices the cut may move a group"
+    if model.wiring.off - faults.killed:
+        yield f"also off at the end: {', '.join(sorted(model.wiring.off - faults.killed))}"

@@ -1,0 +1,173 @@
+"""Turns a cluster's specs into specs for a lab, which can touch nothing of the real cluster.
+
+Only what is named here is taken over: timings, the rules of groups, the order of resources,
+addresses and ports. No command, script, device, secret or fence device of the user gets into a lab.
+"""
+
+import itertools
+import json
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+from urllib.parse import urlsplit
+
+import click
+from ruamel.yaml import YAML
+
+from clusterctl.forecast.scenario import Faults, addresses_of, network_of
+from clusterctl.lab import handover, plan
+from clusterctl.lab.faults import Cut
+from reconciler.decide.local.ordering import dependencies
+from reconciler.decide.snapshot import Specs
+from reconciler.loops.start_order import ordered
+from specs.document import API_VERSION
+from specs.monitor import MonitorSpec
+
+PROGRAM = str(Path(__file__).with_name("in_lab.py"))
+SPARE_PORT = 9
+"""What the client tries on an address of which no spec names a port."""
+
+_Object = tuple[str, str, dict[str, Any]]
+_OF_MONITORS = ("target", "interval", "timeout", "retry", "startDelay", "timing", "activeWith")
+_OF_RECOVERIES = ("restarts", "failovers", "finalAction")
+
+
+class StandIns:
+    """`names` maps each server to the server of the lab that stands for it."""
+
+    def __init__(self, specs: Specs) -> None:
+        self._specs = specs
+        self.names = {name: f"n{number}" for number, name in enumerate(sorted(specs.servers), 1)}
+        following = {name for name, pairing in specs.pairings.items() if pairing.follows}
+        self.groups = sorted(specs.groups.keys() - following)
+        self._first, *self._others = (one.name for one in specs.cluster.spec.networks)
+        self.pings = {n: m.spec for n, m in specs.monitors.items() if m.spec.type == "ping"}
+
+    def in_own_words(self, text: str) -> str:
+        """Put the names of the real servers into a text of the lab."""
+        real = {there: name for name, there in self.names.items()}
+        return re.sub(r"(?<![\w-])n\d+(?![\w-])", lambda found: real.get(found[0], found[0]), text)
+
+    def cuts(self, faults: Faults) -> list[Cut]:
+        """Return the cuts in the lab, whose second network stands for all but the first one."""
+        found = []
+        for server, there in self.names.items():
+            cut = {network for name, network in faults.cuts if name == server}
+            if cut - {self._first} not in (set(), set(self._others)):
+                others = " and ".join(self._others) or "nothing else"
+                raise click.UsageError(
+                    f"a lab can cut {self._first}, and as a whole {others}; use clusterctl simulate"
+                )
+            found += [Cut(there, "private")] if self._first in cut else []
+            found += [Cut(there, "public")] if cut & set(self._others or [self._first]) else []
+        return found
+
+    def _ports(self, group: str) -> dict[tuple[str, int], str]:
+        """Map each address and port of the group to the resource that opens it; "" if unknown."""
+        addresses, found = addresses_of(self._specs, group), {}
+        for monitor in self._specs.monitors.values():
+            url = urlsplit(str(getattr(monitor.spec, "url", "")))
+            host = url.hostname or getattr(monitor.spec, "address", "")
+            usual = {"http": 80, "https": 443}.get(url.scheme)
+            port = url.port or usual or getattr(monitor.spec, "port", None)
+            if host in addresses and port:
+                found[host, port] = ""
+        for name, resource in self._specs.resources_of(group).items():
+            if port := getattr(getattr(resource.spec, "started_when", None), "port", None):
+                found |= {(address, port): name for address in addresses}
+        named = {address for address, _ in found}
+        return found | {(address, SPARE_PORT): "" for address in addresses if address not in named}
+
+    def endpoints(self) -> dict[str, list[tuple[str, int]]]:
+        return {group: sorted(self._ports(group)) for group in self.groups}
+
+    def texts(self, lab: plan.Plan) -> dict[str, str]:
+        """Return the specs of the lab by "Kind/name"."""
+        objects = [*self._machines(lab), *(o for g in self.groups for o in self._group(lab, g))]
+        objects += [("Monitor", name, self._ping(lab, spec)) for name, spec in self.pings.items()]
+        return {
+            f"{kind}/{name}": json.dumps(
+                {"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": name}, "spec": spec}
+            )
+            for kind, name, spec in objects
+        }
+
+    def _machines(self, lab: plan.Plan) -> Iterator[_Object]:
+        cluster = self._specs.cluster.spec
+        first, *others = (network.heartbeat for network in cluster.networks)
+        networks = [
+            {"name": name, "cidr": lab.cidr(name), "heartbeat": beats}
+            for name, beats in (("private", first), ("public", any(others)))
+        ]
+        kept = _only(cluster.to_json(), "timing", "rebootLimit", "startupBarrier")
+        yield "Cluster", lab.name, kept | {"networks": networks}
+        for name, there in self.names.items():
+            real = self._specs.servers[name].spec
+            spec = YAML(typ="safe").load(handover.server_spec(lab.server(there)))["spec"]
+            spec["fencing"]["afterFence"] = "stay-off"
+            if real.fencing is None or not real.fencing.levels:
+                del spec["fencing"]
+            if real.watchdog is not None:
+                spec["watchdog"] = real.watchdog.to_json() | {"device": "/run/watchdog"}
+            yield "Server", there, spec
+        for name, found in self._specs.server_groups.items():
+            yield "ServerGroup", name, {"servers": [self.names[s] for s in found.spec.servers]}
+
+    def _group(self, lab: plan.Plan, group: str) -> Iterator[_Object]:
+        rules = self._specs.groups[group].spec
+        spec = rules.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+        if rules.server_groups is None:
+            spec["servers"] = [self.names[name] for name in self._specs.servers_of(group)]
+        yield "Group", group, spec
+        resources, ports = self._specs.resources_of(group), self._ports(group)
+
+        def program(name: str) -> dict[str, Any]:
+            own = [endpoint for endpoint, opener in ports.items() if opener == name]
+            job = json.dumps(["" if name else group, own])
+            listens = [lab.python, "-S", "-P", PROGRAM, "stand-in", job]
+            command = listens if own or not name else ["sleep", "infinity"]
+            return {"type": "application", "command": command, "startGrace": "0s"}
+
+        needs = dependencies({name: ordered(one) for name, one in resources.items()})
+        more = (f"rehearsal-{self.groups.index(group)}-{number}" for number in itertools.count())
+        for name, resource in resources.items():
+            parts = [_address(one) for one in resource.spec.used_addresses()] or [program(name)]
+            for part, called in zip(parts, itertools.chain([name], more), strict=False):
+                yield "Resource", called, part | {"group": group, "dependsOn": sorted(needs[name])}
+        yield "Resource", next(more), program("") | {"group": group, "dependsOn": sorted(resources)}
+
+    def _ping(self, lab: plan.Plan, real: MonitorSpec) -> dict[str, Any]:
+        """Return a monitor that pings an address of the lab in the corresponding network."""
+        given = real.to_json()
+        client = lab.node(plan.CLIENT).addresses["public"]
+        addresses = {
+            lab.host_address("private") if network_of(self._specs, one) == self._first else client
+            for one in given["addresses"]
+        }
+        spec = _only(given, "type", "need", *_OF_MONITORS) | {"addresses": sorted(addresses)}
+        spec["servers"] = [self.names[name] for name in real.servers or self.names]
+        return spec | {"recovery": _only(given["recovery"], *_OF_RECOVERIES)}
+
+    def notes(self) -> Iterator[str]:
+        """Yield what the lab lacks of this cluster."""
+        specs = self._specs
+        lacking = {
+            "monitors": specs.monitors.keys() - self.pings.keys(),
+            "the data of": {name for name, one in specs.resources.items() if one.spec.one_writer},
+            "heartbeat paths": {path.name for path in specs.cluster.spec.heartbeat_paths},
+        }
+        for what, names in lacking.items():
+            if names:
+                yield f"not in the lab: {what} {', '.join(sorted(names))}"
+        yield "stand-ins start at once; your programs and fence devices add their own time"
+
+
+def _address(address: str) -> dict[str, Any]:
+    # Without its subnet, whose route could hide a network of the lab.
+    alone = f"{address}/{128 if ':' in address else 32}"
+    return {"type": "floating-ip", "address": alone, "interface": plan.INTERFACES["public"]}
+
+
+def _only(fields: dict[str, Any], *names: str) -> dict[str, Any]:
+    return {name: fields[name] for name in names if name in fields}

@@ -1,0 +1,42 @@
+"""`clusterctl rehearse` in real labs, which also tells whether `simulate` is right."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.diagnostics.site import PING, site
+from tests.integration.lab_under_test import clusterctl, needs_lab
+
+pytestmark = [*needs_lab, pytest.mark.long]
+
+
+@pytest.mark.parametrize(
+    ("more", "faults", "expected", "foreseen"),
+    [
+        pytest.param("", "--kill alpha", "moves gamma", True, id="crash"),
+        pytest.param("", "--kill alpha --cut back --for 5s", "down", True, id="no-quorum"),
+        pytest.param(PING, "--cut alpha/front", "moves gamma", False, id="monitor"),
+    ],
+)
+def test_a_rehearsal(
+    tmp_path_factory: pytest.TempPathFactory,
+    monkeypatch: pytest.MonkeyPatch,
+    more: str,
+    faults: str,
+    expected: str,
+    foreseen: bool,
+) -> None:
+    folder: Path = tmp_path_factory.mktemp("r")
+    (specs := folder / "site.yaml").write_text(site(more=more))
+    monkeypatch.setenv("TMPDIR", str(folder))
+    monkeypatch.setenv("CLUSTERCTL_CLUSTER", "not/for/the/lab")
+    done = clusterctl("rehearse", "-f", str(specs), "-o", "json", *faults.split(), check=False)
+    print(done.stderr, done.stdout)
+    (shop,) = json.loads(done.stdout)["groups"]
+    assert [shop["before"], shop["result"], *shop["after"]] == ["alpha", *expected.split()]
+    assert (done.returncode, bool(shop["outageSeconds"])) == (
+        (0, True) if shop["after"] else (1, False)
+    )
+    assert ("expected otherwise" not in done.stdout) == foreseen
+    assert list(folder.iterdir()) == [specs]

@@ -1,0 +1,49 @@
+"""What the real loops decided in a simulated cluster comes out the same when it is replayed."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from reconciler.decide.decide import decide
+from reconciler.decide.recording import dump_actions, load_inputs
+from reconciler.diagnostics import decisions
+from reconciler.loops.decision_log import DecisionLog
+from reconciler.loops.state import AgentState
+from tests.clusterctl.conftest import FakeCluster, SteadyClock, cluster
+from tests.simulation import scenarios
+from tests.simulation.play import play
+
+__all__ = ["cluster"]
+
+
+def test_each_decision_of_a_failover_is_replayed_alike(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    log = DecisionLog(tmp_path, SteadyClock(), "1")
+    hook = property(lambda _: log.note, lambda *_: None)
+    monkeypatch.setattr(AgentState, "on_decision", hook, raising=False)
+    assert play(1, scenarios.crash_of_the_owner).violation is None
+    specs = {snapshot.specs.revision: snapshot.specs for snapshot, *_ in log._waiting}
+    for waiting in log._waiting:
+        log.write(*waiting)
+    kept = decisions.read(tmp_path, "")
+    assert any("fence_requested server/" in summary for *_, summary in kept)
+    for _, name, _ in kept:
+        whole = json.loads(decisions.unpack(decisions.read(tmp_path, name)[0][2]))
+        again = decide(load_inputs(whole["inputs"], specs[whole["revision"]]))
+        assert dump_actions(again) == whole["actions"]
+
+
+def test_only_the_newest_are_kept(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(decisions, "KEPT", 3)
+    for name in "12345":
+        decisions.write(tmp_path, name, 0.0, "", "{}")
+    (tmp_path / "decisions/4").write_text("")
+    assert [name for _, name, _ in decisions.read(tmp_path, "")] == ["3", "5"]
+
+
+def test_files_that_are_no_decisions_are_refused(cluster: FakeCluster) -> None:
+    hollow = json.dumps({"id": "1", "version": "9", "revision": 1, "inputs": {}, "actions": {}})
+    for text in (b"\xff", "[]", hollow):
+        assert cluster.run("replay", cluster.file("saved.json", text)).code == 2

@@ -1,0 +1,99 @@
+"""`clusterctl simulate` on files and on a live state, and the specs that `rehearse` makes."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from clusterctl.forecast.stand_ins import StandIns
+from clusterctl.lab import plan
+from reconciler.adapters.memory import MemoryStore
+from reconciler.decide.effective_specs import specs_of
+from reconciler.decide.records import Cordon, EventRecord
+from reconciler.plugin import Registry
+from reconciler.ports.store import MemberHealth
+from specs.load import Source, load
+from tests.clusterctl.conftest import KEYS, FakeCluster, cluster
+from tests.diagnostics.site import PING, site, spec
+
+__all__ = ["cluster"]
+
+EXPIRES = "onStoreLoss: stop, proofs: [released, fenced, expired]"
+
+
+def simulate(cluster: FakeCluster, specs: str, faults: str) -> dict:
+    cluster.catalogue = Registry.discover()
+    cluster.store_errors.append(AssertionError("files need no store"))
+    result = cluster.run("simulate", "-f", "-", "-o", "json", *faults.split(), stdin=specs.encode())
+    assert result.out, result.err
+    shown = json.loads(result.out)
+    assert result.code == (0 if shown["survived"] else 1)
+    return shown
+
+
+@pytest.mark.parametrize(
+    ("rules", "faults", "expected"),
+    [
+        ("", "--kill alpha", "moves gamma"),
+        ("", "--cut alpha/all", "moves gamma"),
+        ("", "--cut back", "stays alpha"),
+        ("", "--cut alpha/front", "unreachable alpha"),
+        ("", "--kill alpha --cut back", "down"),
+        ("", "--kill alpha --no-fence alpha", "down"),
+        ("", "--kill beta --kill gamma", "down"),
+        ("failover: {mode: manual}", "--kill alpha", "down"),
+        ("startup: manual", "--kill alpha", "offline"),
+        (EXPIRES, "--cut back", "down"),
+        (EXPIRES, "--cut alpha/back", "moves gamma"),
+        (EXPIRES, "--kill alpha --no-fence alpha", "moves gamma"),
+    ],
+)
+def test_faults_on_files(cluster: FakeCluster, rules: str, faults: str, expected: str) -> None:
+    (shop,) = simulate(cluster, site(rules), faults)["groups"]
+    assert [shop["result"], *shop["after"]] == expected.split()
+    assert bool(shop["reason"]) == (shop["outageSeconds"] is None)
+
+
+def test_single_points_of_failure_are_those_after_the_faults(cluster: FakeCluster) -> None:
+    specs = site(more=spec("Group", "batch", "{servers: [beta]}"))
+    for faults, expected in {
+        "": {"server/beta": ["batch"], "network/front": ["shop"]},
+        "--kill beta": {
+            name: ["shop"] for name in ("server/alpha", "server/gamma", "network/front")
+        },
+    }.items():
+        found = simulate(cluster, specs, faults)["singlePointsOfFailure"]
+        assert {one["object"]: one["stops"] for one in found} == expected
+
+
+def test_the_live_state_and_its_history_count_and_stay_as_they_are(cluster: FakeCluster) -> None:
+    async def members(_: MemoryStore) -> list[MemberHealth]:
+        return [MemberHealth(name, "", True, False, 0.0) for name in ("n1", "n2", "n3")]
+
+    cluster.online().monkeypatch.setattr(MemoryStore, "members", members)
+    assert "at least 0.3 s" in cluster.run("simulate", "--kill", "n1").out
+    took = [("fence_confirmed", 4000), *(("group_online", ms) for ms in (2000, 3000, 60000))]
+    for name, ms in took:
+        fields = {"group": "web", "server": "n1", "duration_ms": ms}
+        event = EventRecord(id=str(ms), name=name, server="n2", at_wall=1, fields=fields)
+        cluster.put(KEYS.event(event.id), event)
+    before = cluster.records(KEYS.root)
+    assert "about 7.3 s" in cluster.run("simulate", "--kill", "n1").out
+    assert cluster.records(KEYS.root) == before
+    cluster.put(KEYS.cordon("n2"), Cordon(server="n2"))
+    assert "drained" in cluster.run("simulate", "--kill", "n1").out
+    wider = cluster.file("web.yaml", spec("Group", "web", "{}"))
+    assert "given to n3" in cluster.run("simulate", "--kill", "n1", "-f", wider).out
+    assert "did you mean 'private'" in cluster.run("simulate", "--cut", "privat").err
+
+
+def test_a_lab_gets_addresses_and_ports_but_no_program_and_no_device() -> None:
+    types = Registry.discover()
+    stand_ins = StandIns(specs_of(load([Source("s", site(EXPIRES, PING).encode())], types), 1))
+    lab = plan.Plan(Path(), "lab", 0, "/python", Path(), Path(), (), (), plan.make_nodes(0, 3))
+    text = "\n---\n".join(stand_ins.texts(lab).values())
+    made = load([Source("lab", text.encode())], types)
+    assert made.eligible_servers("shop") == ("n1", "n3")
+    assert made.groups["shop"].spec.on_store_loss == "stop"
+    assert stand_ins.endpoints() == {"shop": [("192.0.2.80", 8443)]}
+    assert not [word for word in ("/own", "127.0.9.", "192.0.2.254", "/dev/watch") if word in text]
