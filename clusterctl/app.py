@@ -61,6 +61,11 @@ COMMANDS: dict[str, dict[str, str]] = {
         "drain": "Move all groups off a server, and keep it free.",
         "undrain": "Let a drained server take groups again.",
     },
+    "Look ahead": {
+        "simulate": "Tell what faults would do (exit 1 if a group stays down).",
+        "rehearse": "Try faults in a lab that is made of your specs.",
+        "replay": "Make a past decision again, from its inputs.",
+    },
     "Servers": {
         "cluster": "Create a cluster, and join servers to it.",
         "cert": "Show and renew the certificates of servers.",

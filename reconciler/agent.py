@@ -44,6 +44,7 @@ from reconciler.loops.agent_loops import AgentLoops, AgentPorts
 from reconciler.loops.agent_metadata import AgentMetadataLoop
 from reconciler.loops.consents import StoreConsents
 from reconciler.loops.crm_tools import CrmTools
+from reconciler.loops.decision_log import DecisionLog
 from reconciler.loops.facts import FactsLoop
 from reconciler.loops.followers import Follow
 from reconciler.loops.logs import LogsLoop
@@ -138,6 +139,8 @@ class Agent:
             mirrors=self.host.mirrors,
             read_mirror=self.host.disks.idle_mirror,
         )
+        self.decisions = DecisionLog(config.state_directory, self.clock, VERSION)
+        self.state.on_decision = self.decisions.note
         self.loops = AgentLoops(self.state, ports)
         self.pulse_setup = PulseSetup(
             config, self.state, self.peers, self.host, self.loops.group_of, self.loops.adopted
@@ -152,6 +155,7 @@ class Agent:
                 tasks.create_task(self.pulse_setup.run())
                 tasks.create_task(self._end_when_replaced())
                 tasks.create_task(self._facts().run())
+                tasks.create_task(self.decisions.run())
                 tasks.create_task(LogsLoop(self.state, partial(answers, self.config)).run())
                 tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
                 tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())

@@ -156,6 +156,7 @@ class CoordinationLoop:
         If not, the caller pauses before it decides again.
         """
         ok = True
+        keep = self._state.on_decision(snapshot, decision)
         transactions: list[tuple[Transaction, tuple[Reason, ...], tuple[Effect, ...]]] = [
             (self._own(snapshot, write), _reasons((write,)), ()) for write in decision.own_writes
         ]
@@ -177,6 +178,7 @@ class CoordinationLoop:
                 ok = False
                 continue
             self._start_effects(after)
+            keep(reasons)
         return ok
 
     def _own(self, snapshot: Snapshot, write: Write) -> Transaction:

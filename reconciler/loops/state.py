@@ -101,6 +101,7 @@ class AgentState:
         self.local_power_ons: dict[str, float] = {}
         self.store_members: tuple[StoreMember, ...] = ()
         self.on_challenge: Callable[[], None] = lambda: None
+        self.on_decision: Callable[..., Callable[..., None]] = lambda *_: lambda _: None
         self.on_inquiry: Callable[[], None] = lambda: None
         self._wakes: list[asyncio.Event] = []
         self._spec_wakes: list[asyncio.Event] = []
