@@ -4,6 +4,7 @@ A command is `clusterctl/commands/<name>.py` with a `command`. It is imported on
 """
 
 import contextlib
+import gc
 import importlib
 import importlib.util
 import logging
@@ -21,6 +22,7 @@ from clusterctl.failure import Failure, explained
 from clusterctl.global_options import global_options
 
 _SIGPIPE_STATUS = 141  # what a shell reports for a program that lost its reader
+_OBJECTS_BETWEEN_COLLECTIONS = 100_000  # imports make many objects and no garbage
 
 # Short help is kept here, so that `--help` and completion import no command.
 COMMANDS: dict[str, dict[str, str]] = {
@@ -28,6 +30,8 @@ COMMANDS: dict[str, dict[str, str]] = {
         "apply": "Apply specs from files to the cluster.",
         "create": "Print the YAML of a new group, with comments.",
         "diff": "Show what apply would change (exit 1 if anything).",
+        "plan": "Show what apply would stop and start, and for how long.",
+        "check": "Check spec files without a cluster.",
         "delete": "Delete an object that is no longer used.",
         "history": "List the revisions of the specs.",
         "rollback": "Go back to the specs of an earlier revision.",
@@ -60,6 +64,10 @@ COMMANDS: dict[str, dict[str, str]] = {
         "agent": "Put an agent on hold for maintenance; show all agents.",
         "drain": "Move all groups off a server, and keep it free.",
         "undrain": "Let a drained server take groups again.",
+        "pause": "Start, stop, move and fence nothing for a time.",
+        "resume": "Say what the end of a pause would do, and end it.",
+        "update": "Update the servers one at a time.",
+        "server": "Reboot a server or shut it down, in a safe order.",
     },
     "Look ahead": {
         "simulate": "Tell what faults would do (exit 1 if a group stays down).",
@@ -67,7 +75,7 @@ COMMANDS: dict[str, dict[str, str]] = {
         "replay": "Make a past decision again, from its inputs.",
     },
     "Servers": {
-        "cluster": "Create a cluster, and join servers to it.",
+        "cluster": "Create a cluster, join servers to it, or shut it down.",
         "cert": "Show and renew the certificates of servers.",
         "backup": "Back up the store, and restore it.",
         "store": "Confirm a restored store; free space in the store.",
@@ -185,7 +193,10 @@ def _ended(error: BaseException, context: CliContext) -> int:
 
 def main() -> None:
     """Run the `clusterctl` script."""
-    sys.exit(run(sys.argv[1:]))
+    gc.set_threshold(_OBJECTS_BETWEEN_COLLECTIONS)
+    status = run(sys.argv[1:])
+    gc.freeze()  # spares the collections at the exit
+    sys.exit(status)
 
 
 if __name__ == "__main__":

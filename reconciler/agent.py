@@ -31,6 +31,8 @@ from reconciler.adapters.linux.local_state import FileLocalState
 from reconciler.adapters.linux.machine import LinuxMachine
 from reconciler.adapters.linux.notify import READY, STOPPING, notify
 from reconciler.adapters.linux.probes import LinuxProbes
+from reconciler.adapters.linux.runners import LinuxRunners
+from reconciler.adapters.linux.shutdown import shut_down
 from reconciler.adapters.peers.pulse_peers import PulsePeers
 from reconciler.adapters.power import RegisteredPower
 from reconciler.binding import LeftoverDriver, bind
@@ -38,7 +40,7 @@ from reconciler.config import DEFAULT_CONFIG, AgentConfig, load_config
 from reconciler.decide.keys import Keys
 from reconciler.decide.local.circumstances import circumstances
 from reconciler.decide.local.elsewhere import elsewhere
-from reconciler.decide.records import Phase
+from reconciler.decide.records import Phase, Record
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.agent_loops import AgentLoops, AgentPorts
 from reconciler.loops.agent_metadata import AgentMetadataLoop
@@ -47,8 +49,10 @@ from reconciler.loops.crm_tools import CrmTools
 from reconciler.loops.decision_log import DecisionLog
 from reconciler.loops.facts import FactsLoop
 from reconciler.loops.followers import Follow
+from reconciler.loops.job_records import StoreJobRecords
 from reconciler.loops.logs import LogsLoop
 from reconciler.loops.mirror_records import StoreMirrorRecords
+from reconciler.loops.procedure import ProcedureLoop
 from reconciler.loops.pulse_setup import PulseSetup
 from reconciler.loops.readiness import StartChecks
 from reconciler.loops.specs import RepositorySpecs
@@ -60,6 +64,8 @@ from reconciler.ports.probes import ProbeUnavailable, Sample
 from reconciler.ports.store import StoreError, Unavailable
 from reconciler.repository import RepositoryError, SpecRepository
 from reconciler.spec_revisions import load_stored
+from specs.building import build_models
+from specs.document import Model
 from specs.errors import SpecErrors
 from specs.load import SpecSet
 from specs.monitor import Monitor
@@ -153,6 +159,7 @@ class Agent:
                 tasks.create_task(self.peers.run())
                 tasks.create_task(self.events.publish(self.store))
                 tasks.create_task(self.pulse_setup.run())
+                tasks.create_task(self._take_part_in_procedures())
                 tasks.create_task(self._end_when_replaced())
                 tasks.create_task(self._facts().run())
                 tasks.create_task(self.decisions.run())
@@ -160,6 +167,10 @@ class Agent:
                 tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
                 tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())
                 tasks.create_task(self.loops.run())
+
+    async def _take_part_in_procedures(self) -> None:
+        with closing(LinuxRunners(self.config.run_directory / "update")) as runners:
+            await ProcedureLoop(self.state, runners, partial(shut_down, self.state.machine)).run()
 
     def _configure_pulse(self, specs: Specs) -> None:
         self.pulse_setup.configure(specs)
@@ -261,6 +272,7 @@ class Agent:
             elsewhere=lambda: elsewhere(self.state.snapshot(), resource.metadata.name),
             records=StoreMirrorRecords(self.state),
             consents=StoreConsents(self.state),
+            jobs=StoreJobRecords(self.state),
         )
 
     async def _sample(self, monitor: Monitor, specs: Specs) -> Sample:
@@ -313,6 +325,7 @@ def raise_priority() -> str | None:
 
 async def _main(config: AgentConfig) -> int:
     agent = Agent(config)
+    build_models(Record, Model)
     # What was loaded stays for good: a collection that looks through it would delay an answer.
     gc.collect()
     gc.freeze()

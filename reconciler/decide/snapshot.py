@@ -9,7 +9,7 @@ import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from reconciler.decide.hearing import PeersView
 from reconciler.decide.pairing import Pairing
@@ -37,6 +37,8 @@ from reconciler.decide.records import (
     Verdict,
 )
 from reconciler.decide.records.agent_metadata import Attributes
+from reconciler.decide.records.jobs import JobRecord
+from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
 from specs.cluster import Cluster, Timing
@@ -100,6 +102,10 @@ class Specs:
         if found.spec.server_groups is not None:
             known = (self.server_groups.get(name) for name in found.spec.server_groups)
             return tuple(dict.fromkeys(s for one in known if one for s in one.spec.servers))
+        return self._all_servers
+
+    @cached_property
+    def _all_servers(self) -> tuple[str, ...]:
         return tuple(sorted(self.servers))
 
     @cached_property
@@ -163,6 +169,7 @@ class LocalGroup:
     left: tuple[str, ...] = ()
     fails_everywhere: bool = False
     migrated_to: str = ""
+    paused: bool = False  # its runner only watches
 
 
 @dataclass(frozen=True, slots=True)
@@ -271,6 +278,10 @@ class Snapshot:
     store_life: Stored[StoreLife] | None = None
     cordons: Mapping[str, Stored[Cordon]] = field(default_factory=dict)
     holds: Mapping[str, Stored[Hold]] = field(default_factory=dict)
+    pauses: Mapping[str, Stored[Pause]] = field(default_factory=dict)
+    returns: Mapping[str, Stored[WayBack]] = field(default_factory=dict)
+    procedures: Mapping[str, Stored[Procedure]] = field(default_factory=dict)
+    jobs: Mapping[str, Stored[JobRecord]] = field(default_factory=dict)
     identities: Mapping[str, Stored[Identity]] = field(default_factory=dict)
     drills: Mapping[str, Stored[Drill]] = field(default_factory=dict)
     mirrors: Mapping[str, Stored[MirrorRecord]] = field(default_factory=dict)
@@ -280,3 +291,4 @@ class Snapshot:
     readiness: Mapping[str, ServerReadiness] = field(default_factory=dict)
     machine_actions: tuple[PastAction, ...] = ()
     system_uuid: str = ""
+    memo: dict[object, Any] | None = field(default=None, init=False, compare=False, repr=False)
