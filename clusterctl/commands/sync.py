@@ -91,6 +91,7 @@ def duration_option(*names: str, least_s: float, most_s: float, **more: Any) -> 
     metavar="PERCENT",
     help="The share of the objects that one change may remove without a yes.",
 )
+@click.option("--confirm-stops", is_flag=True, help="Ask before anything that runs is restarted.")
 @click.option("--revert", is_flag=True, help="Undo changes by hand without asking.")
 @click.option("--source", default=Policy.source, show_default=True, help="Who owns the objects.")
 @click.option("--once", is_flag=True, help="Apply once and end, as in a pipeline.")

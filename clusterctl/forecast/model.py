@@ -255,12 +255,16 @@ class Model:
     def _obey(self, snapshot: Snapshot, group: str, want: LocalWant) -> None:
         where = (snapshot.me, group)
         local = self._local.get(where, LocalGroup(group, 0, Phase.OFFLINE))
+        if local.paused != want.paused:
+            local = self._local[where] = replace(local, paused=want.paused)
         if want.want is Want.RELEASE:
             self._dropped[where] = want.epoch
         if want.want is Want.RUN:
             if local.phase is Phase.ONLINE:
                 self._mirror(snapshot, group, want.epoch)
-            elif where not in self._due and may_activate(snapshot, group, want.epoch) is None:
+            elif want.paused or where in self._due:
+                return
+            elif may_activate(snapshot, group, want.epoch) is None:
                 self._due[where] = self.now + self._takes(START, group)
                 self._set(snapshot.me, LocalGroup(group, want.epoch, Phase.STARTING))
         elif local.phase in (Phase.ONLINE, Phase.STARTING) or local.epoch != want.epoch:

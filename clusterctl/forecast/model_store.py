@@ -32,7 +32,7 @@ class ModelStore:
             "absent_since": {},
         }
         for area in RUN:
-            found = {} if area in LEFT_OUT else getattr(records, area)
+            found = {} if area in (*LEFT_OUT, "procedures") else getattr(records, area)
             tables[in_snapshot(area)] = {n: Stored(one, 1, LONG_AGO) for n, one in found.items()}
         self.tables: Mapping[str, Any] = tables
 

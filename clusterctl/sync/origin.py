@@ -2,14 +2,14 @@
 
 import hashlib
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Protocol
 
 from reconciler.decide.records.sync import Commit, SyncState
-from specs.errors import SpecError
+from specs.errors import SpecError, SpecProblem
 from specs.load import Source, SpecSet, TypeCatalogue, load, read_sources
 from specs.sources import read_beside
 
@@ -33,6 +33,7 @@ class Reading:
     files: Mapping[str, bytes]
     specs: SpecSet | None = field(default=None, compare=False)
     errors: tuple[str, ...] = ()
+    left_out: tuple[str, ...] = ()  # warnings of files that look like specs
     commit: Commit | None = None
     uncommitted: frozenset[str] = frozenset()
 
@@ -75,11 +76,11 @@ class SpecReader:
         self._scripts: set[tuple[str, str]] = set()  # (spec file, path that it names)
 
     def read(self) -> Reading:
+        warnings: list[SpecProblem] = []
         try:
-            found = read_sources([str(self._directory)], None)
+            found = read_sources([str(self._directory)], None, warnings)
         except SpecError as error:
-            places = (replace(one, file=self._relative(one.file)) for one in error.problems)
-            return Reading({}, errors=tuple(map(str, places)))
+            return Reading({}, errors=self._texts(error.problems))
         sources = [replace(one, name=self._relative(one.name)) for one in found]
         files = {source.name: source.text for source in sources}
         for spec, path in tuple(self._scripts):
@@ -87,7 +88,10 @@ class SpecReader:
                 self._script(files, spec, path)
         if files != self._last.files:
             self._last = self._parse(sources)
-        return self._last
+        return replace(self._last, left_out=self._texts(warnings))
+
+    def _texts(self, problems: Iterable[SpecProblem]) -> tuple[str, ...]:
+        return tuple(str(replace(one, file=self._relative(one.file))) for one in problems)
 
     def _relative(self, name: str) -> str:
         return os.path.relpath(name, self._directory)

@@ -22,6 +22,7 @@ class Policy:
 
     source: str = "sync"
     max_removal_percent: int = 25
+    confirm_stops: bool = False
     revert: bool = False
     interval_s: float = 15.0
     once: bool = False

@@ -11,17 +11,17 @@ import secrets
 import socket
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from typing import Any
 
-from clusterctl.agent_rules import check_agents
+from clusterctl.apply_effects import forecast
 from clusterctl.changes import Proposal, guard_removals, on_newest
 from clusterctl.cluster_state import close, read_run, read_stored_specs
 from clusterctl.connection import Connection
-from clusterctl.device_rules import check_devices
 from clusterctl.failure import Failure, explained
-from clusterctl.fence_rules import check_fences
 from clusterctl.objects import Ref
 from clusterctl.operations import who
+from clusterctl.planning.plan import check_on_servers
 from clusterctl.sync.control import SyncRecords, commit, put, read_sync, synced_specs
 from clusterctl.sync.origin import Origin, Reading, Stalled
 from clusterctl.sync.plan import Plan, Policy, Situation, make_plan, may_lead
@@ -178,7 +178,7 @@ class SyncLoop:
             return await self._stall(seen, status, found)
         try:
             head, now = await self._situation(seen, status, found)
-            plan = await self._plan(now)
+            plan = await self._with_stops(await self._plan(now))
             status = status.model_copy(update={"differences": plan.differences})
             if seen.control.suspended(now.wall):
                 raise Stalled(SyncState.SUSPENDED)
@@ -203,6 +203,11 @@ class SyncLoop:
     ) -> tuple[HeadInfo | None, Situation]:
         if reading.specs is None:
             raise Stalled(SyncState.INVALID, *reading.errors, next_command=_MEND)
+        for ref, item in reading.specs.objects.items():
+            if ref.kind == "Cluster" and ref.name != self._keys.cluster:
+                text = f"{item.source}:{item.line} is for cluster {ref.name}"
+                text += f", but this is {self._keys.cluster}"
+                raise Stalled(SyncState.INVALID, text, next_command=_MEND)
         head, stored = await read_stored_specs(self._connection)
         new, old = reading.commit, status.baseline.commit if status.baseline else None
         return head, Situation(
@@ -226,14 +231,21 @@ class SyncLoop:
             self._planned = (inputs, plan)
         return self._planned[1]
 
+    async def _with_stops(self, plan: Plan) -> Plan:
+        """Add what would be interrupted, where a person is to be asked."""
+        if not plan.proposal.changes or not (plan.doubts or self._policy.confirm_stops):
+            return plan
+        effects = forecast(plan.proposal, await read_run(self._connection), self._clock.wall())
+        stops = (f"group/{one.group}: {one.text}" for one in effects if one.stops_on)
+        return replace(plan, doubts=(*plan.doubts, *stops))
+
     async def _check(self, proposal: Proposal) -> None:
         """Raise what `apply` would raise, and log its warnings."""
         if proposal.nothing:
             return
         records = await read_run(self._connection)
         guard_removals(proposal, records)
-        warnings = check_devices(proposal, records) + check_fences(proposal, records, self._types)
-        warnings += await check_agents(self._connection, proposal, records)
+        warnings = await check_on_servers(self._connection, proposal, records, self._types)
         for warning in (*proposal.warnings, *warnings):
             self._say(str(warning))
 
@@ -272,6 +284,7 @@ class SyncLoop:
         names = {Ref(*ref.split("/", 1)).short for ref in held}
         left = tuple(one for one in plan.differences if one.object in names)
         update = {"state": SyncState.SYNCED, "baseline": baseline, "differences": left}
+        update["problems"] = tuple(map(_storable, now.reading.left_out[:MOST_PROBLEMS]))
         status, used_up = status.model_copy(update=update), []
         if seen.control.confirmed or held != seen.control.overrides:
             used_up.append(put(self._keys.sync_control, seen.control, confirmed="", overrides=held))

@@ -13,7 +13,7 @@ from pydantic import BaseModel, TypeAdapter
 from reconciler.decide.actions import Decision, Reason
 from reconciler.decide.snapshot import Snapshot, Specs
 
-_INPUTS = tuple(field.name for field in fields(Snapshot) if field.name != "specs")
+_INPUTS = tuple(field.name for field in fields(Snapshot) if field.init and field.name != "specs")
 
 
 def detached(snapshot: Snapshot) -> Snapshot:

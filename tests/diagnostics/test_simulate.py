@@ -10,11 +10,13 @@ from clusterctl.lab import plan
 from reconciler.adapters.memory import MemoryStore
 from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.records import Cordon, EventRecord
+from reconciler.decide.records.maintenance import Pause
 from reconciler.plugin import Registry
 from reconciler.ports.store import MemberHealth
 from specs.load import Source, load
-from tests.clusterctl.conftest import KEYS, FakeCluster, cluster
-from tests.diagnostics.site import PING, site, spec
+from tests.clusterctl.conftest import KEYS, WALL, FakeCluster, cluster
+from tests.diagnostics.site import PING, server, site, spec
+from tests.specs.test_hybrid_disks import disk
 
 __all__ = ["cluster"]
 
@@ -66,6 +68,16 @@ def test_single_points_of_failure_are_those_after_the_faults(cluster: FakeCluste
         assert {one["object"]: one["stops"] for one in found} == expected
 
 
+@pytest.mark.long
+def test_a_hybrid_disk_fails_over_within_its_site_and_to_the_other(cluster: FakeCluster) -> None:
+    more = server("delta", 4) + server("witness", 5) + f"---\n{disk()}"
+    more += spec("ServerGroup", "left", "{servers: [alpha, beta]}")
+    more += spec("ServerGroup", "right", "{servers: [gamma, delta]}")
+    more += spec("Group", "db", "{serverGroups: [left, right]}")
+    for dead, heir in (("alpha", "beta"), ("left", "gamma")):
+        assert simulate(cluster, site(more=more), f"--kill {dead}")["groups"][0]["after"] == [heir]
+
+
 def test_the_live_state_and_its_history_count_and_stay_as_they_are(cluster: FakeCluster) -> None:
     async def members(_: MemoryStore) -> list[MemberHealth]:
         return [MemberHealth(name, "", True, False, 0.0) for name in ("n1", "n2", "n3")]
@@ -84,6 +96,10 @@ def test_the_live_state_and_its_history_count_and_stay_as_they_are(cluster: Fake
     assert "drained" in cluster.run("simulate", "--kill", "n1").out
     wider = cluster.file("web.yaml", spec("Group", "web", "{}"))
     assert "given to n3" in cluster.run("simulate", "--kill", "n1", "-f", wider).out
+    pause = Pause(target="cluster", until_wall=WALL + 3600)
+    cluster.put(KEYS.pause("cluster"), pause)
+    paused = cluster.run("simulate", "--kill", "n1", "-f", wider)
+    assert (paused.code, "paused" in paused.out, "proven off" in paused.out) == (1, True, False)
     assert "did you mean 'private'" in cluster.run("simulate", "--cut", "privat").err
 
 

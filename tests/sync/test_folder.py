@@ -46,6 +46,21 @@ def test_what_runs_is_not_removed_even_with_a_yes(site: Site) -> None:
     assert "clusterctl stop group/web" in refused.out
 
 
+def test_a_restart_can_be_made_to_wait_for_a_yes(site: Site) -> None:
+    site.cluster.online()
+    site.save("more.ymal", group("more"))
+    first = site.sync("--confirm-stops")
+    assert (first.code, "more.ymal  warning: left out" in first.out) == (0, True)
+    site.save("cluster.yaml", SPECS.replace("http.server", "other"))
+    asked = site.sync("--confirm-stops")
+    assert (asked.code, "web-server restarts on n1" in asked.out) == (5, True)
+
+
+def test_the_files_of_another_cluster_are_refused(site: Site) -> None:
+    site.save("cluster.yaml", SPECS.replace("demo", "staging"))
+    assert "cluster.yaml:2 is for cluster staging, but this is demo" in site.sync("--yes").out
+
+
 def test_objects_of_another_source_are_changed_only_with_a_yes(site: Site) -> None:
     site.cluster.applied()
     site.save("cluster.yaml", SPECS.replace("[n1, n2]", "[n2, n1]"))

@@ -71,15 +71,15 @@ class Writer(SteadyClock):
                 file.writelines(lines[cut:])
 
 
+LONG = [pytest.mark.long, needs_git, pytest.mark.timeout(600)]
+
+
 @pytest.mark.parametrize(
-    ("saves", "checkout"),
-    [
-        (16, False),
-        pytest.param(1000, True, marks=[pytest.mark.long, needs_git, pytest.mark.timeout(1800)]),
-    ],
+    ("seed", "saves"), [(0, 12), *(pytest.param(seed, 250, marks=LONG) for seed in range(1, 5))]
 )
-async def test_the_cluster_always_has_a_whole_set(site: Site, saves: int, checkout: bool) -> None:
-    rng, types = random.Random(saves), site.cluster.catalogue
+async def test_the_cluster_always_has_a_whole_set(site: Site, seed: int, saves: int) -> None:
+    """1,000 saves in all: half of them in a checkout of git, half in a plain folder."""
+    rng, types, checkout = random.Random(seed), site.cluster.catalogue, seed % 2 == 1
     writer = Writer(site.folder, rng)
     syncer = site.syncer(Folder(site.folder, types, writer, 1.0), max_removal_percent=100)
     for number in range(saves):
