@@ -106,11 +106,18 @@ async def make_plan(connection: Connection, request: Request, types: TypeCatalog
         force=request.force,
     )
     records = await read_run(connection)
-    doubts = check_devices(proposal, records) + check_fences(proposal, records, types)
-    doubts += await check_agents(connection, proposal, records)
+    doubts = await check_on_servers(connection, proposal, records, types)
     doubts += await check_readiness(connection, proposal, records)
     proposal = replace(proposal, warnings=(*proposal.warnings, *doubts))
     return Plan(request, proposal, head, records, connection.clock.wall())
+
+
+async def check_on_servers(
+    connection: Connection, proposal: Proposal, records: StoredRecords, types: TypeCatalogue
+) -> tuple[SpecProblem, ...]:
+    """Raise what the servers speak against, and return warnings. The syncer calls this too."""
+    doubts = check_devices(proposal, records) + check_fences(proposal, records, types)
+    return doubts + await check_agents(connection, proposal, records)
 
 
 async def plan_rollback(
