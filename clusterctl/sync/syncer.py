@@ -19,6 +19,7 @@ from clusterctl.changes import Proposal, guard_removals, on_newest
 from clusterctl.cluster_state import close, read_run, read_stored_specs
 from clusterctl.connection import Connection
 from clusterctl.failure import Failure, explained
+from clusterctl.notifier_rules import refuse_beside_older_agents
 from clusterctl.objects import Ref
 from clusterctl.operations import who
 from clusterctl.planning.plan import check_on_servers
@@ -244,6 +245,7 @@ class SyncLoop:
         if proposal.nothing:
             return
         records = await read_run(self._connection)
+        refuse_beside_older_agents(proposal.new, records)
         guard_removals(proposal, records)
         warnings = await check_on_servers(self._connection, proposal, records, self._types)
         for warning in (*proposal.warnings, *warnings):
