@@ -3,6 +3,7 @@
 import json
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from itertools import zip_longest
 from typing import Any
 
 from pydantic import BaseModel, Field
@@ -28,6 +29,8 @@ from reconciler.spec_revisions import StoredObject
 from specs.load import SpecSet
 
 _TURNS = ("group_granted", "group_parked", "fence_requested")
+_DIGESTS = ("spec", "proven")
+"""Fields of records that differ with any change of the specs, even if the outcome is the same."""
 
 
 class Recording(BaseModel):
@@ -98,7 +101,9 @@ class Replay:
         for write in self.decision.writes:
             record = write.record
             if isinstance(record, Verdict) and write.reason:
-                found.append(f"group {record.group} is {record.phase}: {'; '.join(record.reasons)}")
+                found.append(
+                    "; ".join((f"group {record.group} is {record.phase}", *record.reasons))
+                )
             granted = write.reason is not None and write.reason.name == "group_granted"
             if isinstance(record, Verdict) or (isinstance(record, Ownership) and granted):
                 found += [
@@ -106,7 +111,7 @@ class Replay:
                     + one.reason
                     for one in record.candidates
                 ]
-        return found
+        return list(dict.fromkeys(found))
 
     def to_json(self) -> dict[str, Any]:
         """Return the contract of `replay -o json`."""
@@ -143,13 +148,16 @@ class Replay:
 
 def _differences(place: str, then: Any, now: Any) -> Iterator[str]:
     if isinstance(then, dict) and isinstance(now, dict):
-        for key in then | now:
+        for key in (key for key in then | now if key not in _DIGESTS):
             name = f"{place} {key.rpartition('/run/')[2]}".lstrip()
             if key in then and key in now:
                 yield from _differences(name, then[key], now[key])
             else:
                 when, value = ("then", then[key]) if key in then else ("now", now[key])
                 yield f"{name}: only {when}: {_short(value)}"
+    elif isinstance(then, list) and isinstance(now, list):
+        for number, pair in enumerate(zip_longest(then, now)):
+            yield from _differences(f"{place}[{number}]", *pair)
     elif then != now:
         yield f"{place}: {_short(then)} → {_short(now)}"
 

@@ -1,12 +1,15 @@
 """`clusterctl rehearse` in real labs, which also tells whether `simulate` is right."""
 
 import json
+import os
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
 
 from tests.diagnostics.site import PING, site
-from tests.integration.lab_under_test import clusterctl, needs_lab
+from tests.integration.lab_under_test import clusterctl, needs_lab, traces
 
 pytestmark = [*needs_lab, pytest.mark.long]
 
@@ -40,3 +43,16 @@ def test_a_rehearsal(
     )
     assert ("expected otherwise" not in done.stdout) == foreseen
     assert list(folder.iterdir()) == [specs]
+
+
+def test_a_rehearsal_that_is_ended_leaves_nothing(tmp_path_factory: pytest.TempPathFactory) -> None:
+    folder = tmp_path_factory.mktemp("r")
+    (specs := folder / "site.yaml").write_text(site())
+    command = [sys.executable, "-m", "clusterctl", "rehearse", "-f", specs, "--kill", "alpha"]
+    environment = {**os.environ, "TMPDIR": str(folder)}
+    with subprocess.Popen(command, env=environment, stderr=subprocess.PIPE, text=True) as process:
+        assert any("making the faults" in line for line in process.stderr)
+        (lab,) = folder.glob("clusterctl-*")
+        process.terminate()
+        assert (process.stderr.read(), process.wait()) == ("interrupted\n", 130)
+    assert (traces(lab), lab.exists()) == ([], False)

@@ -1,6 +1,8 @@
 """Checkouts and remotes of a real git, and what goes wrong with them."""
 
 import base64
+import select
+import socket
 import threading
 from functools import partial
 from http.server import HTTPServer, SimpleHTTPRequestHandler
@@ -8,6 +10,7 @@ from http.server import HTTPServer, SimpleHTTPRequestHandler
 import pytest
 
 from clusterctl.sync.branch import checked_url
+from tests.clusterctl.conftest import KEYS
 from tests.sync.conftest import Site, commit, git, group, needs_git
 
 pytestmark = needs_git
@@ -101,6 +104,20 @@ def test_credentials_that_expire_are_shown_and_change_nothing(site: Site) -> Non
             assert (site.sync(*remote).code, site.warnings(), site.last.revision) == (0, [], 1)
         finally:
             server.shutdown()
+
+
+@pytest.mark.long
+def test_a_fetch_that_hangs_ends_by_ctrl_c_and_by_its_time_out(site: Site) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as mute:
+        remote = ("--git", f"git://127.0.0.1:{mute.getsockname()[1]}/conf")
+        site.cluster.interrupt_when = lambda: bool(select.select([mute], [], [], 0)[0])
+        ended = site.cluster.run_until_interrupted("sync", *remote)
+        assert (ended.code, site.cluster.records(KEYS.sync)) == (130, {})
+        assert ended.err.endswith("next: clusterctl sync status\n")
+        with mute.accept()[0] as connection, connection.makefile("rb") as sent:
+            assert b"git-upload-pack" in sent.read()  # which ends only once git is gone
+        site.cluster.monkeypatch.setattr("clusterctl.sync.git.TIMEOUT_S", 2.0)
+        assert "took longer than 2 s" in site.sync(*remote).out
 
 
 def test_addresses_without_protection_are_refused() -> None:
