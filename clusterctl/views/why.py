@@ -157,7 +157,7 @@ def explain_resource(
     name: str, group: str, records: StoredRecords, events: Sequence[EventRecord]
 ) -> Explanation:
     """Explain a resource by its group and its own events."""
-    view = group_view(group, records)
+    view = group_view(group, records, [(name, "")])
     resource = next((one for one in view.resources if one.name == name), None)
     of_group = explain_group(group, records, events)
     own = [event for event in events if event.fields.get("resource") == name]
