@@ -50,6 +50,12 @@ def decode(source: Source, warnings: list[SpecProblem] | None = None) -> str:
     return text.translate(_WINDOWS_1252)
 
 
+def is_unicode(data: bytes) -> bool:
+    """Return whether a file can be read without knowing a code page."""
+    as_utf8 = data.decode("utf-8", "surrogateescape")
+    return _encoding_of(data) != "utf-8" or not _UNDECODED.search(as_utf8)
+
+
 def _encoding_of(data: bytes) -> str:
     for mark, name in _MARKS:
         if data.startswith(mark):

@@ -70,7 +70,7 @@ def objects_in(parsed: Parsed, text: str) -> Iterator[tuple[Parsed, str]]:
         here: Path = (*prefix, number)
         positions = parsed.positions.below(here)
         empty = frozenset(path[len(here) :] for path in parsed.empty if path[: len(here)] == here)
-        given = _without_status(entry) if "status" in entry else entry
+        given = _without_status(entry)
         yield Parsed(given, positions, (), empty), as_yaml(given)
 
 

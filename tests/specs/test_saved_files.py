@@ -1,11 +1,15 @@
 """Files as people and programs save them are read as what they say."""
 
+import json
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
-from specs.errors import SpecErrors
-from specs.load import ObjectRef, Source, load, read_sources
+from specs.check import errors_of
+from specs.errors import SpecErrors, SpecProblem
+from specs.load import ObjectRef, Source, SpecSet, load, read_sources
+from specs.text_edit import data_of
 from tests.specs.catalogue import Catalogue
 from tests.specs.sets import GROUP, SOUND, checked, joined, only, refused, replaced
 
@@ -108,3 +112,80 @@ def test_no_machine_has_the_first_or_last_address_of_a_network(last: str) -> Non
     found = checked(*replaced("10.77.2.100/24", f"10.77.2.{last}/24"))
     problem = only([p for p in found if p.code == "E0304"])
     assert f"10.77.2.{last} is" in problem.message
+
+
+@pytest.mark.parametrize("encoding", ["utf-16-le", "utf-16-be"])
+def test_utf_16_is_known_without_its_mark(encoding: str) -> None:
+    assert names(GROUP.encode(encoding)) == ["Group/web"]
+
+
+def test_joined_files_have_a_mark_each() -> None:
+    assert names(joined("\ufeff" + GROUP, "\ufeff" + OTHER)) == ["Group/other", "Group/web"]
+
+
+def test_an_old_code_page_is_guessed_where_nothing_depends_on_it() -> None:
+    text = "# Größe\n" + GROUP.replace("name: web", "name: web\n  annotations: {by: Müller}")
+    warnings: list[SpecProblem] = []
+    specs = load([Source("a", text.encode("cp1252"))], Catalogue(), warnings)
+    assert specs.objects[ObjectRef("Group", "web")].text == text
+    assert [(one.code, one.line) for one in warnings] == [("W0003", 1)]
+    assert only(refused(text.replace("annotations", "labels").encode("cp1252"))).code == "E0003"
+
+
+def test_agents_find_an_object_that_was_saved_with_cr_behind_a_comment() -> None:
+    given = load([Source("a", f"# shop\n{GROUP}".replace("\n", "\r").encode())], Catalogue())
+    stored = [Source("s", item.text.encode(), stored=True) for item in given.objects.values()]
+    assert list(load(stored, Catalogue()).groups) == ["web"]
+
+
+@pytest.mark.parametrize(
+    "form",
+    ["{}\n{}\n", "[{}]\n[]\n[{}]", "[{},\n" + " " * 2**18 + "{}]"],
+    ids=["lines", "arrays", "long"],
+)
+def test_json_objects_may_follow_each_other(form: str) -> None:
+    one, other = (json.dumps({**data_of(text), "status": {}}) for text in (GROUP, OTHER))
+    assert names(one) == ["Group/web"]
+    assert names(form.format(one, other)) == ["Group/other", "Group/web"]
+    wrong = form.format(one, other.replace("servers", "sevrers"))
+    assert only(refused(wrong)).line == len(wrong.splitlines())
+
+
+def test_json_that_is_cut_off_is_not_a_shorter_list() -> None:
+    whole = json.dumps([data_of(GROUP), data_of(OTHER)])
+    assert only(refused(whole[:-1])).code == "E0004"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "line", "words"),
+    [
+        ("kind: ", "kind\uff1a", 2, "U+FF1A FULLWIDTH COLON"),
+        ("apiVersion: ", "apiVersion:\xa0", 1, "U+00A0 NO-BREAK SPACE"),
+        ("  name", "\xa0\xa0name", 4, "U+00A0 NO-BREAK SPACE"),
+        ("n3]\n", "n3]\n" + OTHER, 7, "--- missing"),
+    ],
+)
+def test_what_cannot_be_seen_is_named(old: str, new: str, line: int, words: str) -> None:
+    problem = only(refused(GROUP.replace(old, new)))
+    assert (problem.line, words in problem.message) == (line, True)
+
+
+def test_a_tab_on_an_empty_line_or_before_a_comment_indents_nothing() -> None:
+    assert names(GROUP.replace("spec:", "\t\n\t# where\nspec:")) == ["Group/web"]
+
+
+def test_specs_that_are_left_out_of_a_directory_are_named(tmp_path: Path) -> None:
+    for name in ("a.yaml", "b.yalm", "c.yaml.j2", "a.yaml.bak", "README.md"):
+        (tmp_path / name).write_text(GROUP)
+    (tmp_path / "shared").symlink_to(tmp_path / "gone")
+    warnings: list[SpecProblem] = []
+    assert len(read_sources([str(tmp_path)], None, warnings)) == 1
+    assert [Path(one.file).name for one in warnings] == ["b.yalm", "c.yaml.j2", "shared"]
+
+
+def test_many_dangling_names_keep_their_hint_and_end() -> None:
+    (item,) = load([Source("a", GROUP.encode())], Catalogue()).objects.values()
+    many = SpecSet.of(replace(item, ref=ObjectRef("Group", f"web-{n}-new")) for n in range(500))
+    assert many.why_missing(ObjectRef("Group", "web-377")).endswith("'web-377-new'?")
+    errors = errors_of([item.problem((), "wrong", "E0201")] * 1500)
+    assert (len(errors), errors[-1].message[:8]) == (1001, "500 more")
