@@ -102,7 +102,7 @@ def _rows(
 ) -> Iterator[str]:
     """The field's own row, then those of the models below it."""
     info = fields_of(model)[key]
-    facts = _facts(explain(f"{topic}.{path}", types))
+    facts = _facts(explain(f"{topic}.{path}", types, width=10_000))
     meaning = info.description or ""
     if "range" in facts:
         meaning += f" Range: {facts['range']}."

@@ -5,6 +5,7 @@ Topics are written as users think of them: `group`, `ServerGroup`, `resource/flo
 `fence/ipmi`.
 """
 
+import inspect
 import json
 import textwrap
 from collections.abc import Callable, Iterator
@@ -20,7 +21,7 @@ from pydantic_core import PydanticUndefined
 
 from specs.catalogue import TypeCatalogue, TypeFamily, canonical_name, model_for
 from specs.document import Document
-from specs.errors import SpecProblem, UnknownTopic, suggestion
+from specs.errors import SpecProblem, UnknownTopic, nearest, suggestion
 from specs.fields import extra_of, fields_of, models_at, models_in
 from specs.load import document_of
 from specs.scalars import TEXT_OF
@@ -29,7 +30,7 @@ from specs.spec_set import KINDS
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 _FAMILIES: dict[str, TypeFamily] = {"resource": "resource", "monitor": "monitor", "fence": "fence"}
 _OPEN_KINDS: dict[str, TypeFamily] = {"Resource": "resource", "Monitor": "monitor"}
-_WIDTH = 88
+WIDTH = 88
 
 
 def topics(types: TypeCatalogue) -> tuple[str, ...]:
@@ -84,7 +85,7 @@ def _with_any_type(kind: str, types: TypeCatalogue) -> type[Document]:
     return document_of(kind, reduce(or_, installed)) if installed else KINDS[kind]
 
 
-def explain(path: str, types: TypeCatalogue) -> str:
+def explain(path: str, types: TypeCatalogue, width: int = WIDTH) -> str:
     """Return the documentation of a topic, or of a field below it:
     `group.spec.failover.maxFailures`.
 
@@ -95,7 +96,21 @@ def explain(path: str, types: TypeCatalogue) -> str:
     keys = [key for key in below.split(".") if key]
     if keys and keys[0] not in fields_of(model) and "spec" in fields_of(model):
         keys.insert(0, "spec")
-    return _explained(model, name, keys, types)
+    lines = [
+        part for line in _explained(model, name, keys, types) for part in _wrapped(line, width)
+    ]
+    return "\n".join([*lines, *([] if keys else _example(model, name))]) + "\n"
+
+
+def _documentation(model: type[BaseModel], name: str) -> str:
+    specs = models_at(model, ("spec",))
+    return inspect.cleandoc((specs[0] if "/" in name and specs else model).__doc__ or "")
+
+
+def _example(model: type[BaseModel], name: str) -> list[str]:
+    """Return the YAML in the topic's documentation, not indented, so that it can be copied."""
+    example = _documentation(model, name).partition("```yaml\n")[2].partition("```")[0]
+    return ["", "Example:", "", example.rstrip()] if example else []
 
 
 def _model_of(topic: str, types: TypeCatalogue) -> tuple[type[BaseModel], str]:
@@ -106,6 +121,12 @@ def _model_of(topic: str, types: TypeCatalogue) -> tuple[type[BaseModel], str]:
             name = f"{family.lower()}/{canonical_name(found, type_name)}"
             kind = family.capitalize()
             return (document_of(kind, found) if kind in KINDS else found), name
+        names = types.names(_FAMILIES[family.lower()])
+        near = (
+            nearest(type_name, names).replace(" '", f" '{family.lower()}/")
+            or f"; installed: {', '.join(names)}"
+        )
+        raise UnknownTopic(SpecProblem(topic, 0, 0, "", f"unknown type{near}", "E0110"))
     wanted = topic.lower().replace("-", "").replace("_", "")
     for kind, model in KINDS.items():
         if wanted in (kind.lower(), f"{kind.lower()}s"):
@@ -118,7 +139,9 @@ def _unknown(shown: str, word: str, what: str, known: tuple[str, ...]) -> Unknow
     return UnknownTopic(SpecProblem(shown, 0, 0, "", f"unknown {what}{near}", "E0110"))
 
 
-def _explained(model: type[BaseModel], name: str, keys: list[str], types: TypeCatalogue) -> str:
+def _explained(
+    model: type[BaseModel], name: str, keys: list[str], types: TypeCatalogue
+) -> list[str]:
     here: list[type[BaseModel]] = [model]
     info: FieldInfo | None = None
     for number, key in enumerate(keys):
@@ -131,17 +154,14 @@ def _explained(model: type[BaseModel], name: str, keys: list[str], types: TypeCa
         here = _below(info)
     lines = [".".join((name, *keys))]
     if info is not None:
-        lines += ["", *_wrapped(info.description or ""), "", *_facts(info)]
+        lines += ["", " ".join((info.description or "").split()), "", *_facts(info)]
     else:
-        specs = models_at(model, ("spec",))
-        described = specs[0] if "/" in name and specs else model
-        lines += ["", *_wrapped((described.__doc__ or "").partition("\n\n")[0])]
-        here += specs
+        lines += ["", " ".join(_documentation(model, name).partition("\n\n")[0].split())]
+        here += models_at(model, ("spec",))
     for found in here:
         label = "Fields of spec:" if info is None and found is not model else "Fields:"
         lines += ["", label, *(_row(key, field) for key, field in fields_of(found).items())]
-    lines += _types_hint(name, keys, types)
-    return "\n".join(lines) + "\n"
+    return lines + _types_hint(name, keys, types)
 
 
 def _below(info: FieldInfo) -> list[type[BaseModel]]:
@@ -153,8 +173,10 @@ def _below(info: FieldInfo) -> list[type[BaseModel]]:
     return models_at(holder, ("held", 0))
 
 
-def _wrapped(text: str) -> list[str]:
-    return textwrap.wrap(" ".join(text.split()), _WIDTH)
+def _wrapped(line: str, width: int) -> list[str]:
+    if not line or line.startswith("  example "):  # an example must stay as it is typed
+        return [line]
+    return textwrap.wrap(line, width, subsequent_indent=" " * 6 if line.startswith(" ") else "")
 
 
 def _facts(info: FieldInfo) -> list[str]:
@@ -189,13 +211,11 @@ def _required(info: FieldInfo) -> bool:
 
 
 def _row(key: str, info: FieldInfo) -> str:
-    required = ", required" if _required(info) else ""
+    note = ", required" if _required(info) else ""
+    if not note and (_is_telling(info.default) or "default_text" in extra_of(info)):
+        note = f", default {default_text(info)}"
     first = (info.description or "").split(". ")[0].rstrip(".")
-    return "\n".join(
-        textwrap.wrap(
-            f"  {key} <{type_text(info)}{required}> {first}.", _WIDTH, subsequent_indent="      "
-        )
-    )
+    return f"  {key} <{type_text(info)}{note}> {first}."
 
 
 def _types_hint(name: str, keys: list[str], types: TypeCatalogue) -> list[str]:

@@ -1,6 +1,7 @@
 """`explain`: describes a kind or a field, from the models that also validate specs."""
 
 import asyncio
+import shutil
 
 import click
 
@@ -9,24 +10,29 @@ from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.global_options import ClusterCommand
 
+NARROWEST = 30
 OCF = "resource/ocf:"
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("path", metavar="KIND[.FIELD...]")
+@click.argument("topic", required=False, metavar="[KIND[.FIELD...]]")
 @click.pass_obj
-def command(cli: CliContext, path: str) -> ExitCode:
+def command(cli: CliContext, topic: str | None) -> ExitCode:
     """Explain a KIND, a type (resource/floating-ip) or a field (group.spec.failover.choice).
 
     An OCF agent (resource/ocf:heartbeat:nfsserver) is explained by the servers that have it.
+    Without an argument, all kinds and types are listed.
     """
-    from specs.schema import explain
+    from specs.schema import WIDTH, explain, topics
 
-    if path.startswith(OCF):
-        agent, _, below = path.removeprefix(OCF).partition(".")
+    if topic is None:
+        click.echo("\n".join(topics(cli.types())))
+    elif topic.startswith(OCF):
+        agent, _, below = topic.removeprefix(OCF).partition(".")
         click.echo(asyncio.run(_of_agent(cli, agent, below)))
     else:
-        click.echo(explain(path, cli.types()))
+        columns = shutil.get_terminal_size((WIDTH, 0)).columns
+        click.echo(explain(topic, cli.types(), max(NARROWEST, min(WIDTH, columns))))
     return ExitCode.DONE
 
 

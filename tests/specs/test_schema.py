@@ -84,7 +84,7 @@ def test_a_field_is_explained_with_all_its_facts() -> None:
 @pytest.mark.parametrize(
     ("path", "words"),
     [
-        ("groups.failover", ["Group.spec.failover\n", "maxFailures <whole number>"]),
+        ("groups.failover", ["Group.spec.failover\n", "maxFailures <whole number, default 3>"]),
         ("server-group", ["ServerGroup\n", "servers <list of name, required>"]),
         (
             "cluster.timing.sessionttl",
