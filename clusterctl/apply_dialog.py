@@ -15,12 +15,15 @@ from typing import Any
 import click
 
 from clusterctl.changes import changes_json, guard_half, on_newest, short
+from clusterctl.cluster_state import read_cluster_state
 from clusterctl.connection import CliContext, Connection, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.global_options import SECONDS, output_option
+from clusterctl.objects import Ref, find_ref
 from clusterctl.operations import DEFAULT_WAIT_S, who
 from clusterctl.planning.apply import apply_plan
+from clusterctl.planning.editing import refuse_followed, stored_object
 from clusterctl.planning.outage import Estimate, read_estimates
 from clusterctl.planning.plan import Plan, interruptions, require_agreed, require_revision, stale
 from clusterctl.planning.progress import Outcome, Result, Rollout, store_position
@@ -30,6 +33,7 @@ from clusterctl.spec_files import RevisionNumber
 from clusterctl.views.preview import Impact, ImpactKind
 from clusterctl.views.timeline import Step
 from reconciler.decide.records import EventRecord
+from reconciler.repository import StoredObject
 
 Planner = Callable[[Connection], Awaitable[Plan]]
 
@@ -87,6 +91,18 @@ def apply_options(command: Any) -> Any:
 def on_terminal() -> bool:
     """Return whether a person can see a question and answer it."""
     return sys.stdin.isatty() and sys.stderr.isatty()
+
+
+async def read_for_editing(cli: CliContext, name: str) -> tuple[Ref, StoredObject]:
+    """Return an object that may be edited, and name its source, which may undo the edit."""
+    async with connected(cli) as connection:
+        cluster = await read_cluster_state(connection)
+    ref = find_ref(name, cluster.stored.objects)
+    item = stored_object(cluster.stored, ref)
+    refuse_followed(ref, item, cluster.records)
+    if item.source != "cli":
+        click.echo(f"{ref.short} belongs to source {item.source!r}, and stays there", err=True)
+    return ref, item
 
 
 class ApplyDialog:
@@ -163,6 +179,8 @@ class ApplyDialog:
         if self._agreed is None:
             self._say(map(str, plan.warnings))
         self._say(f"timing: {line}" for line in plan.proposal.timing)
+        if plan.rollback_to is not None and (followed := plan.records.sync_status):
+            self._say([clean(f"the cluster follows {followed.origin}: go back there, too")])
         if options.output == "text":
             click.echo("\n".join(self._applied_lines(plan, revision)))
             if self._agreed is None:

@@ -185,19 +185,25 @@ def _checked(
 
 def _refuse_foreign(stored: StoredSet, names: Iterable[str], source: str) -> None:
     kept = stored.objects
-    foreign = [(name, kept[name].source) for name in sorted(names) if name in kept]
-    lines = [
+    foreign = [(n, kept[n].source) for n in sorted(names) if n in kept and kept[n].source != source]
+    if not foreign:
+        return
+    lines = (
         f"{short(name)} belongs to source {owner!r}, but you apply as {source!r}"
         for name, owner in foreign
-        if owner != source
-    ]
-    if lines:
-        raise Failure(
-            "\n".join(lines),
-            ExitCode.CONFLICT,
-            f"take them over with --force-conflicts, apply with --source {foreign[0][1]},"
-            " or leave these objects out of your files",
-        )
+    )
+    name, owner = foreign[0]
+    ways = (
+        f"take them over with --force-conflicts, apply with --source {owner},"
+        " or leave these objects out of your files"
+    )
+    if owner == "sync":
+        ways = f"change the files that the cluster follows, or: {override_command(short(name))}"
+    raise Failure("\n".join(lines), ExitCode.CONFLICT, ways)
+
+
+def override_command(name: str) -> str:
+    return f"clusterctl override {name} --for 4h --reason TEXT"
 
 
 def short(ref: ObjectRef | str) -> str:

@@ -1,9 +1,12 @@
 """Reads names of objects as people type them: `group/web`, `groups`, `sg`, `Resource/web-ip`."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 import click
 
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
 from specs.errors import nearest
 
 # Kind as in files: (its lower-case names in commands).
@@ -54,15 +57,44 @@ def parse_ref(text: str) -> Ref:
     return Ref(parse_kind(kind), name)
 
 
-def parse_selection(words: tuple[str, ...]) -> tuple[str, frozenset[str]]:
-    """Parse `group`, `group/web` or `group web db` into (kind, names); no names means all. Raises
+def refs_of(names: Iterable[str]) -> list[Ref]:
+    """Return the objects that a manifest names as `Kind/name`."""
+    return sorted(Ref(*name.split("/", 1)) for name in names)
+
+
+def find_ref(text: str, names: Iterable[str]) -> Ref:
+    """Parse `KIND/NAME`, or find the one object of a manifest that has this bare name. Raises
     `click.UsageError`."""
+    if "/" in text:
+        return parse_ref(text)
+    known = refs_of(names)
+    found = [ref for ref in known if ref.name == text]
+    if len(found) > 1:
+        raise click.UsageError(
+            f"{text!r} is ambiguous: write {' or '.join(r.short for r in found)}"
+        )
+    if not found:
+        hint = nearest(text, (ref.name for ref in known)) or ": write KIND/NAME, such as group/web"
+        raise click.UsageError(f"{text!r} does not name an object{hint}")
+    return found[0]
+
+
+def no_such(ref: Ref, known: Iterable[Ref]) -> Failure:
+    """Return the failure (2) for an object that does not exist, with the nearest name."""
+    hint = nearest(ref.name, (one.name for one in known if one.kind == ref.kind))
+    look = f"clusterctl get {ref.kind.lower()}s"
+    return Failure(f"there is no {ref.short}{hint}", ExitCode.USAGE, look)
+
+
+def parse_selection(words: tuple[str, ...]) -> dict[str, frozenset[str]]:
+    """Parse `all`, `groups,servers`, `group web db` or `group/web server/n1` into names by kind; no
+    names means all. Raises `click.UsageError`."""
     if not words:
-        raise click.UsageError("name what to get, such as groups, servers or group/web")
+        raise click.UsageError("name what to get, such as all, groups, servers or group/web")
+    if words == ("all",):
+        return {kind: frozenset() for kind in KINDS if kind != "Operation"}
     if "/" not in words[0]:
-        return parse_kind(words[0]), frozenset(words[1:])
+        return {parse_kind(word): frozenset(words[1:]) for word in words[0].split(",")}
     refs = [parse_ref(word) for word in words]
-    kinds = {ref.kind for ref in refs}
-    if len(kinds) > 1:
-        raise click.UsageError("name objects of one kind only")
-    return refs[0].kind, frozenset(ref.name for ref in refs)
+    kinds = dict.fromkeys(ref.kind for ref in refs)
+    return {kind: frozenset(ref.name for ref in refs if ref.kind == kind) for kind in kinds}

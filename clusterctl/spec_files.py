@@ -35,12 +35,12 @@ def path_options(command: Any) -> Any:
     """Add `-f PATH` and `PATH...`. The command receives all of them as `paths`."""
 
     @functools.wraps(command)
-    def joined(*args: Any, paths: tuple[str, ...], more: tuple[str, ...], **others: Any) -> Any:
+    def with_paths(*args: Any, paths: tuple[str, ...], more: tuple[str, ...], **others: Any) -> Any:
         return command(*args, paths=(*paths, *more), **others)
 
     path, text = click.Path(readable=False), "File, directory or -."
     option = click.option("-f", "--file", "paths", multiple=True, type=path, help=text)
-    return option(click.argument("more", nargs=-1, type=path, metavar="[PATH]...")(joined))
+    return option(click.argument("more", nargs=-1, type=path, metavar="[PATH]...")(with_paths))
 
 
 source_option = click.option(
@@ -74,3 +74,13 @@ def read_specs(paths: Sequence[str], types: "TypeCatalogue", verb: str) -> "Spec
     finally:
         for warning in warnings:
             click.echo(str(warning), err=True)
+
+
+def joined(texts: list[str]) -> str:
+    """Return the documents as one YAML stream, each exactly as it was applied."""
+    parts = []
+    for text in texts:
+        begins = text.lstrip().startswith("---")
+        ends = "" if text.endswith("\n") else "\n"
+        parts.append((text if begins or len(texts) == 1 else f"---\n{text}") + ends)
+    return "".join(parts)

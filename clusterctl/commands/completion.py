@@ -1,4 +1,4 @@
-"""`completion`: prints a script with which a shell completes commands and options."""
+"""`completion`: prints a script with which a shell completes commands, options and names."""
 
 import click
 from click.shell_completion import get_completion_class

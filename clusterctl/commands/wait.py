@@ -2,7 +2,7 @@
 
 import asyncio
 import json
-from collections.abc import AsyncGenerator
+from collections.abc import AsyncGenerator, Sequence
 
 import click
 
@@ -11,7 +11,7 @@ from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.global_options import SECONDS, ClusterCommand, output_option
-from clusterctl.objects import Ref, parse_ref
+from clusterctl.objects import Ref, find_ref, parse_ref
 from clusterctl.render.rows import NEEDS, document
 from clusterctl.render.table import clean
 from reconciler.decide.records import Phase
@@ -27,7 +27,7 @@ _ALWAYS = ("exists", "deleted")
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("ref", metavar="KIND/NAME")
+@click.argument("refs", nargs=-1, required=True, metavar="KIND/NAME...")
 @click.option(
     "--for",
     "wanted",
@@ -42,53 +42,64 @@ _ALWAYS = ("exists", "deleted")
 @output_option("text", "json")
 @click.pass_obj
 def command(
-    cli: CliContext, ref: str, wanted: tuple[str, ...], timeout_s: float, output: str
+    cli: CliContext, refs: tuple[str, ...], wanted: tuple[str, ...], timeout_s: float, output: str
 ) -> ExitCode:
     """Wait until KIND/NAME is in STATE (a group's phase, a server's state, exists, deleted).
 
     The object may not exist yet. Exit 0 when it is in STATE, 6 if it cannot get there without an
-    operator, 7 at the time-out.
+    operator, 7 at the time-out. Several objects must be in STATE at the same time.
     """
-    target = parse_ref(ref)
-    known = (*_STATES.get(target.kind, ()), *_ALWAYS)
-    for state in wanted:
-        if state not in known:
-            raise click.UsageError(f"no such state: {state} (known: {', '.join(known)})")
+    for text in refs:
+        if "/" in text:
+            _checked(parse_ref(text), wanted)  # a mistake is named without a cluster
 
-    async def work() -> ClusterState:
+    async def work() -> tuple[list[Ref], ClusterState]:
         async with connected(cli) as connection:
-            watched = Watched(target, frozenset(wanted))
-            states = follow(connection, NEEDS[target.kind], cli.types())
+            bare = any("/" not in text for text in refs)
+            names = (await connection.repository.read()).objects if bare else {}
+            targets = [_checked(find_ref(text, names), wanted) for text in refs]
+            watched = Watched(targets[0], frozenset(wanted), targets[1:])
+            kinds = {kind for target in targets for kind in NEEDS[target.kind]}
+            states = follow(connection, kinds, cli.types())
             try:
                 async with asyncio.timeout(timeout_s):
-                    return await watched.until_met(states)
+                    return targets, await watched.until_met(states)
             except TimeoutError:
-                text = f"not within {timeout_s:g} s: {watched.last}"
-                look = f"clusterctl describe {target.short}"
+                text = f"not within {timeout_s:g} s: {'; '.join(watched.unmet.values())}"
+                look = f"clusterctl describe {min(watched.unmet, default=targets[0]).short}"
                 raise Failure(text, ExitCode.TIMEOUT, look) from None
 
-    cluster = asyncio.run(work())
+    targets, cluster = asyncio.run(work())
     if output == "json":
-        exists = cluster.exists(target)
-        click.echo(json.dumps(document(cluster, target) if exists else {"deleted": True}, indent=2))
-    else:
+        shown = [document(cluster, t) if cluster.exists(t) else {"deleted": True} for t in targets]
+        click.echo(json.dumps(shown if len(shown) > 1 else shown[0], indent=2))
+        return ExitCode.DONE
+    for target in targets:
         click.echo(cli.style.plain(f"{target.short} {cli.style.mark(_state(cluster, target)[0])}"))
     return ExitCode.DONE
 
 
+def _checked(target: Ref, wanted: Sequence[str]) -> Ref:
+    known = (*_STATES.get(target.kind, ()), *_ALWAYS)
+    for state in wanted:
+        if state not in known:
+            raise click.UsageError(f"no such state: {state} (known: {', '.join(known)})")
+    return target
+
+
 class Watched:
-    """Watches one object.
+    """Watches objects. `unmet` has a sentence for each one that is not as wanted.
 
     Only a state that lasts is final: a group may be *blocked* for a moment between two attempts.
     """
 
-    def __init__(self, target: Ref, wanted: frozenset[str]) -> None:
-        self._target = target
+    def __init__(self, target: Ref, wanted: frozenset[str], others: Sequence[Ref] = ()) -> None:
+        self._targets = (target, *others)
         self._wanted = wanted
-        self.last = f"{target.short} is not known yet"
+        self.unmet = {ref: f"{ref.short} is not known yet" for ref in self._targets}
 
     async def until_met(self, states: AsyncGenerator[ClusterState, None]) -> ClusterState:
-        """Return the first state of the cluster in which the object is as wanted.
+        """Return the first state of the cluster in which all objects are as wanted.
 
         Raises `Failure` (6) if that needs a person.
         """
@@ -106,7 +117,8 @@ class Watched:
                 cluster, upcoming = upcoming.result(), None
                 if self._met(cluster):
                     return cluster
-                before, final = final, _hopeless(cluster, self._target, self.last)
+                failures = (_hopeless(cluster, ref, text) for ref, text in self.unmet.items())
+                before, final = final, next(filter(None, failures), None)
                 if final is not None and before is None:
                     give_up_at = loop.time() + LASTING_S
         finally:
@@ -116,10 +128,13 @@ class Watched:
             await states.aclose()
 
     def _met(self, cluster: ClusterState) -> bool:
-        state, reasons = _state(cluster, self._target)
-        exists = "does not exist" if state == "deleted" else f"is {state}"
-        self.last = clean(f"{self._target.short} {exists}{reasons}")
-        return state in self._wanted or (state != "deleted" and "exists" in self._wanted)
+        self.unmet = {}
+        for ref in self._targets:
+            state, reasons = _state(cluster, ref)
+            if state not in self._wanted and (state == "deleted" or "exists" not in self._wanted):
+                exists = "does not exist" if state == "deleted" else f"is {state}"
+                self.unmet[ref] = clean(f"{ref.short} {exists}{reasons}")
+        return not self.unmet
 
 
 def _state(cluster: ClusterState, ref: Ref) -> tuple[str, str]:

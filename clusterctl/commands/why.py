@@ -9,7 +9,7 @@ from clusterctl.cluster_state import ClusterState, read_cluster_state
 from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.global_options import ClusterCommand, output_option
-from clusterctl.objects import Ref, parse_ref
+from clusterctl.objects import Ref, find_ref
 from clusterctl.operations import require
 from clusterctl.render.events import read_events
 from clusterctl.render.rows import NEEDS
@@ -32,18 +32,20 @@ KINDS = ("Group", "Resource", "Server", "Monitor")
 @click.pass_obj
 def command(cli: CliContext, ref: str, output: str) -> ExitCode:
     """Explain the state of a group, resource, server or monitor by the last decision about it."""
-    wanted = parse_ref(ref)
-    if wanted.kind not in KINDS:
-        kinds = ", ".join(kind.lower() for kind in KINDS)
-        raise click.UsageError(f"nothing is decided about {wanted.short} (kinds: {kinds})")
 
-    async def work() -> tuple[ClusterState, list[EventRecord]]:
+    async def work() -> Explanation:
         async with connected(cli) as connection:
+            wanted = find_ref(
+                ref, () if "/" in ref else (await connection.repository.read()).objects
+            )
+            if wanted.kind not in KINDS:
+                kinds = ", ".join(kind.lower() for kind in KINDS)
+                raise click.UsageError(f"nothing is decided about {wanted.short} (kinds: {kinds})")
             await require(connection, wanted)
             cluster = await read_cluster_state(connection, NEEDS[wanted.kind], cli.types())
-            return cluster, await read_events(connection)
+            return explained(wanted, cluster, await read_events(connection))
 
-    explanation = explained(wanted, *asyncio.run(work()))
+    explanation = asyncio.run(work())
     if output == "json":
         click.echo(json.dumps(explanation.to_json(), indent=2))
         return ExitCode.DONE

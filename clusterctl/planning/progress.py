@@ -12,9 +12,9 @@ from clusterctl.connection import Connection
 from clusterctl.planning.outage import STARTED, STOPPED, measured_ms
 from clusterctl.planning.plan import Plan
 from clusterctl.render.events import parse_event
+from clusterctl.views.drift import lagging
 from clusterctl.views.group import GroupView, group_view
 from clusterctl.views.preview import Impact, ImpactKind
-from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import EventRecord, GroupStatus, Phase
 from reconciler.decide.snapshot import resource_digest
 
@@ -169,12 +169,3 @@ class Rollout:
             return now[name] != earlier.get(name)  # agents of the first release report no digests
 
         return Result.DONE if all(map(has_followed, effect.resources)) else Result.PENDING
-
-
-def lagging(records: StoredRecords, revision: int) -> dict[str, int]:
-    """Map each running agent that acts on an older revision than this one to that revision."""
-    return {
-        name: status.revision
-        for name, status in sorted(records.server_status.items())
-        if name in records.sessions and status.revision < revision
-    }

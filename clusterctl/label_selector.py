@@ -1,0 +1,41 @@
+"""Selects objects by their labels, in the syntax that kubectl has."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+import click
+
+_KEY = r"[^\s=!(),]+"
+_COMMA = re.compile(r",(?![^()]*\))")
+_EXISTS = re.compile(rf"(!?)({_KEY})")
+_EQUALS = re.compile(rf"({_KEY})\s*(==|=|!=)\s*([^=()]*)")
+_AMONG = re.compile(rf"({_KEY})\s+(in|notin)\s*\(([^()]*)\)")
+
+
+@dataclass(frozen=True, slots=True)
+class Requirement:
+    """A label that must have one of `values` (None: any), or with `negated` must not."""
+
+    key: str
+    values: tuple[str, ...] | None
+    negated: bool
+
+    def holds(self, labels: Mapping[str, str]) -> bool:
+        found = self.key in labels and (self.values is None or labels[self.key] in self.values)
+        return found != self.negated
+
+
+def parse_selector(text: str) -> list[Requirement]:
+    """Read `a=b,c!=d,e,!f,g in (h,i)`. Raises `click.UsageError`."""
+    return [_requirement(part.strip()) for part in _COMMA.split(text)]
+
+
+def _requirement(text: str) -> Requirement:
+    if found := _EXISTS.fullmatch(text):
+        return Requirement(found[2], None, bool(found[1]))
+    if found := _EQUALS.fullmatch(text) or _AMONG.fullmatch(text):
+        values = tuple(value.strip() for value in found[3].split(","))
+        return Requirement(found[1], values, found[2] in ("!=", "notin"))
+    forms = "tier=front, tier!=front, tier, !tier or 'tier in (a,b)'"
+    raise click.UsageError(f"{text!r} selects no label: write {forms}")

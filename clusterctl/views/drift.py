@@ -1,0 +1,136 @@
+"""Finds spec drift (the store differs from the files) and state drift (the servers, by their own
+reports, differ from the store)."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import asdict, dataclass, field
+from typing import Any
+
+from clusterctl.changes import change_lines, short
+from clusterctl.views.group import GroupView, group_view, iso
+from clusterctl.views.stored import StoredRecords
+from reconciler.decide.records import Phase
+from reconciler.decide.records.sync import Difference, SyncState
+from reconciler.repository import StoredSet
+from specs.diff import diff
+from specs.spec_set import SpecSet
+
+_NOT_COMPARED = {
+    SyncState.WAITING: "the files are being written",
+    SyncState.UNREADABLE: "the files cannot be read",
+    SyncState.INVALID: "the files are not valid",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class SpecDrift:
+    """What applying the `files` would change. `unknown` says why that may be out of date."""
+
+    files: str
+    differences: tuple[Difference, ...]
+    unknown: str = ""
+    overridden: Mapping[str, str] = field(default_factory=dict)
+
+    def to_json(self) -> dict[str, Any]:
+        return {**asdict(self), "differences": [one.model_dump() for one in self.differences]}
+
+
+@dataclass(frozen=True, slots=True)
+class StateDrift:
+    """One difference between a spec and a server. `object` is like `resource/web-address`."""
+
+    object: str
+    server: str | None
+    wanted: str
+    found: str
+    reason: str
+    next_command: str
+
+    def to_json(self) -> dict[str, Any]:
+        shown = asdict(self)
+        shown["nextCommand"] = shown.pop("next_command")
+        return shown
+
+
+def drift_from_files(
+    files: str, given: SpecSet, specs: SpecSet, stored: StoredSet, source: str | None
+) -> SpecDrift:
+    """Compare files with the stored specs. Only objects of their source can be missing in them."""
+    owners = {ref: stored.objects[str(ref)].source for ref in specs.objects}
+    sources = {source} if source else {owners[ref] for ref in given.objects if ref in owners}
+    gone = [ref for ref, owner in owners.items() if owner in sources and ref not in given.objects]
+    found = (
+        Difference(
+            object=short(one.ref),
+            change=one.kind,
+            lines=tuple(text for _, text in change_lines([one])),
+        )
+        for one in diff(specs, specs.merged(given, gone))
+    )
+    return SpecDrift(files, tuple(found))
+
+
+def drift_from_sync(records: StoredRecords, wall: float) -> SpecDrift | None:
+    """Return what the syncer found last; None if no files are followed."""
+    status, control = records.sync_status, records.sync_control
+    if status is None:
+        return None
+    is_running = status.syncer in records.syncers
+    unknown = _NOT_COMPARED.get(status.state, "") if is_running else "no syncer runs"
+    overridden = {
+        short(name): f"overridden by {one.who} until {iso(one.until_wall)}: {one.why}"
+        for name, one in (control.overridden(wall) if control else {}).items()
+    }
+    files = status.origin + (f" at {status.commit}" if status.commit else "")
+    return SpecDrift(files, status.differences, unknown, overridden)
+
+
+def lagging(records: StoredRecords, revision: int) -> dict[str, int]:
+    """Map each running agent that acts on an older revision than this one to that revision."""
+    return {
+        name: status.revision
+        for name, status in sorted(records.server_status.items())
+        if name in records.sessions and status.revision < revision
+    }
+
+
+def state_drift(specs: SpecSet, revision: int, records: StoredRecords) -> Iterator[StateDrift]:
+    """Yield the differences. A server that does not report is one, since nothing is known of it."""
+    for name in specs.servers:
+        if name not in records.sessions:
+            why, look = "its agent does not report", f"clusterctl why server/{name}"
+            yield StateDrift(f"server/{name}", name, f"at r{revision}", "unknown", why, look)
+    for name, read in lagging(records, revision).items():
+        why, look = "its agent acts on older specs", "clusterctl events --name specs_refused"
+        yield StateDrift(f"server/{name}", name, f"at r{revision}", f"at r{read}", why, look)
+    for name in specs.groups:
+        pairs = [(one.metadata.name, one.spec.type) for one in specs.resources_of(name)]
+        yield from _of_group(group_view(name, records, pairs), specs)
+
+
+def _of_group(view: GroupView, specs: SpecSet) -> Iterator[StateDrift]:
+    group, owner = f"group/{view.name}", view.owner
+    look = view.next_command or f"clusterctl why {group}"
+    if view.phase is Phase.OFFLINE and specs.groups[view.name].spec.startup == "manual":
+        return
+    if view.phase is not Phase.ONLINE:
+        yield StateDrift(group, owner, "online", str(view.phase), "; ".join(view.reasons), look)
+        return
+    if owner not in (servers := specs.eligible_servers(view.name)):
+        yield StateDrift(group, owner, f"on {' or '.join(servers)}", f"on {owner}", "", look)
+    for one in view.resources:
+        if one.state != "active":
+            name = f"resource/{one.name}"
+            why, verb = ("it is kept stopped", "start") if one.stopped else (one.reason, "why")
+            yield StateDrift(name, owner, "active", one.state, why, f"clusterctl {verb} {name}")
+
+
+def repairs(specs: SpecSet, records: StoredRecords) -> dict[str, int]:
+    """Count for each resource the changes by hand that its present owner has undone."""
+    owners = {(owned.owner, name, owned.epoch) for name, owned in records.groups.items()}
+    return {
+        f"resource/{one.name}": one.repairs
+        for report in records.group_status.values()
+        if (report.server, report.group, report.epoch) in owners
+        for one in report.resources
+        if one.repairs and one.name in specs.resources
+    }

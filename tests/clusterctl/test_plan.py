@@ -1,0 +1,173 @@
+"""Nothing stops by surprise: plans, saved plans, the question, and the progress."""
+
+import json
+from collections.abc import Callable
+from pathlib import Path
+
+import pytest
+
+from reconciler.adapters.memory import MemoryStore
+from reconciler.decide.records import (
+    EventRecord,
+    GroupStatus,
+    Ownership,
+    Phase,
+    ResourceStatus,
+    ServerStatus,
+)
+from tests.clusterctl.conftest import KEYS, SPECS, WALL, FakeCluster, SteadyClock
+from tests.clusterctl.test_apply import NEW
+from tests.clusterctl.test_apply_effects import failed
+from tests.clusterctl.test_check import SITE
+
+RESTART = SPECS.replace("10.77.2.100", "10.77.2.101")
+
+
+def revisions(cluster: FakeCluster) -> int:
+    return len(cluster.records(KEYS.revisions))
+
+
+def step(cluster: FakeCluster, what: str, resource: str, took_ms: float, at: float = 0.0) -> None:
+    name = f"{len(cluster.records(KEYS.events)):026d}"
+    fields = {"group": "web", "resource": resource, "duration_ms": took_ms}
+    event = EventRecord(
+        id=name, name=f"resource_{what}", server="n1", at_wall=WALL + at, fields=fields
+    )
+    cluster.put(KEYS.events + name, event)
+
+
+def on_n2(cluster: FakeCluster) -> None:
+    owned = Ownership(group="web", epoch=4, owner="n2", boot_id="boot-n2", incarnation="i2")
+    cluster.put(KEYS.group("web"), owned)
+
+
+def at_a_terminal(cluster: FakeCluster) -> None:
+    cluster.monkeypatch.setattr("clusterctl.apply_dialog.on_terminal", lambda: True)
+
+
+def after_the_apply(cluster: FakeCluster, act: Callable[[], None]) -> None:
+    async def agents() -> None:
+        async for _ in MemoryStore(cluster.state, SteadyClock()).watch(KEYS.head):
+            if revisions(cluster) == 2:
+                for name in ("n1", "n2", "n3"):
+                    status = ServerStatus(server=name, boot_id="", incarnation="", revision=2)
+                    cluster.put(KEYS.server_status(name), status)
+                act()
+
+    cluster.background.append(agents)
+
+
+def test_a_plan_estimates_the_outage_from_earlier_starts(cluster: FakeCluster) -> None:
+    cluster.online()
+    for took in (1000, 5000, 2000):
+        step(cluster, "started", "web-server", took)
+        step(cluster, "started", "web-ip", 100)
+    result = cluster.run("plan", cluster.file("a.yaml", RESTART))
+    assert "restart on n1 (down for about 2.1 s, at worst 5.1 s in 3 starts, plus a" in result.out
+    assert (result.code, result.err.endswith("--if-revision 1\n"), revisions(cluster)) == (
+        1,
+        True,
+        1,
+    )
+
+
+def test_a_group_that_can_start_nowhere_is_named(cluster: FakeCluster) -> None:
+    cluster.online().remove(KEYS.session("n3"))
+    result = cluster.run("diff", cluster.file("db.yaml", NEW.replace("n1", "n3")))
+    assert "effect: group/db: starts nowhere: " in result.out
+    assert "not in your files (--prune removes them): cluster/demo" in result.err
+
+
+def test_a_saved_plan_is_applied_once_and_without_its_files(cluster: FakeCluster) -> None:
+    path, saved = (
+        Path(cluster.online().file("site/a.yaml", RESTART)),
+        cluster.file("site/p.json", ""),
+    )
+    cluster.run("plan", str(path), "--save", saved)
+    assert cluster.run("check", str(path.parent)).out == "7 objects, no errors\n"
+    path.unlink()
+    whole = Path(saved).read_text()
+    for damaged in (whole[:200], whole.replace("2.101", "2.102")):
+        assert cluster.run("apply", "--plan", cluster.file("bad.json", damaged)).code == 2
+    at_a_terminal(cluster)
+    assert "→ 10.77.2.101/24" in cluster.run("apply", "--plan", saved, "--no-wait").out
+    again = cluster.run("apply", "--plan", saved)
+    assert (again.code, "made at r1, and the specs are at r2" in again.err) == (4, True)
+
+
+def test_a_plan_is_stale_once_it_would_stop_something_else(cluster: FakeCluster) -> None:
+    saved = cluster.online().file("p.json", "")
+    cluster.run("plan", cluster.file("a.yaml", SPECS.replace("[n1, n2]", "[n1]")), "--save", saved)
+    on_n2(cluster)
+    result = cluster.run("apply", "--plan", saved)
+    assert (result.code, "moves from n2 to n1" in result.err, revisions(cluster)) == (4, True, 1)
+
+
+def test_only_a_stop_needs_an_answer_and_only_at_a_terminal(cluster: FakeCluster) -> None:
+    restart = ("apply", cluster.online().file("a.yaml", RESTART), "--no-wait")
+    assert cluster.run(*restart).code == 0
+    at_a_terminal(cluster)
+    declined = cluster.run("rollback", stdin=b"\n")
+    assert (declined.code, "restart on n1" in declined.err, revisions(cluster)) == (5, True, 2)
+    assert cluster.run("rollback", "--no-wait", stdin=b"y\n").out.endswith("r3 (as r1)\n")
+    assert cluster.run(*restart).code == 130
+    assert cluster.run(*restart, "--yes").code == 0
+    assert cluster.run("apply", cluster.file("db.yaml", NEW), "--no-wait").code == 0
+    assert revisions(cluster) == 5
+
+
+def test_a_yes_counts_only_for_what_was_shown(cluster: FakeCluster) -> None:
+    at_a_terminal(cluster.online())
+    cluster.monkeypatch.setattr("click.confirm", lambda *_, **__: on_n2(cluster) or True)
+    assert (cluster.run("apply", cluster.file("a.yaml", RESTART)).code, revisions(cluster)) == (
+        4,
+        1,
+    )
+
+
+def test_if_revision_keeps_the_change_of_somebody_else(cluster: FakeCluster) -> None:
+    first = cluster.applied().run("apply", cluster.file("db.yaml", NEW), "--if-revision", "1")
+    assert "W0603" in first.err
+    late = cluster.run("apply", cluster.file("a.yaml", RESTART), "--if-revision", "1")
+    assert (late.code, late.err.splitlines()[-1]) == (4, "next: clusterctl diff --rev 1..2")
+    assert cluster.run("apply", cluster.file("a.yaml", RESTART)).err == ""  # not their warning
+
+
+@pytest.mark.parametrize(("answer", "code"), [((False, "stuck"), 6), ((True, "started again"), 5)])
+def test_nothing_is_removed_unless_it_has_stopped(
+    cluster: FakeCluster, answer: tuple[bool, str], code: int
+) -> None:
+    path = cluster.online().file("a.yaml", SITE)
+    assert "apply would refuse this:\n  group/web is" in cluster.run("diff", path, "--prune").out
+    cluster.answers["stop"] = answer
+    result = cluster.run("apply", path, "--prune", "--stop")
+    assert (result.code, revisions(cluster)) == (code, 1)
+    assert [one.target for one in cluster.operations()] == ["group/web"]
+    assert result.err.endswith("go back: clusterctl start group/web\n")
+
+
+def test_the_outage_is_from_the_first_stop_to_the_last_start(cluster: FakeCluster) -> None:
+    def restart() -> None:
+        step(cluster, "stopped", "web-server", 500, at=1.0)
+        step(cluster, "started", "web-server", 900, at=3.0)
+        up = [ResourceStatus(name=n, type="", state="active") for n in ("web-ip", "web-server")]
+        report = GroupStatus(
+            group="web", server="n1", epoch=3, phase=Phase.ONLINE, revision=2, resources=tuple(up)
+        )
+        cluster.put(KEYS.group_status("n1", "web"), report)
+
+    step(cluster.online(), "stopped", "web-server", 500, at=-60.0)
+    after_the_apply(cluster, restart)
+    result = cluster.run("apply", cluster.file("a.yaml", RESTART), "--wait", "-o", "json")
+    assert [(o["result"], o["outageMs"]) for o in json.loads(result.out)["outcomes"]] == [
+        ("done", 2500)
+    ]
+    assert result.err.count("n1: web-server has stopped (500 ms)") == 1
+
+
+def test_wait_ends_with_the_way_back_if_the_group_fails_or_is_late(cluster: FakeCluster) -> None:
+    after_the_apply(cluster.online(), lambda: failed(cluster))
+    result = cluster.run("apply", cluster.file("a.yaml", RESTART), "--wait")
+    assert (result.code, result.err.endswith("clusterctl rollback --to 1\n")) == (6, True)
+    late = cluster.run("set", "web", "labels.a=b", "--wait", "--wait-timeout", "10ms")
+    assert (late.code, "server/n1 has not read r3" in late.err) == (7, True)
