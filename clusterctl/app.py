@@ -32,6 +32,11 @@ COMMANDS: dict[str, dict[str, str]] = {
         "diff": "Show what apply would change (exit 1 if anything).",
         "plan": "Show what apply would stop and start, and for how long.",
         "check": "Check spec files without a cluster.",
+        "validate": "The same as check.",
+        "edit": "Change an object in an editor.",
+        "set": "Change single fields of an object.",
+        "drift": "Compare the files with the specs, and those with the servers.",
+        "convert": "Rewrite spec files in their usual form.",
         "delete": "Delete an object that is no longer used.",
         "history": "List the revisions of the specs.",
         "rollback": "Go back to the specs of an earlier revision.",
@@ -88,13 +93,17 @@ class LazyCommands(click.Group):
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002
         return [name for names in COMMANDS.values() for name in names if _installed(name)]
 
-    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:  # noqa: ARG002
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if not any(cmd_name in names for names in COMMANDS.values()) or not _installed(cmd_name):
             return None
         module = importlib.import_module(f"clusterctl.commands.{cmd_name}")
         command = module.command
         if not isinstance(command, click.Command):
             raise TypeError(f"{module.__name__}.command is not a command")
+        if ctx.resilient_parsing:  # a shell asks for completions
+            from clusterctl.completion import complete_names
+
+            complete_names(command)
         return command
 
     def resolve_command(
@@ -150,7 +159,9 @@ def run(argv: Sequence[str], cli_context: CliContext | None = None) -> int:
 
 def _invoke(argv: list[str], context: CliContext) -> int:
     if "_CLUSTERCTL_COMPLETE" in os.environ:
-        cli.main(args=argv, prog_name="clusterctl", complete_var="_CLUSTERCTL_COMPLETE")
+        cli.main(
+            args=argv, prog_name="clusterctl", complete_var="_CLUSTERCTL_COMPLETE", obj=context
+        )
     # Not `main`, which would end a broken pipe with 1: for `diff` that means a difference.
     try:
         with cli.make_context("clusterctl", argv, obj=context) as ctx:
