@@ -18,6 +18,7 @@ from typing import Any, ClassVar, Generic, Literal, Self, TypeVar, cast, get_arg
 
 from pydantic import BaseModel, field_validator
 
+from reconciler.config_sync.archive import ConfigArchive
 from reconciler.decide.local.circumstances import Circumstances
 from reconciler.decide.local.elsewhere import Elsewhere
 from reconciler.decide.records import MonitorStatus
@@ -71,7 +72,8 @@ class Place:
     short commands; `circumstances` says why the group is being started or stopped now. `servers`
     are those that may run the group, each with its addresses by network, `server_groups` those of
     each server group; `mount_points` are the directories on which the cluster mounts disks;
-    `records` say which of them have all data of a mirrored disk."""
+    `records` say which of them have all data of a mirrored disk; `archive` opens the stored
+    versions of a resource's files."""
 
     name: str
     group: str
@@ -88,6 +90,7 @@ class Place:
     elsewhere: Callable[[], Elsewhere] = Elsewhere
     records: MirrorRecords = NoRecords()  # noqa: RUF009 - it has no state
     consents: Consents = NoConsents()  # noqa: RUF009 - it has no state
+    archive: Callable[[str], ConfigArchive] | None = None
     jobs: JobRecords | None = None
 
     async def look_for(self, *needs: Need) -> StartCheck:
@@ -238,6 +241,11 @@ class ResourceType(_Typed, ResourceSpec):
     async def changed(self, place: Place) -> None:
         """Returns when the kernel reports something that may have changed the state."""
 
+    async def health(self, site: "Site", name: str, timeout_s: float) -> Sample:  # noqa: ARG002
+        """Check the resource `name` more deeply than `observe`, for the monitor of its type.
+        Changes nothing. Raises `HostError` when it could not look."""
+        return Sample(None, f"a {self.type} has no check of its own")
+
     async def keep(self, place: Place, permit: Permit) -> None:
         """Periodic work while active (such as announcing an address), run after `activate` until
         `deactivate`. Does nothing while the permit is not valid."""
@@ -298,6 +306,8 @@ class Site:
     resources: Mapping[str, Resource]
     server_groups: tuple[str, ...] = ()
     monitors: Callable[[], Mapping[str, MonitorStatus]] = dict
+    posted: Callable[[str], Sample] = lambda _: Sample(True)
+    """Returns what outside monitors have posted for a monitor on this server."""
 
 
 class MonitorType(_Typed, MonitorSpec):

@@ -21,6 +21,7 @@ from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.records import Candidate, Failure, MonitorState
 from reconciler.decide.servers.agent_hold import hold_of
 from reconciler.decide.servers.drain import awaits_update, cordon_of
+from reconciler.decide.servers.health import illness_of
 from reconciler.decide.servers.membership import Standing, named_in_slot, session_of, standing
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import clock_time
@@ -150,6 +151,7 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
     for place, server in enumerate(listed):
         away = home is not None and server_group_of(snapshot, spec, server) != home
         faulty = sick.get(server)
+        illness = illness_of(snapshot, server)
         minds = spec.exclusion in EXCLUSIVE
         shared = next(planned.exclusive_beside(group, server), None) if minds else None
         load = planned.load_beside(group, server) if dynamic else 0
@@ -169,6 +171,7 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
             int(obstacle is not None),
             last if placing.again else 0.0,
             int(server in unready),
+            int(illness is not None),
             int(faulty is not None),
             int(away and spec.failover.across_server_groups == "prefer-same"),
             len(against),
@@ -184,6 +187,7 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
                 f"runs {load} other group{'' if load == 1 else 's'}" if dynamic else "",
                 f"but not ready: {unready[server]}" if server in unready else "",
                 f"but {faulty}" if faulty else "",
+                f"but unhealthy ({illness})" if illness and not faulty else "",
                 *(f"but {drawback}" for drawback in against),
                 f"but shared with group {shared}" if shared else "",
                 "but not updated yet" if awaits_update(snapshot, server) else "",
