@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from enum import StrEnum
 from typing import Any, TypeVar
 
+from clusterctl.views.maintenance import pause_for
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.decide import decide
 from reconciler.decide.hearing import PathView, PeersView, PeerView
@@ -48,6 +49,7 @@ class ImpactKind(StrEnum):
     GROW = "grow"
     STAY = "stay"  # it keeps running, or stays stopped, although its specs suggest otherwise
     NOWHERE = "nowhere"  # it should run, but no server can start it
+    LATER = "later"  # a pause puts it off
     UNKNOWN = "unknown"
 
 
@@ -98,7 +100,8 @@ def preview(records: StoredRecords, old: Specs, new: Specs, wall: float) -> tupl
             found.append(replace(moved, about_ms=away))
         elif now is not None and here is not None:
             found.extend(_restarted(records, group, now, old, new))
-            if changes and will and will.owner == here and here not in new.servers_of(group):
+            stays = will and will.owner == here and not pause_for(records, f"group/{group}")
+            if changes and stays and here not in new.servers_of(group):
                 text = f"stays on {here} for now: none of its new servers can take it"
                 found.append(Impact(group, text, kind=ImpactKind.STAY))
         elif changes and group in new.groups and records.sessions:
