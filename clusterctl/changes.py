@@ -3,7 +3,7 @@
 Every command that changes specs uses it, so that all report the same errors and refusals.
 """
 
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, TypeVar
 
@@ -133,7 +133,24 @@ def propose(
         if prune and ref not in given.objects and kept[str(ref)].source == source
     )
     new = old.merged(given, removed)
+    if old.cluster and new.objects and not any(ref.kind == "Cluster" for ref in new.objects):
+        raise Failure(
+            f"pruning would remove the Cluster: it belongs to source {source!r}, and the files lack"
+            " it [E0204]",
+            ExitCode.USAGE,
+            "add the output of `clusterctl get cluster,servers -o yaml` to the files, or give them"
+            " a source of their own: --source NAME --force-conflicts",
+        )
     return _checked(stored, old, new, texts, removed, refused=check_written(new, texts))
+
+
+def missing_in(given: SpecSet, stored: StoredSet, sources: Collection[str]) -> list[ObjectRef]:
+    """Return the objects of these sources that the files lack. The Cluster and the Servers come
+    from the installation, so they are expected only in files that have one of them."""
+    installed = ("Cluster", "Server")
+    has_site = any(ref.kind in installed for ref in given.objects)
+    own = (ObjectRef.parse(name) for name, item in stored.objects.items() if item.source in sources)
+    return [r for r in own if r not in given.objects and (has_site or r.kind not in installed)]
 
 
 def removal(stored: StoredSet, types: "TypeCatalogue", ref: ObjectRef) -> Proposal:

@@ -12,6 +12,7 @@ from specs.document import Document, Metadata
 from specs.errors import SpecProblem
 from specs.group import Group
 from specs.monitor import Monitor
+from specs.notifier import Notifier
 from specs.resource import Resource
 from specs.server import Server, ServerSpec, WatchdogSpec
 from specs.server_group import ServerGroup
@@ -56,6 +57,9 @@ def references(model: Document) -> list[ObjectRef]:
             kind, slash, name = text.partition("/")
             if slash:
                 named.setdefault(kind.capitalize(), []).append(name)
+    if isinstance(model, Notifier):
+        named["Group"] += [name for route in model.spec.routes for name in route.groups]
+        named["Server"] += [name for route in model.spec.routes for name in route.servers]
     if isinstance(model, Cluster):
         named["Server"] += [name for path in model.spec.heartbeat_paths for name in path.devices]
     return sorted({ObjectRef(kind, name) for kind, names in named.items() for name in names})

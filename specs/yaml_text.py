@@ -178,6 +178,19 @@ def without_tabs(text: str) -> str:
     return _read(text, 0, one=True).text if "\t" in text else text
 
 
+def newer_form(text: str) -> str:
+    """Name what the first release could not read in this valid document, or return ""."""
+    if _VERSION.match(text):
+        return "a line with %YAML"
+    if without_tabs(text) != text:
+        return "a tab between words"
+    if "\\ud" in text.lower():
+        events = YAML(typ="safe", pure=True).parse(text)
+        if any(_HALVES.search(getattr(event, "value", "")) for event in events):
+            return "a character that is escaped in two halves"
+    return ""
+
+
 def _has_directives(text: str) -> bool:
     """Return whether the text has directives, except the one that states the default."""
     text = _VERSION.sub("", text)

@@ -1,12 +1,20 @@
 """Makes a plan: the changes to the specs, checked against the cluster, and their effects on it."""
 
+import shlex
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
 from clusterctl.agent_rules import check_agents
 from clusterctl.apply_effects import forecast, what_stays_down
-from clusterctl.changes import Proposal, guard_removals, propose, replacement, stops_needed
+from clusterctl.changes import (
+    Proposal,
+    guard_removals,
+    missing_in,
+    propose,
+    replacement,
+    stops_needed,
+)
 from clusterctl.cluster_state import read_run, read_stored_specs
 from clusterctl.connection import Connection
 from clusterctl.device_rules import check_devices
@@ -16,11 +24,13 @@ from clusterctl.fence_rules import check_fences
 from clusterctl.notifier_rules import refuse_beside_older_agents
 from clusterctl.readiness_rules import check_readiness
 from clusterctl.render.table import clean
+from clusterctl.views.maintenance import older_agents
 from clusterctl.views.preview import Impact
 from clusterctl.views.stored import StoredRecords
 from reconciler.repository import HeadInfo, StoredSet
 from specs.errors import SpecProblem
 from specs.load import ObjectRef, SpecSet, TypeCatalogue
+from specs.yaml_text import newer_form
 
 
 @dataclass(frozen=True)
@@ -77,6 +87,10 @@ class Plan:
         """Return why the plan cannot be applied as the cluster is now."""
         try:
             refuse_beside_older_agents(self.proposal.new, self.records)
+            refuse_newer_forms(self.proposal, self.records)
+        except Failure as refusal:
+            return refusal
+        try:
             guard_removals(self.proposal, self.records, stopping=self.request.stop)
         except Failure as refusal:
             can_stop = self.stops and not self.request.stop
@@ -87,9 +101,10 @@ class Plan:
     @property
     def not_in_files(self) -> list[ObjectRef]:
         """Return the objects of this source that only pruning would remove."""
-        kept, request = self.proposal.stored.objects, self.request
-        others = (ref for ref in self.proposal.new.objects if ref not in request.given.objects)
-        return [ref for ref in others if kept[str(ref)].source == request.source]
+        request = self.request
+        if request.prune:
+            return []
+        return missing_in(request.given, self.proposal.stored, {request.source})
 
 
 async def make_plan(connection: Connection, request: Request, types: TypeCatalogue) -> Plan:
@@ -129,6 +144,21 @@ async def plan_rollback(
     proposal = replacement(stored, await connection.repository.read(to), types)
     request, records = Request(proposal.new, stop=stop), await read_run(connection)
     return Plan(request, proposal, head, records, connection.clock.wall(), rollback_to=to)
+
+
+def refuse_newer_forms(proposal: Proposal, records: StoredRecords) -> None:
+    """Raise `Failure` (5) for a text at which an agent of the first release would stay on its last
+    revision, while the others act on the new one."""
+    older = older_agents(records)
+    for name, text in proposal.texts.items() if older else ():
+        if form := newer_form(text):
+            item = proposal.new.objects[ObjectRef.parse(name)]
+            raise Failure(
+                f"refused: {item.source}:{item.line} has {form}, which the agent of"
+                f" {', '.join(older)} is too old to read",
+                ExitCode.REFUSED,
+                f"clusterctl convert --in-place {shlex.quote(item.source)}",
+            )
 
 
 def require_revision(stored: StoredSet, expected: int | None) -> None:

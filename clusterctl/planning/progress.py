@@ -57,7 +57,7 @@ class Rollout:
         self._events: dict[str, list[EventRecord]] = defaultdict(list)
         self._effects: dict[str, list[Impact]] = {}
         for effect in plan.effects:
-            if effect.kind not in (ImpactKind.STAY, ImpactKind.GROW):
+            if effect.kind not in (ImpactKind.STAY, ImpactKind.GROW, ImpactKind.LATER):
                 self._effects.setdefault(effect.group, []).append(effect)
 
     async def follow(

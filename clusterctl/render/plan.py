@@ -64,7 +64,7 @@ def remarks(plan: Plan) -> Iterator[str]:
     """Yield the warnings, and the objects that the files do not mention."""
     yield from map(str, plan.warnings)
     if others := [short(ref) for ref in plan.not_in_files]:
-        yield f"in the cluster, but not in your files (--prune removes them): {listed(others, 5)}"
+        yield f"in the cluster, but not in your files: {listed(others, 5)}"
 
 
 def apply_command(paths: Sequence[str], request: Request, revision: int) -> str:

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from clusterctl.changes import change_lines, short
+from clusterctl.changes import change_lines, missing_in, short
 from clusterctl.views.group import GroupView, group_view, iso
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Phase
@@ -57,7 +57,7 @@ def drift_from_files(
     """Compare files with the stored specs. Only objects of their source can be missing in them."""
     owners = {ref: stored.objects[str(ref)].source for ref in specs.objects}
     sources = {source} if source else {owners[ref] for ref in given.objects if ref in owners}
-    gone = [ref for ref, owner in owners.items() if owner in sources and ref not in given.objects]
+    gone = missing_in(given, stored, sources)
     found = (
         Difference(
             object=short(one.ref),

@@ -15,10 +15,12 @@ from reconciler.decide.records import (
     ResourceStatus,
     ServerStatus,
 )
+from reconciler.decide.records.maintenance import Pause
+from specs.text_edit import data_of
 from tests.clusterctl.conftest import KEYS, SPECS, WALL, FakeCluster, SteadyClock
 from tests.clusterctl.test_apply import NEW
 from tests.clusterctl.test_apply_effects import failed
-from tests.clusterctl.test_check import SITE
+from tests.clusterctl.test_check import SITE, WEB
 
 RESTART = SPECS.replace("10.77.2.100", "10.77.2.101")
 
@@ -75,7 +77,7 @@ def test_a_group_that_can_start_nowhere_is_named(cluster: FakeCluster) -> None:
     cluster.online().remove(KEYS.session("n3"))
     result = cluster.run("diff", cluster.file("db.yaml", NEW.replace("n1", "n3")))
     assert "effect: group/db: starts nowhere: " in result.out
-    assert "not in your files (--prune removes them): cluster/demo" in result.err
+    assert "not in your files: group/web, resource/web-ip, resource/web-server\n" in result.err
 
 
 def test_a_saved_plan_is_applied_once_and_without_its_files(cluster: FakeCluster) -> None:
@@ -171,3 +173,24 @@ def test_wait_ends_with_the_way_back_if_the_group_fails_or_is_late(cluster: Fake
     assert (result.code, result.err.endswith("clusterctl rollback --to 1\n")) == (6, True)
     late = cluster.run("set", "web", "labels.a=b", "--wait", "--wait-timeout", "10ms")
     assert (late.code, "server/n1 has not read r3" in late.err) == (7, True)
+
+
+def test_prune_says_why_it_needs_the_cluster_in_the_files(cluster: FakeCluster) -> None:
+    result = cluster.applied().run("apply", cluster.file("a.yaml", WEB), "--prune", "--yes")
+    assert (result.code, "get cluster,servers -o yaml" in result.err) == (2, True)
+
+
+def test_a_pause_hides_no_effect(cluster: FakeCluster) -> None:
+    cluster.online().put(KEYS.pause("cluster"), Pause(target="cluster", until_wall=WALL + 60))
+    result = cluster.run("plan", cluster.file("a.yaml", SPECS.replace("[n1, n2]", "[n2]")))
+    assert "group/web: after the pause, moves from n1 to n2" in result.out
+
+
+def test_older_agents_get_only_texts_that_they_can_read(cluster: FakeCluster) -> None:
+    cluster.online()
+    escaped = {**data_of(NEW), "metadata": {"name": "db", "labels": {"a": "\U00020bb7"}}}
+    for text in (NEW.replace("kind: ", "kind:\t"), f"%YAML 1.2\n---\n{NEW}", json.dumps(escaped)):
+        refused = cluster.run("apply", path := cluster.file("db.yaml", text))
+        assert refused.code == 5
+        cluster.run(*refused.err.partition("next: clusterctl")[2].split())
+        assert cluster.run("apply", path).code == 0

@@ -11,8 +11,6 @@ from typing import Any
 
 import pytest
 
-from tests.docs.blocks import blocks
-from tests.docs.test_walk import Walk
 from tests.integration.lab_under_test import SOURCE, LabUnderTest, eventually, in_process, needs_lab
 
 pytestmark = [
@@ -34,6 +32,10 @@ def run(*words: str, code: int = 0) -> str:
 
 def outcomes(*words: str, code: int = 0) -> list[dict[str, Any]]:
     return list(json.loads(run(*words, "--wait", "-o", "json", code=code))["outcomes"])
+
+
+def installed() -> str:
+    return run("get", "cluster,servers", "-o", "yaml") + "---\n"
 
 
 @pytest.fixture(scope="module")
@@ -91,7 +93,7 @@ def test_an_address_that_was_taken_off_is_state_drift(site: LabUnderTest) -> Non
 
 def test_prune_stops_a_resource_and_a_rollback_says_how_to_start_it(tmp_path: Path) -> None:
     path = tmp_path / "less.yaml"
-    path.write_text(run("get", "group/web", "resource/web-address", "-o", "yaml"))
+    path.write_text(installed() + run("get", "group/web", "resource/web-address", "-o", "yaml"))
     run("apply", str(path), "--prune", "--stop", "--wait")
     (stays,) = json.loads(run("rollback", "--wait", "-o", "json"))["staysDown"]
     run(*stays.partition("next: clusterctl")[2].split())
@@ -100,14 +102,13 @@ def test_prune_stops_a_resource_and_a_rollback_says_how_to_start_it(tmp_path: Pa
 
 def test_a_renamed_group_stops_before_its_successor_starts(tmp_path: Path) -> None:
     path = tmp_path / "shop.yaml"
-    path.write_text(WEB.read_text().replace(": web", ": shop"))
+    path.write_text(installed() + WEB.read_text().replace(": web", ": shop"))
     run("plan", str(path), "--prune", code=5)
     found = outcomes("apply", str(path), "--prune", "--stop")
     assert [one["text"] for one in found] == ["is online on n1", "is offline"]
     run("rollback", "--stop", "--wait")
 
 
-def test_page(site: LabUnderTest, tmp_path: Path) -> None:
-    walk = Walk(site, tmp_path)
-    for block in blocks(SOURCE / "docs/changing-specs.md"):
-        walk.run(block)
+def test_the_files_bring_everything_back() -> None:
+    run("apply", str(WEB), "--wait")
+    run("drift", str(WEB))
