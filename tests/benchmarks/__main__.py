@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from clusterctl.demo.story import Client, Lab
+from clusterctl.failure import Failure
 from tests.benchmarks import (
     commands,
     growth,
@@ -103,11 +104,15 @@ def _soak(minutes: float) -> Iterator[Run]:
             yield {"benchmark": "soak", "value": run["false"], **run}
 
 
-def _told(runs: Iterator[Run]) -> list[Run]:
+def _told(runs: Iterator[Run], failures: list[str]) -> list[Run]:
     found = []
-    for run in runs:
-        found.append({"profile": "default", **run})
-        print(json.dumps(found[-1]), file=sys.stderr, flush=True)
+    try:
+        for run in runs:
+            found.append({"profile": "default", **run})
+            print(json.dumps(found[-1]), file=sys.stderr, flush=True)
+    except (Failure, TimeoutError) as error:  # the other benchmarks are worth having
+        failures.append(repr(error))
+        print(json.dumps({"failed": repr(error)}), file=sys.stderr)
     return found
 
 
@@ -131,21 +136,23 @@ def main(argv: list[str]) -> int:
     for profile in profiles:
         runs += _faults(profile, faults, options.runs)
     failed = len(profiles) * len(faults) * options.runs - (len(runs) - 1)
+    failures: list[str] = []
     if "peers" in names:
-        runs += _told(peers.measure(options.runs))
+        runs += _told(peers.measure(options.runs), failures)
     if "apply" in names:
-        runs += _told(_apply(max(1, options.runs // 2)))
+        runs += _told(_apply(max(1, options.runs // 2)), failures)
     if set(CALM) & set(names):
-        runs += _told(_calm(names, options.seconds, options.runs))
+        runs += _told(_calm(names, options.seconds, options.runs), failures)
     if "decide" in names:
-        runs += _told(growth.measure(options.runs))
+        runs += _told(growth.measure(options.runs), failures)
     if "mirror" in names:
-        runs += _told(mirror.measure(min(options.runs, 3)))
-        runs += _told(mirror_lab.measure(options.runs))
+        runs += _told(mirror.measure(min(options.runs, 3)), failures)
+        runs += _told(mirror_lab.measure(options.runs), failures)
     for name in sorted(BY_NAME.keys() & names):
-        runs += _told(BY_NAME[name](options.runs))
+        runs += _told(BY_NAME[name](options.runs), failures)
     if options.soak:
-        runs += _told(_soak(options.soak))
+        runs += _told(_soak(options.soak), failures)
+    failed += len(failures)
     options.json.parent.mkdir(parents=True, exist_ok=True)
     options.json.write_text(
         json.dumps({"own_start_ms": own_start_ms, "runs": runs}, indent=1) + "\n"
@@ -154,7 +161,7 @@ def main(argv: list[str]) -> int:
     print("\n\n".join("\n".join(section) for section in sections if section))
     print(f"\n{failed} runs failed; all runs: {options.json}")
     if options.page:
-        page.PATH.write_text(page.text(runs, " ".join(argv), *before))
+        page.PATH.write_text(page.text(runs, " ".join(argv), failed, *before))
     return 1 if failed else 0
 
 

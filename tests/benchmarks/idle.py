@@ -44,7 +44,7 @@ def measure(lab: Lab, seconds: float = SECONDS, groups: int = GROUPS) -> list[di
     more = scale.small_groups(groups - GROUPS)
     place.apply(lab, f"{specs()}---\n{more}" if more else specs())
     end = time.monotonic() + scale.LIMIT_S
-    while sum(group["phase"] == "online" for group in place.status(lab)["groups"]) < groups:
+    while _online(lab) < groups:
         if time.monotonic() > end:
             raise TimeoutError(f"not all of {groups} groups came online")
         time.sleep(1.0)
@@ -75,6 +75,12 @@ def measure(lab: Lab, seconds: float = SECONDS, groups: int = GROUPS) -> list[di
             }
         )
     return runs
+
+
+def _online(lab: Lab) -> int:
+    """A lab's etcd has no real-time priority, and may not answer while many groups start."""
+    printed = lab.clusterctl("status", "-o", "json", check=False) or "{}"
+    return sum(group["phase"] == "online" for group in json.loads(printed).get("groups", ()))
 
 
 def echo_percent(seconds: float) -> float:

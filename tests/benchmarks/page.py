@@ -48,7 +48,9 @@ LIMITED_BY = {
 }
 
 
-def text(runs: Sequence[report.Run], arguments: str, busy_percent: float, load: float) -> str:
+def text(
+    runs: Sequence[report.Run], arguments: str, failed: int, busy_percent: float, load: float
+) -> str:
     """Return the page. Load and busy share are those from before the first benchmark."""
     names = {run["benchmark"] for run in runs}
     lines = [
@@ -71,6 +73,8 @@ def text(runs: Sequence[report.Run], arguments: str, busy_percent: float, load: 
         lines += [f"- `{name}`: {LIMITED_BY.get(name, 'No cause is known.')}" for name in missed]
     if absent := [f"`{name}`" for name in MEANINGS if name not in names]:
         lines.append(f"\nNot measured in this run: {', '.join(absent)}.")
+    if failed:
+        lines.append(f"\nRuns that failed, and are not in the tables: {failed}.")
     return "\n".join(lines) + "\n"
 
 

@@ -20,7 +20,7 @@ def test_goals_are_judged_beside_what_the_same_run_measured() -> None:
     runs = runs_of({**crashes, "keepalived": 300, "own-start": 20, "kill": 61, "move": 80})
     assert report.missed(runs) == ["crash-head", "kill"]
     assert report.missed(runs_of(crashes)) == []
-    assert "- `kill`: " in page.text(runs, "--page", 1.0, 0.1)
+    assert "- `kill`: " in page.text(runs, "--page", 0, 1.0, 0.1)
 
 
 def test_the_benchmark_of_decisions_runs() -> None:
