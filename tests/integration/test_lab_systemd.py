@@ -123,3 +123,20 @@ def test_nothing_is_left_when_every_process_was_killed(tmp_path: Path) -> None:
         lab.down()
     assert traces(lab.directory) == []
     assert not Path("/run/systemd/nspawn/propagate/n1").exists()
+
+
+@pytest.mark.long
+def test_the_status_service_starts_and_stops_with_the_agent(lab: LabUnderTest) -> None:
+    ask = "from clusterctl.quick_status.client import ask; print(ask(['status']))"
+
+    def answers() -> bool:
+        return "Cluster demo" in lab.output("n1", "/opt/clusterctl/bin/python", "-c", ask)
+
+    eventually(answers, "the service answers")
+    lab.output("n1", "systemctl", "stop", "clusterctl-agent")
+    try:
+        assert not answers()
+        assert "Cluster demo" in lab.output("n1", "clusterctl", "status")
+    finally:
+        lab.output("n1", "systemctl", "start", "clusterctl-agent")
+    eventually(answers, "the service answers again")
