@@ -15,6 +15,7 @@ from typing import Any
 
 from reconciler.adapters.linux.atomic_file import is_there
 from reconciler.adapters.linux.holders import ForkServer, Gone, Line, checked, dead, kill, settle
+from reconciler.adapters.linux.throttle import Throttle
 from reconciler.ports.driver import Permit, PermitExpired
 from reconciler.ports.host import HostError, RunnerState, RunnerView, StopPlan, Workload
 from reconciler.runner import cgroup, tree
@@ -38,6 +39,7 @@ class LinuxRunners:
     def __init__(self, run_directory: Path) -> None:
         self._root = run_directory / "runners"
         self._fork_server = ForkServer(self._root)
+        self._launches = Throttle()
         self._records: dict[str, tuple[tuple[int, int], records.Record | None]] = {}
         self._waiters: dict[str, set[asyncio.Future[None]]] = {}
         # Starts that may have been told to go. They continue if their caller gives up.
@@ -94,6 +96,10 @@ class LinuxRunners:
         )
 
     async def start(self, name: str, workload: Workload, permit: Permit) -> None:
+        async with self._launches.turn():
+            await self._launch(name, workload, permit)
+
+    async def _launch(self, name: str, workload: Workload, permit: Permit) -> None:
         await self._settled(name)
         if self._read(name) is not None:
             raise HostError(f"a runner of {name} is there already")
