@@ -5,7 +5,6 @@ metadata: {name: sales}
 spec:
   servers: [n1, n4, n5]
   exclusion: require # a spare takes one group only
-  failback: auto # frees the spare for the next failure
 ---
 apiVersion: clusterctl/v1
 kind: Resource
@@ -28,7 +27,6 @@ metadata: {name: stock}
 spec:
   servers: [n2, n4, n5]
   exclusion: require
-  failback: auto
 ---
 apiVersion: clusterctl/v1
 kind: Resource
@@ -51,7 +49,6 @@ metadata: {name: billing}
 spec:
   servers: [n3, n4, n5]
   exclusion: require
-  failback: auto
 ---
 apiVersion: clusterctl/v1
 kind: Resource

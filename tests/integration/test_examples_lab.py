@@ -54,6 +54,8 @@ def test_each_spare_takes_one_group(tmp_path: Path) -> None:
         until_on(sales="n4", stock="n5", billing="n3")
         until_served(lab, "135:8080", "136:8080", "137:8080")
         let_back(lab, "n1")
+        clusterctl("wait", "server/n1", "--for", "online", "--timeout", "120s")
+        clusterctl("move", "sales", "--to", "n1")
         until_on(sales="n1", stock="n5")
         assert ran_on("billing") == ["n3"]
 
