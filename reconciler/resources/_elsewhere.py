@@ -21,7 +21,12 @@ async def see_it_nowhere_else(place: Place, *, also_later: bool = False) -> None
     if found.unknown:
         text = f"{' and '.join(found.unknown)} could not tell in time whether it runs there"
         raise ResourceError(text)
-    if runs := found.runs or (found.strays if also_later else ()):
+    runs = found.runs
+    if also_later and found.strays:
+        # The last owner has stopped it for certain, whatever it reported before.
+        last = place.circumstances().previous_owner
+        runs = tuple(server for server in found.strays if server != last)
+    if runs:
         there = " and ".join(runs)
         text = f"it runs on {there} already, and the cluster did not start it there: stop it "
         text += f"there, or clusterctl move {place.group} --to {runs[0]}"

@@ -141,6 +141,14 @@ async def test_it_is_not_booted_while_another_server_reports_it(
     assert (await driver.spec.readiness(driver.place)).runs
 
 
+async def test_an_old_report_of_the_last_owner_holds_up_no_boot(
+    driver: BoundDriver, libvirt: MemoryDomains
+) -> None:
+    given(driver, strays=("n2",), previous_owner="n2")
+    await driver.activate(permit())
+    assert libvirt.done == ["create", "resume"]
+
+
 @pytest.mark.parametrize("state", [DomainState.MOVED, DomainState.UNDEFINED])
 async def test_the_next_agent_does_not_boot_what_was_migrated_by_hand(
     driver: BoundDriver, libvirt: MemoryDomains, state: DomainState
