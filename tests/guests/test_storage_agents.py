@@ -37,8 +37,8 @@ printf '[nfsd]\\ngrace-time=10\\nlease-time=10\\n' >/etc/nfs.conf
 echo 'hosts: files' >/etc/nsswitch.conf
 printf '127.0.0.1 localhost\\n10.77.0.1 n1\\n10.77.0.2 n2\\n' >/etc/hosts
 modprobe -a dm-mod nfsd nfsv4
-touch /etc/exports
-mkdir -p /srv/files /run/rpcbind /tmp/client
+echo '/tmp/none 127.0.0.1(ro,fsid=9)' >/etc/exports  # Debian's script starts no server without one
+mkdir -p /tmp/none /srv/files /run/rpcbind /tmp/client
 id _rpc || useradd --system _rpc
 rpcbind
 """
