@@ -71,6 +71,21 @@ class VirtualMachines(Protocol):
         """Let QEMU forget what `load_certificates` gave it."""
         ...
 
+    async def connect(self, name: str, host: str, port: int) -> str:
+        """Give QEMU a connection for a copy of its memory, and return its URI for `migrate`.
+
+        Little waits in it: what does when the guest is paused makes that pause longer.
+        """
+        ...
+
+    def discard(self, name: str, epoch: int, pid: int) -> None:
+        """Kill a QEMU whose guest has arrived elsewhere, without waiting for its end."""
+        ...
+
+    def is_discarded(self, name: str, epoch: int | None) -> bool:
+        """Return whether this agent has discarded the QEMU of this epoch."""
+        ...
+
     async def ping(self, name: str) -> None:
         """Return when the agent inside the guest has answered."""
         ...

@@ -32,6 +32,11 @@ RECEIVER_WAIT_S = 30.0
 """How long the other server has to get ready, while the guest runs on here. An agent of an older
 version never does."""
 
+FIRST_DOWNTIME_MS = 1
+PATIENT_PASSES = 3
+"""QEMU pauses a guest as soon as the rest fits into the downtime, although one more pass would
+leave almost nothing of a calm guest. So `downtime` is allowed only after these passes."""
+
 AGAIN_S = 0.1
 TELL_EVERY_S = 1.0
 UNLIMITED = 1 << 50
@@ -91,7 +96,7 @@ class Migration(Model):
 
     def route(self, place: Place, target: str) -> Route:
         """Return how libvirt sends a domain from this server to `target`. Raises `HostError`."""
-        host = self._host(place, place.server, target)
+        host = self.host(place, place.server, target)
         uri = (self.uri or LIBVIRT_URI).replace("{server}", target).replace("{address}", host)
         receiver = "" if self.tunnel else f"{host}:{self.port}"
         return Route(target, uri, receiver, self.downtime, self.bandwidth)
@@ -101,9 +106,10 @@ class Migration(Model):
 
         Raises `HostError`.
         """
-        return f"tcp:{self._host(place, source, target)}:{self.port}"
+        return f"tcp:{self.host(place, source, target)}:{self.port}"
 
-    def _host(self, place: Place, source: str, target: str) -> str:
+    def host(self, place: Place, source: str, target: str) -> str:
+        """Return the address of `target`, as a URI has it. Raises `HostError`."""
         servers = place.servers()
         theirs = servers.get(target, {})
         common = sorted(set(servers.get(source, {})) & set(theirs))
@@ -124,7 +130,7 @@ async def send(place: Place, plan: Migration, to: str, tell: Callable[[str], Non
     # The return path tells this side that the other one has understood everything.
     wanted = _on("return-path", "auto-converge", "events")
     await machines.ask(name, "migrate-set-capabilities", wanted)
-    limits = {"downtime-limit": round(plan.downtime * 1000)}
+    limits = {"downtime-limit": FIRST_DOWNTIME_MS}
     limits["max-bandwidth"] = plan.bandwidth or UNLIMITED
     await machines.ask(name, "migrate-set-parameters", limits)
     try:
@@ -132,10 +138,12 @@ async def send(place: Place, plan: Migration, to: str, tell: Callable[[str], Non
         peer = {"tls-creds": CERTIFICATES, "tls-hostname": to}
         await machines.ask(name, "migrate-set-parameters", peer)
         async with asyncio.timeout(plan.timeout):
-            await _connect(place, plan.address(place, place.server, to))
+            await _connect(place, plan.host(place, place.server, to).strip("[]"), plan.port)
             # Not earlier: each try to connect has events of its own.
             async with machines.listen(name) as next_event:
-                await _until_copied(place, next_event, lambda done: tell(f"{done} copied to {to}"))
+                await _until_copied(
+                    place, plan, next_event, lambda done: tell(f"{done} copied to {to}")
+                )
     except BaseException as error:  # also when it is cancelled
         with suppress(HostError):
             await machines.ask(name, "migrate_cancel")
@@ -145,29 +153,44 @@ async def send(place: Place, plan: Migration, to: str, tell: Callable[[str], Non
         raise
 
 
-async def _connect(place: Place, uri: str) -> None:
+async def _connect(place: Place, host: str, port: int) -> None:
     """Begin the copy as soon as the other server waits for it."""
     deadline = place.clock.now() + RECEIVER_WAIT_S
     reasons: dict[str, None] = {}  # in order, each one once
-    while True:
-        await place.host.virtual_machines.ask(place.name, "migrate", {"uri": uri})
-        while (found := await _progress(place)).get("status") == "setup":
-            await place.clock.sleep(AGAIN_S / 10)
-        if found.get("status") not in NOT_BEGUN:
-            return
-        reasons[str(found.get("error-desc", "no reason was given"))] = None
+    while reason := await _begin(place, host, port):
+        reasons[reason] = None
         if place.clock.now() > deadline:
             raise HostError(f"the other server is not ready: {'; '.join(reasons)}")
         await place.clock.sleep(AGAIN_S)
 
 
-async def _until_copied(place: Place, next_event: NextEvent, tell: Callable[[str], None]) -> None:
+async def _begin(place: Place, host: str, port: int) -> str:
+    """Try once to begin the copy. Return why it has not begun, or ""."""
+    machines = place.host.virtual_machines
+    try:
+        uri = await machines.connect(place.name, host, port)
+    except HostError as error:
+        return str(error)
+    await machines.ask(place.name, "migrate", {"uri": uri})
+    while (found := await _progress(place)).get("status") == "setup":
+        await place.clock.sleep(AGAIN_S / 10)
+    if found.get("status") not in NOT_BEGUN:
+        return ""
+    return str(found.get("error-desc", "no reason was given"))
+
+
+async def _until_copied(
+    place: Place, plan: Migration, next_event: NextEvent, tell: Callable[[str], None]
+) -> None:
     """Return at the moment when the copy is complete: its guest is paused."""
     while True:
         found = await _progress(place)
         status, memory = found.get("status"), found.get("ram", {})
         if total := int(memory.get("total", 0)):
             tell(f"{100 - 100 * int(memory['remaining']) // total} % of its memory is")
+        if status == "active" and memory.get("dirty-sync-count", 0) > PATIENT_PASSES:
+            allowed = {"downtime-limit": round(plan.downtime * 1000)}
+            await place.host.virtual_machines.ask(place.name, "migrate-set-parameters", allowed)
         with suppress(TimeoutError):
             async with asyncio.timeout(TELL_EVERY_S):
                 while status not in (*NOT_BEGUN, "completed"):

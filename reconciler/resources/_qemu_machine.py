@@ -42,6 +42,8 @@ class QemuMachine:
 
     async def observe(self) -> Observation:
         view = await self._runners.observe(self._name)
+        if self._machines.is_discarded(self._name, view.epoch):
+            return Observation(ResourceState.INACTIVE)
         if view.state is not RunnerState.RUNNING:
             return Observation(*_judge(view), view.epoch)
         status = await self._machines.status(self._name)
@@ -115,7 +117,11 @@ class QemuMachine:
         if self.migration is None or view.epoch != epoch:
             return False
         await send(self.place, self.migration, to, tell)
-        await self._runners.stop(self._name, epoch, KILL)
+        # Its guest is paused and its images are closed. Freeing its memory takes the longer the
+        # more it has, and the guest must not wait for that. `follow` removes the runner.
+        view = await self._runners.observe(self._name)
+        if view.state is RunnerState.RUNNING and view.pid is not None:
+            self._machines.discard(self._name, epoch, view.pid)
         return True
 
     async def follow(self) -> None:
@@ -158,16 +164,19 @@ class QemuMachine:
             raise
 
     async def _forget(self) -> None:
-        """End a machine that waits for its memory, or has it, and whose group went elsewhere."""
+        """Remove a QEMU of a group that is elsewhere: it has ended, or waits for a copy in vain."""
         view = await self._runners.observe(self._name)
-        if view.state is not RunnerState.RUNNING or view.epoch is None:
+        if view.epoch is None:
             return
-        if await self._machines.status(self._name) in ("inmigrate", "paused"):
+        is_over = view.state is RunnerState.EXITED
+        if is_over or await self._machines.status(self._name) in ("inmigrate", "paused"):
             await self._runners.stop(self._name, view.epoch, self._end())
 
     async def deactivate(self, epoch: int) -> None:
         view = await self._runners.observe(self._name)
         if view.epoch is None or view.epoch > epoch:
+            return
+        if self._machines.is_discarded(self._name, view.epoch):
             return
         if view.state is RunnerState.RUNNING:
             with suppress(TimeoutError, HostError):

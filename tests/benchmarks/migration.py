@@ -55,10 +55,9 @@ def _pause(lab: Lab, log: str, source: str, target: str) -> dict[str, Any]:
     last = {each["name"]: each["at_wall"] for each in events}
     sender, receiver = (_states(lab, server, log) for server in (source, target))
     ends = {
-        "rest_of_memory": sender["postmigrate", "entered"],
-        "end_of_old_qemu": last["resource_migrated"],
+        "rest_of_memory": last["resource_migrated"],
         "group_stopped": last["group_stopped"],
-        "change_of_owner": last["group_granted"],
+        "change_of_owner": min(last["group_granted"], receiver["running", "entered"]),
         "resume": receiver["running", "entered"],
     }
     began = before = sender["running", "left"]

@@ -21,6 +21,8 @@ class MemoryVirtualMachines:
     def __init__(self, runners: "MemoryRunners") -> None:
         self._runners = runners
         self.domains = MemoryDomains()
+        self.discarded: dict[str, int] = {}
+        self.progress: list[dict[str, Any]] = []  # the next answers to query-migrate
         self.states: dict[str, str] = {}
         self.asked: list[tuple[str, dict[str, Any]]] = []
         self.kvm = self.hangs = False
@@ -62,7 +64,17 @@ class MemoryVirtualMachines:
         self.asked.append((command, dict(arguments or {})))
         if command == "quit" or (command == "system_powerdown" and self.obeys):
             self._runners.end(name, 0)
-        return {}
+        return self.progress.pop(0) if command == "query-migrate" else {}
+
+    async def connect(self, name: str, host: str, port: int) -> str:
+        return "fd:copy"
+
+    def discard(self, name: str, epoch: int, pid: int) -> None:
+        self.discarded[name] = epoch
+        self._runners.end(name, -9)
+
+    def is_discarded(self, name: str, epoch: int | None) -> bool:
+        return (name, epoch) in self.discarded.items()
 
     async def load_certificates(self, name: str, end: Literal["client", "server"]) -> None:
         await self.ask(name, "object-add", {"endpoint": end})

@@ -10,7 +10,7 @@ from cryptography import x509
 from clusterctl.bootstrap import certificates
 from reconciler.ports.driver import ResourceError, ResourceState
 from reconciler.ports.host import HostError
-from reconciler.resources import _qemu_machine
+from reconciler.resources import _live_migration, _qemu_machine
 from reconciler.resources._live_migration import Migration, receive
 from specs.check import check
 from specs.document import Metadata
@@ -221,3 +221,19 @@ def test_what_keeps_a_machine_from_moving_live_is_named() -> None:
     assert checked(named("a", "one"), address) == [
         "a is stopped for each move, because ip can't move live"
     ]
+
+
+@pytest.mark.parametrize(("passes", "limits"), [(2, [1]), (4, [1, 30])])
+async def test_only_a_busy_guest_is_paused_for_its_whole_downtime(
+    host: MemoryHost, monkeypatch: pytest.MonkeyPatch, passes: int, limits: list[int]
+) -> None:
+    monkeypatch.setattr(_live_migration, "TELL_EVERY_S", 0.0)
+    machines, driver = host.virtual_machines, driver_of(machine(migration={}), host)
+    copying = {"status": "active", "ram": {"dirty-sync-count": passes}}
+    machines.progress = [copying, copying, {"status": "completed"}]
+    await driver.activate(permit(1))
+    assert await driver.migrate(1, "n2", print)
+    assert [a["downtime-limit"] for _, a in machines.asked if "downtime-limit" in a] == limits
+    assert (await driver.observe()).state is ResourceState.INACTIVE
+    await driver.spec.unfollow(driver.place)
+    assert host.traces() == ()

@@ -10,6 +10,7 @@ import os
 import platform
 import pwd
 import shutil
+import signal
 import socket
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
@@ -34,6 +35,8 @@ LINE_LIMIT = 1 << 22
 HEARTBEAT_BYTES = 4096
 LISTEN_EVERY_S = 0.2
 CONNECT_EVERY_S = 0.05
+UNSENT_BYTES = 256 << 10
+COPY = "copy"
 
 PRIORITY = "NORMAL:-VERS-ALL:+VERS-TLS1.3:-CIPHER-ALL:+CHACHA20-POLY1305"
 """TLS 1.3, as GnuTLS writes it. With other ciphers it renews the key after some 2^24 records. Older
@@ -49,6 +52,7 @@ class LinuxVirtualMachines:
     def __init__(self, run_directory: Path, pki: Path | None = None) -> None:
         self._root, self._pki = run_directory / "machines", pki
         self.domains = LinuxDomains(run_directory)
+        self._discarded: dict[str, int] = {}
         self._busy: dict[tuple[str, str], asyncio.Lock] = {}
         self._numbers = itertools.count(os.getpid() << 16)
 
@@ -61,6 +65,7 @@ class LinuxVirtualMachines:
         return "kvm" if real and os.access("/dev/kvm", os.R_OK | os.W_OK) else "tcg"
 
     async def make_directory(self, name: str, user: str | None) -> str:
+        self._discarded.pop(name, None)
         directory = self._root / name
         try:
             self._root.mkdir(parents=True, exist_ok=True, mode=0o711)
@@ -138,6 +143,30 @@ class LinuxVirtualMachines:
         await self.ask(name, "migrate-set-parameters", {"tls-creds": ""})
         with suppress(HostError):  # it has none
             await self.ask(name, "object-del", {"id": CERTIFICATES})
+
+    async def connect(self, name: str, host: str, port: int) -> str:
+        try:
+            with socket.socket(socket.AF_INET6 if ":" in host else socket.AF_INET) as copy:
+                copy.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+                copy.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, UNSENT_BYTES)
+                copy.setblocking(False)
+                async with asyncio.timeout(CALL_TIMEOUT_S):
+                    await asyncio.get_running_loop().sock_connect(copy, (host, port))
+                    async with self._talk(name, CONTROL) as line:
+                        line.attach(copy.fileno())
+                        await line.ask({"execute": "getfd", "arguments": {"fdname": COPY}})
+        except OSError as error:
+            why = os.strerror(error.errno) if error.errno else "no answer"
+            raise HostError(f"port {port} of {host}: {why}") from error
+        return f"fd:{COPY}"
+
+    def discard(self, name: str, epoch: int, pid: int) -> None:
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+        self._discarded[name] = epoch
+
+    def is_discarded(self, name: str, epoch: int | None) -> bool:
+        return epoch is not None and self._discarded.get(name) == epoch
 
     async def ping(self, name: str) -> None:
         number = next(self._numbers) & 0x7FFFFFFF
@@ -236,6 +265,11 @@ class _Line:
             await self._writer.drain()
         except OSError:
             raise _Gone from None
+
+    def attach(self, descriptor: int) -> None:
+        """Send a descriptor, which QEMU keeps for the next request."""
+        with self._writer.get_extra_info("socket").dup() as plain:
+            socket.send_fds(plain, [b" "], [descriptor])
 
     async def receive(self) -> dict[str, Any]:
         try:
