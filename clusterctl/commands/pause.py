@@ -16,8 +16,7 @@ from clusterctl.maintenance.records import change, require_new_agents, until
 from clusterctl.objects import Ref
 from clusterctl.operations import require, who
 from clusterctl.render.table import clean
-from clusterctl.views.liveness import doubt
-from clusterctl.views.maintenance import pause_for, pause_json
+from clusterctl.views.maintenance import pause_for, pause_json, unconfirmed
 from reconciler.decide.records import Phase
 from reconciler.decide.records.maintenance import CLUSTER, Pause, pause_name, pause_words
 from reconciler.decide.servers.expiry import STOP
@@ -107,21 +106,16 @@ def _under_way(cluster: ClusterState, target: str) -> str:
 
 
 async def _confirmed(connection: Connection, target: str, timeout_s: float) -> ClusterState:
-    def missing(cluster: ClusterState) -> list[str]:
-        records = cluster.records
-        pause = records.pauses.get(pause_name(target))
-        if pause is None:
-            raise Failure("the pause has ended already", ExitCode.CONFLICT, "clusterctl events")
-        return sorted(
-            s for s in records.sessions if s not in pause.confirmed and not doubt(s, records)
-        )
-
     try:
-        cluster = await until(connection, lambda now: not missing(now), timeout_s)
+        cluster = await until(
+            connection, lambda now: not unconfirmed(now.records, target), timeout_s
+        )
     except asyncio.CancelledError:
         text = "interrupted; the pause is in force"
         raise Failure(text, ExitCode.INTERRUPTED, "clusterctl status") from None
-    if late := missing(cluster):
+    if pause_name(target) not in cluster.records.pauses:
+        raise Failure("the pause has ended already", ExitCode.CONFLICT, "clusterctl events")
+    if late := unconfirmed(cluster.records, target):
         text = f"the pause is in force, but {', '.join(late)} may still finish what it had begun"
         raise Failure(text, ExitCode.TIMEOUT, "clusterctl status")
     return cluster

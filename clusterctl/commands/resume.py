@@ -7,17 +7,17 @@ from dataclasses import replace
 
 import click
 
-from clusterctl.cluster_state import read_cluster_state
-from clusterctl.connection import CliContext, connected
+from clusterctl.cluster_state import ClusterState, read_cluster_state
+from clusterctl.connection import CliContext, Connection, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.global_options import ClusterCommand, output_option
 from clusterctl.maintenance.forecast import after_pause
 from clusterctl.maintenance.options import dry_run_option, paused_ref
-from clusterctl.maintenance.records import AGENTS, change, effective, snapshot_of, until
+from clusterctl.maintenance.records import change, effective, snapshot_of, until
 from clusterctl.operations import require, who
 from clusterctl.render.table import clean
-from clusterctl.views.maintenance import pause_json
+from clusterctl.views.maintenance import pause_json, unconfirmed
 from reconciler.decide.records.maintenance import (
     CLUSTER,
     Pause,
@@ -25,9 +25,10 @@ from reconciler.decide.records.maintenance import (
     pause_words,
     resume_command,
 )
+from reconciler.ports.store import Delete, Transaction, Unchanged
 from reconciler.spec_revisions import UnknownRevision
 
-ENDS_WITHIN_S = 30.0
+ENDS_WITHIN_S = 5.0
 
 
 @click.command(cls=ClusterCommand)
@@ -81,16 +82,37 @@ async def _look(cli: CliContext, target: str) -> tuple[Pause | None, list[str], 
             if (ref := paused_ref(target)) is not None:
                 await require(connection, ref)
             return None, [], others
+        cluster = await _confirmed_anew(connection, target)
+        records = cluster.records
         specs = earlier = effective(cli, cluster.stored)
-        unknown = []
+        late = unconfirmed(records, target)
+        unknown = [
+            f"server/{server}: unknown, because its agent does not answer" for server in late
+        ]
         try:
             if pause.revision != cluster.revision:
                 earlier = effective(cli, await connection.repository.read(pause.revision))
         except UnknownRevision:
-            unknown = [f"resources that have changed since revision {pause.revision} restart"]
+            unknown += [f"resources that have changed since revision {pause.revision} restart"]
         paused = await snapshot_of(connection, specs, records)
     resumed = replace(paused, pauses={k: one for k, one in paused.pauses.items() if k != name})
     return pause, [*after_pause(records, paused, resumed, earlier), *unknown], others
+
+
+async def _confirmed_anew(connection: Connection, target: str) -> ClusterState:
+    """Have the servers confirm the pause once more.
+
+    An agent that was just stopped leaves a session and reports behind that look current.
+    """
+
+    def asking(old: Pause | None) -> Pause:
+        if old is None:
+            raise Failure("the pause has just ended", ExitCode.CONFLICT, "clusterctl status")
+        return old.model_copy(update={"confirmed": ()})
+
+    await change(connection, connection.keys.pause(pause_name(target)), Pause, asking)
+    timeout_s = connection.settings.timeout_s
+    return await until(connection, lambda now: not unconfirmed(now.records, target), timeout_s)
 
 
 async def _end(cli: CliContext, seen: Pause) -> None:
@@ -103,7 +125,12 @@ async def _end(cli: CliContext, seen: Pause) -> None:
         return (old or seen).model_copy(update={"resumed_by": who()})
 
     async with connected(cli) as connection:
-        await change(connection, connection.keys.pause(name), Pause, ended)
-        cluster = await until(connection, lambda now: name not in now.records.pauses, ENDS_WITHIN_S)
-    if name in cluster.records.pauses:
-        raise Failure("the pause ends as soon as a server coordinates", ExitCode.TIMEOUT, AGENTS)
+        key = connection.keys.pause(name)
+        asked = await change(connection, key, Pause, ended)
+        await until(connection, lambda now: name not in now.records.pauses, ENDS_WITHIN_S)
+        # The coordinator ends it with an event. If there is none, or too old a one, this does.
+        left = await connection.store.get(key)
+        if left is not None and left.value == asked.to_bytes():
+            await connection.store.commit(
+                Transaction((Unchanged(key, left.mod_revision),), (Delete(key),))
+            )

@@ -109,7 +109,9 @@ def _on_its_owner(snapshot: Snapshot, owned: Ownership, earlier: Specs) -> Itera
         states = {resource.name: resource.state for resource in status.resources}
         for name in wanted(snapshot.specs.resources_of(owned.group), owned.stopped_resources):
             state = states.get(name, "inactive")
-            if state != "active" and name in earlier.resources:
+            if state == "unknown":
+                yield f"{name} cannot be seen now; it is started on {owned.owner} unless it runs"
+            elif state != "active" and name in earlier.resources:
                 yield f"{name} is {state}, so it is started on {owned.owner}"
 
 

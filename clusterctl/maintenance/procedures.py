@@ -24,6 +24,7 @@ from clusterctl.maintenance.records import (
     effective,
     require_new_agents,
     snapshot_of,
+    tell_outage,
 )
 from clusterctl.objects import Ref
 from clusterctl.operations import require, who
@@ -53,6 +54,12 @@ from reconciler.ports.store import Put
 
 SILENT_S = 120.0
 """The coordinator halts a step that takes too long. This much later, nobody coordinates."""
+
+_CHECKS = (ProcedureStep.CHECK, ProcedureStep.QUORUM, ProcedureStep.VERIFY)
+_CANCEL = {
+    ProcedureKind.UPDATE: "update cancel",
+    ProcedureKind.CLUSTER_SHUTDOWN: "cluster shutdown --cancel",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -126,7 +133,8 @@ def _generation(records: StoredRecords) -> int:
 
 def _require_free(old: Procedure | None) -> None:
     if old is not None and old.is_open:
-        raise Failure(f"conflict: {clean(procedure_words(old))}", ExitCode.CONFLICT, next_for(old))
+        ways = f"{next_for(old)}, or clusterctl {_CANCEL.get(old.kind, 'server cancel')}"
+        raise Failure(f"conflict: {clean(procedure_words(old))}", ExitCode.CONFLICT, ways)
 
 
 def _require_none(found: Iterator[str]) -> None:
@@ -251,7 +259,10 @@ async def _watch(cli: CliContext, connection: Connection, asked: Procedure, *, w
 async def _last_state(cli: CliContext, connection: Connection, asked: Procedure) -> Procedure:
     said: set[str] = set()
     last, loop = asked, asyncio.get_running_loop()
-    async with aclosing(follow(connection)) as states, asyncio.timeout(SILENT_S) as limit:
+    async with (
+        aclosing(follow(connection, on_silence=tell_outage)) as states,
+        asyncio.timeout(SILENT_S) as limit,
+    ):
         async for cluster in states:
             now = cluster.records.procedures.get(CLUSTER)
             if now is None or now.id != asked.id:
@@ -283,9 +294,6 @@ def _news(cluster: ClusterState, procedure: Procedure) -> Iterator[str]:
         yield step_words(procedure)
     if procedure.reason and procedure.step in _CHECKS:
         yield f"  waits: {procedure.reason}"
-
-
-_CHECKS = (ProcedureStep.CHECK, ProcedureStep.QUORUM, ProcedureStep.VERIFY)
 
 
 def _servers_go_down(procedure: Procedure) -> bool:

@@ -7,6 +7,7 @@ from contextlib import aclosing, suppress
 from dataclasses import replace
 from typing import TypeVar
 
+import click
 from pydantic import ValidationError
 
 from clusterctl.cluster_state import ClusterState, follow, parse_kinds, read_cluster_state, read_run
@@ -69,12 +70,20 @@ async def change(
     raise Failure(f"conflict: others keep changing {key}", ExitCode.CONFLICT, "try again")
 
 
+def tell_outage(_reason: str) -> None:
+    """Say less than other commands do: during maintenance, members of the store come and go."""
+    click.echo("  reconnecting to the store", err=True)
+
+
 async def until(
     connection: Connection, holds: Callable[[ClusterState], bool], timeout_s: float
 ) -> ClusterState:
     """Return the cluster as soon as the condition holds, or as it is when the time is over."""
     with suppress(TimeoutError):
-        async with aclosing(follow(connection)) as states, asyncio.timeout(timeout_s):
+        async with (
+            aclosing(follow(connection, on_silence=tell_outage)) as states,
+            asyncio.timeout(timeout_s),
+        ):
             async for cluster in states:
                 if holds(cluster):
                     return cluster

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from clusterctl.views.group import iso
+from clusterctl.views.liveness import doubt
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records.maintenance import (
     CLUSTER,
@@ -46,6 +47,13 @@ def pause_for(records: StoredRecords, *targets: str) -> Pause | None:
     """Return the pause of the cluster, or else of the first of these targets that has one."""
     found = (records.pauses.get(pause_name(target)) for target in (CLUSTER, *targets))
     return next(filter(None, found), None)
+
+
+def unconfirmed(records: StoredRecords, target: str) -> list[str]:
+    """Return the servers that seem to be there, and have not confirmed the target's pause."""
+    pause = records.pauses.get(pause_name(target))
+    here = (server for server in records.sessions if not doubt(server, records))
+    return sorted(set(here) - set(pause.confirmed)) if pause else []
 
 
 def paused_mark(records: StoredRecords, target: str) -> str:
@@ -135,7 +143,7 @@ def maintenance_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
         if procedure.reason and cordon is not None and cordon.procedure == procedure.id:
             yield f"server/{procedure.server}", procedure_words(procedure), ""
     for group, way in sorted(records.returns.items()):
-        if way.start:
+        if way.stopped_by:
             text = f"starts again on {way.server} when the servers are back"
             yield f"group/{group}", text, "clusterctl barrier bypass"
         else:

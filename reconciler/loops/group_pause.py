@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+from reconciler.decide.records import Phase
 from reconciler.loops.group_freeze import GroupFreeze
 from reconciler.loops.group_slots import GroupSlots
 from reconciler.ports.driver import KeepsUp, Permit, ResourceState
@@ -30,10 +31,12 @@ class GroupPause:
                     await slot.driver.keep_up(self._permit(epoch))
         return all(slot.state is ResourceState.ACTIVE for slot in slots)
 
-    def reasons(self) -> list[str]:
+    def reasons(self, phase: Phase) -> list[str]:
         """Return a sentence for everything that is not as wanted."""
         if not self.is_on:
             return []
+        if phase is not Phase.ONLINE and not self._here.slots:
+            return ["nothing of the group runs, and nothing is started during the pause"]
         return [
             f"{name} is {slot.state.value}, and is left so during the pause"
             for name, slot in sorted(self._here.slots.items())

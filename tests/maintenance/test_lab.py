@@ -6,12 +6,19 @@
 import random
 from collections import Counter
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 import pytest
 
 from tests.faults.test_rolling_upgrade import MIRRORED
-from tests.integration.lab_under_test import SOURCE, LabUnderTest, eventually, needs_systemd_lab
+from tests.integration.lab_under_test import (
+    SOURCE,
+    LabUnderTest,
+    clusterctl,
+    eventually,
+    needs_systemd_lab,
+)
 from tests.maintenance.typed import ctl, events, owners, shown, until_well
 
 pytestmark = [pytest.mark.timeout(900), *needs_systemd_lab, pytest.mark.long]
@@ -170,8 +177,8 @@ def test_after_a_shutdown_of_the_cluster_all_runs_where_it_ran(lab: LabUnderTest
     ctl("cluster", "shutdown", "--yes-i-mean", shown("status")["cluster"])
     eventually(lambda: all(lab.server(s)["power"] == "off" for s in SERVERS), "all are off", 180)
     counted = int((lab.directory / "shared/counted").read_text())
-    for server in SERVERS:
-        lab.lab("power", server, "on")
+    with ThreadPoolExecutor() as hands:  # each waits for a boot, which ends with the store's quorum
+        list(hands.map(lambda server: clusterctl("lab", "power", server, "on"), SERVERS))
     until_well()
     assert owners() == before
     new = [e for e in events("group_stopped", "group_online", "fence_requested") if e not in seen]

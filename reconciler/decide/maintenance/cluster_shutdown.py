@@ -88,12 +88,11 @@ def _stop(progress: Progress) -> list[Write]:
 def _stop_until_cold_start(progress: Progress, group: str) -> list[Write]:
     snapshot, keys, who = progress.snapshot, progress.keys, progress.procedure.who
     owned, earlier = snapshot.ownerships[group].record, snapshot.returns.get(group)
-    way = WayBack(group=group, server=owned.owner or "", epoch=owned.epoch, start=True, who=who)
     asked = {"who": who, "why": "shutdown of the cluster", "preempt": True}
-    return [
-        request(snapshot, keys, OperationKind.STOP, group, **asked),
-        Write(keys.way_back(group), way, earlier.mod_revision if earlier else 0),
-    ]
+    stop = request(snapshot, keys, OperationKind.STOP, group, **asked)
+    home, operation = owned.owner or "", keys.parse(stop.key)[-1]
+    way = WayBack(group=group, server=home, epoch=owned.epoch, stopped_by=operation, who=who)
+    return [stop, Write(keys.way_back(group), way, earlier.mod_revision if earlier else 0)]
 
 
 def _drain(progress: Progress) -> list[Write]:

@@ -1,7 +1,7 @@
 """Moves a procedure on: it takes its next step, waits, halts or ends, and drains its servers."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from reconciler.decide.actions import Reason, Write
@@ -84,7 +84,8 @@ class Progress:
 
     def guarded(self, writes: list[Write]) -> list[Write]:
         """Return writes that fail if somebody has changed the procedure, as by cancelling it."""
-        return [*writes, *self._write()] if writes else []
+        depends = ((self.keys.procedure(CLUSTER), self.stored.mod_revision),)
+        return [replace(write, depends=depends) for write in writes]
 
     # -- servers -----------------------------------------------------------------------------
 

@@ -73,7 +73,7 @@ def plan_returns(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterato
             yield [_end(keys, stored)]
         elif group in requested or pause_of_group(snapshot, group) is not None:
             continue
-        elif not stored.record.start:
+        elif not stored.record.stopped_by:
             yield _move(snapshot, keys, stored)
         elif barrier is None:
             yield _start(snapshot, keys, stored)
@@ -96,9 +96,8 @@ def _move(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Write
 
 def _start(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Write]:
     way = stored.record
-    if runs(snapshot, way.group):
-        is_stopping = snapshot.ownerships[way.group].record.releasing
-        return [] if is_stopping else [_end(keys, stored)]
+    if snapshot.ownerships[way.group].record.operation != way.stopped_by:
+        return [_end(keys, stored)]  # the stop was cancelled, or a person has asked for another
     to: str | None = way.server
     if _why_not_home(snapshot, way):
         session, to = session_of(snapshot, way.server), None

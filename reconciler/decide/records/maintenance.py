@@ -64,14 +64,14 @@ def drain_end_words(cordon: Cordon) -> str:
 class WayBack(Record):
     """run/returns/<group>: the group goes back to `server` as soon as that can run it.
 
-    It is void once the group has another epoch than `epoch`. With `start` the group was stopped for
-    a shutdown of the cluster, and starts elsewhere if `server` does not come back.
+    It is void once the group has another epoch than `epoch`. `stopped_by` is the operation that
+    stopped the group for a shutdown of the cluster: then it is started, if need be elsewhere.
     """
 
     group: str
     server: str
     epoch: int
-    start: bool = False
+    stopped_by: str = ""
     who: str = ""
     since_wall: float = 0.0
 

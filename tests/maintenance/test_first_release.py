@@ -1,0 +1,26 @@
+"""Maintenance beside agents of the first release, which know nothing of it."""
+
+import pytest
+
+from tests.faults import test_rolling_upgrade
+from tests.faults.test_rolling_upgrade import UpgradedCluster
+from tests.integration.lab_under_test import SOURCE, needs_lab
+
+pytestmark = [pytest.mark.timeout(900), *needs_lab, pytest.mark.long]
+cluster = test_rolling_upgrade.cluster
+
+
+@pytest.mark.skipif(SOURCE.is_relative_to("/tmp"), reason="servers of a lab have their own /tmp")
+def test_an_old_agent_refuses_a_pause_and_is_named_during_one(cluster: UpgradedCluster) -> None:
+    cluster.apply_group()
+    for server in ("n1", "n2", "n3"):
+        refused = cluster.ctl("pause", check=False)
+        assert (refused.status, "n3 is too old" in refused.err) == (5, True)
+        cluster.upgrade(server)
+    cluster.eventually(lambda: cluster.ctl("pause", check=False).status == 0, "a pause", 90)
+    cluster.downgrade("n3")
+    named = "server/n3: its agent is too old"
+    cluster.eventually(lambda: named in cluster.ctl("status").out, "n3 is named", 90)
+    cluster.ctl("resume", "--yes")
+    cluster.move("web", "n3")
+    cluster.assert_safe()
