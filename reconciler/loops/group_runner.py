@@ -588,7 +588,9 @@ class GroupRunner:
 
     def status(self) -> GroupStatus:
         """Return what this server reports about the group. The status loop publishes it."""
-        left = [slot.left for _, slot in sorted(self.slots.items())] + self._pause.reasons()
+        left = [slot.left for _, slot in sorted(self.slots.items())] + self._pause.reasons(
+            self.phase
+        )
         retries = self._start.retries.status()
         waits = [
             f"{r.resource} cannot start: {r.reason}; tried again at {clock_time(r.next_wall)}"

@@ -35,6 +35,8 @@ class Program(ResourceType):
 def ended(exit_code: int | None) -> str:
     if exit_code is None:
         return "ended in an unknown way"
+    if exit_code < 0 and -exit_code not in set(signal.Signals):
+        return f"was ended by signal {-exit_code}"
     if exit_code < 0:
         return f"was ended by {signal.Signals(-exit_code).name}"
     return f"exited with code {exit_code}"
