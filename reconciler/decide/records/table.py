@@ -13,6 +13,7 @@ from reconciler.decide.records.groups import MirrorRecord, Ownership, Release, V
 from reconciler.decide.records.jobs import JobRecord
 from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
+from reconciler.decide.records.notices import Delivery, PostedFailure
 from reconciler.decide.records.operations import Operation
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
 from reconciler.decide.records.servers import (
@@ -44,6 +45,8 @@ RUN: Mapping[str, type[Record]] = {
     "identities": Identity,
     "drills": Drill,
     "mirrors": MirrorRecord,
+    "notices": Delivery,
+    "posts": PostedFailure,
     "inquiries": Inquiry,
     "attributes": Attributes,
 }
