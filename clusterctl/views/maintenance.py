@@ -6,6 +6,7 @@ from typing import Any
 from clusterctl.views.group import iso
 from clusterctl.views.liveness import doubt
 from clusterctl.views.stored import StoredRecords
+from reconciler.decide.records import OperationKind, OperationPhase
 from reconciler.decide.records.maintenance import (
     CLUSTER,
     FEATURE,
@@ -126,7 +127,11 @@ def next_for(procedure: Procedure) -> str:
 def pause_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
     """Yield (object, sentence, next command) for each pause, and for agents that pass over it."""
     for _, pause in sorted(records.pauses.items()):
-        yield pause.target, pause_words(pause), resume_command(pause)
+        yield (
+            pause.target,
+            pause_words(pause).removeprefix(f"{pause.target} "),
+            resume_command(pause),
+        )
     for server in older_agents(records) if records.pauses else ():
         yield f"server/{server}", "its agent is too old to obey a pause", "clusterctl agent status"
 
@@ -148,3 +153,8 @@ def maintenance_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
             yield f"group/{group}", text, "clusterctl barrier bypass"
         else:
             yield f"group/{group}", f"goes back to {way.server} as soon as that can run it", ""
+    for asked in records.operations.values():
+        # Until its start begins, a group looks as if it were meant to be stopped.
+        is_new = asked.phase is OperationPhase.PENDING and not asked.result
+        if asked.kind is OperationKind.START and is_new:
+            yield asked.target, "is about to start", "clusterctl operation list"

@@ -44,7 +44,7 @@ spec: {group: site, type: service, unit: site.service, byHand: revert}
 apiVersion: clusterctl/v1
 kind: Monitor
 metadata: {name: site-runs}
-spec: {type: service, target: resource/site-server, unit: site.service, interval: 2s}
+spec: {type: service, target: resource/site-server, unit: site.service, interval: 2s, timeout: 6s}
 ---
 apiVersion: clusterctl/v1
 kind: Resource
@@ -173,15 +173,22 @@ def test_a_server_is_shut_down_but_not_a_second_one(lab: LabUnderTest) -> None:
 
 def test_after_a_shutdown_of_the_cluster_all_runs_where_it_ran(lab: LabUnderTest) -> None:
     ctl("move", "site", "--to", "n3")
-    before, seen = owners(), events("group_stopped", "group_online", "fence_requested")
+    told, epoch = (
+        ("group_stopped", "group_online", "fence_requested"),
+        resource("site-server")["epoch"],
+    )
+    last = {"group": "site", "epoch": epoch}.items()
+    eventually(lambda: any(last <= e["fields"].items() for e in events(*told)), "the move is told")
+    before, seen = owners(), events(*told)
     ctl("cluster", "shutdown", "--yes-i-mean", shown("status")["cluster"])
     eventually(lambda: all(lab.server(s)["power"] == "off" for s in SERVERS), "all are off", 180)
     counted = int((lab.directory / "shared/counted").read_text())
     with ThreadPoolExecutor() as hands:  # each waits for a boot, which ends with the store's quorum
         list(hands.map(lambda server: clusterctl("lab", "power", server, "on"), SERVERS))
+    eventually(lambda: len(events(*told)) >= len(seen) + 4, "both groups are online", 180)
     until_well()
     assert owners() == before
-    new = [e for e in events("group_stopped", "group_online", "fence_requested") if e not in seen]
+    new = [event for event in events(*told) if event not in seen]
     assert [event["fields"].get("group") for event in new] == ["site", "db", "db", "site"]
     assert int(lab.output(before["db"], "stat", "-c", "%s", "/srv/data/rows")) >= 8 * counted
 

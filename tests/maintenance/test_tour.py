@@ -2,7 +2,6 @@
 
 import os
 import re
-import shutil
 import socket
 import subprocess
 import sys
@@ -21,7 +20,7 @@ ASK = "clusterctl lab exec client -- curl -s http://10.77.2.100:8080"
 OPENING = """\
 # A working day
 
-Three servers run the web server of [example 01](../examples/01-web/README.md), and a syncer
+Three servers run a web server like that of [example 01](../examples/01-web/README.md), and a syncer
 [follows](gitops.md) the branch `main`. This is the transcript of a run in a [lab](lab.md), with the
 names of its folder and its machine replaced. Times in it are no benchmark. To write it anew:
 `WRITE_TOUR=1 make test-long ARGS=tests/maintenance/test_tour.py`.
@@ -80,7 +79,10 @@ def day(tmp_path: Path) -> Iterator[Day]:
         made = Day(tmp_path)
         (tmp_path / ".gitconfig").write_text("[user]\nname = Ann\nemail = ann@example.com\n")
         made.run("git init -q -b main first")
-        shutil.copy(SOURCE / "examples/01-web/web.yaml", tmp_path / "first")
+        web = (SOURCE / "examples/01-web/web.yaml").read_text() + "  env: {GREETING: this is}\n"
+        web = web.replace("import socket", "import os, socket")
+        web = web.replace("write(socket", 'write(os.environb[b"GREETING"] + b" " + socket')
+        (tmp_path / "first/web.yaml").write_text(web)
         made.run("cd first; git add .; git commit -qm 'Serve the shop'")
         made.run("git clone -q --bare first cluster.git")
         follow = ["clusterctl", "sync", "--git", str(tmp_path / "cluster.git"), "--branch", "main"]
@@ -104,9 +106,9 @@ def change(day: Day) -> None:
     day.type("git clone -q cluster.git && cd cluster")
     day.directory /= "cluster"
     day.type("clusterctl status")
-    until_it_answers(day, "n1")
+    until_it_answers(day, "this is n1")
     day.section("A change", "`plan` says what it will interrupt. The push applies it.")
-    day.type("""sed -i 's/write(socket/write(b"hello from " + socket/' web.yaml""")
+    day.type("sed -i 's/GREETING: this is/GREETING: hello from/' web.yaml")
     assert "restarts on n1" in day.type("clusterctl plan -f . --source sync", code=1)
     day.type("git commit -qam 'Greet the customers' && git push -q")
     day.type("clusterctl sync now")
@@ -149,7 +151,7 @@ def rollback(day: Day) -> None:
     day.section("The way back", "Nobody liked the greeting.")
     day.type("git revert --no-edit HEAD > /dev/null && git push -q")
     day.type("clusterctl sync now")
-    until_it_answers(day, owners()["web"])
+    until_it_answers(day, f"this is {owners()['web']}")
     day.type("clusterctl history")
     day.type("clusterctl status --check")
 
