@@ -36,7 +36,7 @@ def after_pause(
         *(
             f"group/{one.group}: {one.text}, because specs have changed"
             for one in changes
-            if one.group in groups and runs(resumed, one.group)
+            if one.group in groups and one.resources
         ),
         *_of_monitors(paused, resumed),
     ]

@@ -60,7 +60,9 @@ def test_bad_input_stores_nothing(current: FakeCluster) -> None:
 
 def test_older_agents_are_not_asked_for_what_they_would_pass_over(cluster: FakeCluster) -> None:
     cluster.online()
-    for line in ("pause", "drain n1 --until 1h", "update run --command true", "cluster shutdown"):
+    job = cluster.file("job.yaml", SPECS.replace("application", "job, schedule: daily"))
+    lines = ("pause", "drain n1 --until 1h", "update run --command true", "cluster shutdown")
+    for line in (*lines, f"apply -f {job}"):
         result = cluster.run(*line.split())
         assert (result.code, "n1, n2, n3 is too old" in result.err) == (5, True), line
 
@@ -106,6 +108,7 @@ def test_every_view_shows_a_pause(paused: FakeCluster) -> None:
 def test_resume_names_specs_that_have_changed(paused: FakeCluster) -> None:
     assert paused.run("resume", "--dry-run").code == 0
     path = paused.file("specs.yaml", SPECS.replace("http.server", "other"))
+    assert "after the pause: web-server restarts" in paused.run("plan", "-f", path).out
     assert paused.run("apply", "-f", path).code == 0
     result = paused.run("resume")
     assert (result.code, "web-server restarts on n1" in result.out) == (5, True), result
