@@ -2,10 +2,12 @@
 afterwards."""
 
 from collections.abc import Iterable
+from dataclasses import replace
 
 from clusterctl.changes import Proposal
 from clusterctl.views.group import group_view
-from clusterctl.views.preview import Impact, preview
+from clusterctl.views.maintenance import pause_for
+from clusterctl.views.preview import Impact, ImpactKind, preview
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.ownership.withheld import stopped_with
@@ -20,7 +22,13 @@ def forecast(proposal: Proposal, records: StoredRecords, wall: float) -> tuple[I
     old, new = specs_of(proposal.old, 0), specs_of(proposal.new, 0)
     if old is None or new is None or not proposal.changes:
         return ()
-    return preview(records, old, new, wall)
+    impacts = preview(replace(records, pauses={}), old, new, wall)
+    return tuple(
+        Impact(one.group, f"after the pause: {one.text}", kind=ImpactKind.STAY)
+        if pause_for(records, f"group/{one.group}")
+        else one
+        for one in impacts
+    )
 
 
 def what_stays_down(

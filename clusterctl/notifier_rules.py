@@ -36,8 +36,10 @@ def check_notifiers(specs: SpecSet) -> Iterator[SpecProblem]:
 
 def refuse_beside_older_agents(specs: SpecSet, records: StoredRecords) -> None:
     """Raise `Failure` (5) if an agent would refuse the whole revision for a kind that it lacks."""
-    if (specs.notifiers or specs.listeners) and (older := older_agents(records)):
-        text = f"refused: the agent of {', '.join(older)} is too old for Notifiers and Listeners"
+    has_jobs = any(resource.spec.type == "job" for resource in specs.resources.values())
+    if (specs.notifiers or specs.listeners or has_jobs) and (older := older_agents(records)):
+        what = "jobs" if has_jobs else "Notifiers and Listeners"
+        text = f"refused: the agent of {', '.join(older)} is too old for {what}"
         raise Failure(f"{text}; upgrade it first", ExitCode.REFUSED, "clusterctl version --all")
 
 
