@@ -62,7 +62,8 @@ def test_a_cgroup_stands_still_and_goes_on(folder: Path, counting: tuple[object,
     head, beats = counting
     assert isinstance(head, subprocess.Popen)
     for pid in (head.pid, *descendants(head.pid)):
-        (folder / "cgroup.procs").write_text(str(pid))
+        with suppress(ProcessLookupError):  # a short-lived child of the counter
+            (folder / "cgroup.procs").write_text(str(pid))
     entry = {"kind": "cgroup", "path": f"{folder}/cgroup.kill"}
     assert not is_frozen(entry)
     assert freeze(entry) == ""
