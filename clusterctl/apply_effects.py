@@ -22,12 +22,13 @@ def forecast(proposal: Proposal, records: StoredRecords, wall: float) -> tuple[I
     old, new = specs_of(proposal.old, 0), specs_of(proposal.new, 0)
     if old is None or new is None or not proposal.changes:
         return ()
-    impacts = preview(replace(records, pauses={}), old, new, wall)
+    # A pause only puts the effects off, and it may end by itself.
+    effects = preview(replace(records, pauses={}), old, new, wall)
     return tuple(
-        Impact(one.group, f"after the pause: {one.text}", kind=ImpactKind.STAY)
+        replace(one, kind=ImpactKind.LATER, text=f"after the pause, {one.text}")
         if pause_for(records, f"group/{one.group}")
         else one
-        for one in impacts
+        for one in effects
     )
 
 
