@@ -1,7 +1,5 @@
 """Keeps the records of jobs (`ports.jobs.JobRecords`) in `run/jobs/<resource>`."""
 
-import asyncio
-
 from reconciler.decide.records.jobs import JobRecord
 from reconciler.decide.servers.pause import pause_of_group
 from reconciler.loops.owned_records import owns
@@ -14,7 +12,7 @@ class StoreJobRecords:
 
     def __init__(self, state: AgentState) -> None:
         self._state = state
-        self.between_runs = asyncio.Lock()
+        self.kept_at: int | None = None
 
     def read(self, resource: str) -> JobRecord | None:
         stored = self._state.cache.maps["jobs"].get(resource)

@@ -1,6 +1,5 @@
 """What the whole cluster remembers of a job, as its driver sees it."""
 
-import asyncio
 from typing import Protocol
 
 from reconciler.decide.records.jobs import JobRecord
@@ -9,8 +8,8 @@ from reconciler.decide.records.jobs import JobRecord
 class JobRecords(Protocol):
     """The record of one job. Nothing here raises."""
 
-    between_runs: asyncio.Lock
-    """Held while one run makes room for the next, when the job must not be taken for stopped."""
+    kept_at: int | None
+    """The epoch at which this agent keeps the job's schedule now; None while it does not."""
 
     def read(self, resource: str) -> JobRecord | None:
         """Return the record as last heard of. It may be outdated: then `replace` fails."""

@@ -1,11 +1,12 @@
 """A command that runs on a schedule, where its group runs.
 
-The job is active while a runner has its name: that of its last run, or of a program that does
-nothing. So a run is frozen, killed and adopted like every other program of the group.
+A runner has the job's name: that of its last run, or of a program that does nothing. So a run is
+frozen, killed and adopted like every other program of the group. While its schedule is kept, the
+job is active without a runner, too: a run that cannot start must not fail the group.
 """
 
 import asyncio
-from contextlib import nullcontext, suppress
+from contextlib import suppress
 from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import Field
@@ -90,8 +91,9 @@ class Job(Program):
     success_exit_codes: ExitCodes = live_field("Exit codes that mean success.", default=(0,))
 
     async def observe(self, place: Place) -> Observation:
-        async with place.jobs.between_runs if place.jobs else nullcontext():
-            view = await place.host.runners.observe(place.name)
+        view = await place.host.runners.observe(place.name)
+        if place.jobs is not None and place.jobs.kept_at is not None:
+            return Observation(ResourceState.ACTIVE, epoch=place.jobs.kept_at)
         if view.state is RunnerState.ABSENT:
             return Observation(ResourceState.INACTIVE)
         return Observation(ResourceState.ACTIVE, epoch=view.epoch)
@@ -118,8 +120,13 @@ class Job(Program):
         await place.host.runners.changed(place.name)
 
     async def keep(self, place: Place, permit: Permit) -> None:
-        if place.jobs is not None:
+        if place.jobs is None:
+            return
+        place.jobs.kept_at = permit.epoch
+        try:
             await _Scheduler(self, place, place.jobs, permit).run()
+        finally:
+            place.jobs.kept_at = None
 
 
 class _Scheduler:
@@ -180,15 +187,15 @@ class _Scheduler:
     async def _start(self, tick: float) -> None:
         name, epoch = self._place.name, self._permit.epoch
         self._emit("job_started", tick=date_and_time(tick))
-        async with self._records.between_runs:
+        try:
             await self._runners.stop(name, epoch, StopPlan(grace_s=0.0))
-            try:
-                await self._runners.start(name, self._workload(tick), self._permit)
-            except (HostError, PermitExpired) as error:
-                self._problem = f"the command could not be started: {error}"
-                await self._runners.start(name, IDLE, Permit(epoch, lambda: True))
-            else:
-                self._pid = (await self._runners.observe(name)).pid
+            await self._runners.start(name, self._workload(tick), self._permit)
+        except (HostError, PermitExpired) as error:
+            self._problem = f"the command could not be started: {error}"
+            with suppress(HostError, PermitExpired):  # then the next agent starts the job anew
+                await self._runners.start(name, IDLE, self._permit)
+        else:
+            self._pid = (await self._runners.observe(name)).pid
 
     async def _follow(self, record: JobRecord, run: JobRun) -> bool:
         """Wait a moment for the end of a run, or store it. Return False if the store refused."""

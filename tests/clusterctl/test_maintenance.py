@@ -108,7 +108,7 @@ def test_every_view_shows_a_pause(paused: FakeCluster) -> None:
 def test_resume_names_specs_that_have_changed(paused: FakeCluster) -> None:
     assert paused.run("resume", "--dry-run").code == 0
     path = paused.file("specs.yaml", SPECS.replace("http.server", "other"))
-    assert "after the pause: web-server restarts" in paused.run("plan", "-f", path).out
+    assert "after the pause, web-server restarts" in paused.run("plan", "-f", path).out
     assert paused.run("apply", "-f", path).code == 0
     result = paused.run("resume")
     assert (result.code, "web-server restarts on n1" in result.out) == (5, True), result
@@ -130,3 +130,9 @@ def test_a_run_of_an_earlier_owner_is_not_shown_as_running(current: FakeCluster)
     shown = json.loads(current.run("status", "-o", "json").out)
     assert shown["jobs"][0]["lastRun"]["outcome"] == RunOutcome.INTERRUPTED
     assert "resource/dump" in [item["object"] for item in shown["attention"]]
+
+
+def test_a_job_whose_ticks_a_wrong_clock_used_up_says_so(current: FakeCluster) -> None:
+    job = JobRecord(resource="dump", group="web", schedule="daily", through_wall=WALL + 10**8)
+    current.put(KEYS.job("dump"), job)
+    assert "to begin anew, give the job another name" in current.run("status").out

@@ -19,6 +19,7 @@ from reconciler.decide.records import Ownership
 from reconciler.decide.records.jobs import JobRecord, JobRun, RunOutcome
 from reconciler.loops.job_records import StoreJobRecords
 from reconciler.ports.driver import ResourceState
+from reconciler.ports.host import HostError
 from reconciler.resources.job import Job
 from specs.document import Metadata
 from specs.resource import Resource
@@ -176,6 +177,20 @@ async def test_a_missing_program_fails_the_run_and_not_the_resource(bench: Bench
     driver = await bench.activate(job(command=["/no/such/program"]))
     assert "could not be started" in (await bench.ended()).reason
     assert (await driver.observe()).state is ResourceState.ACTIVE
+
+
+async def test_a_server_that_can_start_no_runner_keeps_the_job_active(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def refuse(*_: object) -> None:
+        raise HostError("no space left on device")
+
+    driver = await bench.activate(job())
+    monkeypatch.setattr(bench.runners, "start", refuse)
+    assert "no space" in (await bench.ended()).reason
+    assert (await driver.observe()).state is ResourceState.ACTIVE
+    await driver.deactivate(1)
+    assert (await driver.observe()).state is ResourceState.INACTIVE
 
 
 async def test_the_next_agent_follows_a_run_to_its_time_out(bench: Bench) -> None:
