@@ -398,9 +398,12 @@ class Ocf(ResourceType):
         """Return whether a start at this epoch is under way, or was done and still serves."""
         if view.state is RunnerState.RUNNING:
             return True
-        return _judge(view)[0] is ResourceState.ACTIVE and (await self.observe(place)).state is (
-            ResourceState.ACTIVE
-        )
+        if _judge(view)[0] is not ResourceState.ACTIVE:
+            return False
+        if (await self.observe(place)).state is not ResourceState.ACTIVE:
+            # Somebody may have started it since the last monitor, as at the end of a pause.
+            place.host.agents.note(place.name, await self._monitor(place, view.epoch or 0))
+        return (await self.observe(place)).state is ResourceState.ACTIVE
 
     async def adapt(self, place: Place, new: ResourceSpec, permit: Permit) -> bool:
         """Reload it if only parameters have changed that the agent can reload."""

@@ -315,3 +315,15 @@ spec: {group: web, type: floating-ip, address: 10.77.2.110/24}
     (found,) = (problem for problem in check(specs) if problem.code == "E0301")
     assert (found.path, found.line) == ("spec.parameters.ip", 15)
     assert found.message.startswith("10.77.2.110 is already resource 'front'")
+
+
+async def test_what_was_started_by_hand_since_its_last_monitor_is_not_restarted(
+    driver: BoundDriver, host: MemoryHost
+) -> None:
+    await driver.activate(permit())
+    host.agents.note("state", heard_of(said(7), 1, None))
+    assert (await driver.observe()).state is not ResourceState.ACTIVE
+    started = host.runners.started
+    await driver.activate(permit())
+    assert (await driver.observe()).state is ResourceState.ACTIVE
+    assert host.runners.started == started
