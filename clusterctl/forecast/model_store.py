@@ -33,7 +33,8 @@ class ModelStore:
         }
         for area in RUN:
             found = {} if area in (*LEFT_OUT, "procedures") else getattr(records, area)
-            tables[in_snapshot(area)] = {n: Stored(one, 1, LONG_AGO) for n, one in found.items()}
+            seen_at = 0.0 if area == "pauses" else LONG_AGO  # one of long ago would be over
+            tables[in_snapshot(area)] = {n: Stored(one, 1, seen_at) for n, one in found.items()}
         self.tables: Mapping[str, Any] = tables
 
     def area(self, name: str) -> Mapping[str, Stored[Any]]:

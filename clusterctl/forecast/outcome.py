@@ -12,6 +12,7 @@ from clusterctl.render.table import clean, table
 from clusterctl.views.timeline import Step
 from reconciler.decide.actions import Reason
 from reconciler.decide.records import EventRecord
+from reconciler.decide.records.maintenance import CLUSTER, pause_words, resume_command
 
 _TOLD = ("fence_confirmed", "fence_failed", "group_granted", "failover_asked")
 
@@ -180,6 +181,9 @@ def _why_not(model: Model, group: str, servers: Sequence[str]) -> tuple[str, str
         )
     if not model.wiring.has_quorum:
         return model.stop_causes.get(group, "no server may start it without the store"), ""
+    for stored in model.store.area("pauses").values():
+        if stored.record.target in (CLUSTER, f"group/{group}"):
+            return pause_words(stored.record), resume_command(stored.record)
     if (verdict := model.store.area("verdicts").get(group)) and verdict.record.reasons:
         said = verdict.record
         refused = [f"{one.server}: {one.reason}" for one in said.candidates if not one.eligible]

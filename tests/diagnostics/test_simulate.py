@@ -96,7 +96,7 @@ def test_the_live_state_and_its_history_count_and_stay_as_they_are(cluster: Fake
     assert "drained" in cluster.run("simulate", "--kill", "n1").out
     wider = cluster.file("web.yaml", spec("Group", "web", "{}"))
     assert "given to n3" in cluster.run("simulate", "--kill", "n1", "-f", wider).out
-    pause = Pause(target="cluster", until_wall=WALL + 3600)
+    pause = Pause(target="cluster", for_s=3600, until_wall=WALL + 3600)
     cluster.put(KEYS.pause("cluster"), pause)
     paused = cluster.run("simulate", "--kill", "n1", "-f", wider)
     assert (paused.code, "paused" in paused.out, "proven off" in paused.out) == (1, True, False)
