@@ -28,7 +28,7 @@ class _Host:
 
     def __init__(self, world: World, server: str) -> None:
         self._host = world.hosts[server]
-        self.runners = self.network = self.units = self
+        self.runners = self.network = self.units = self.virtual_machines = self.domains = self
 
     def recorded(self) -> list[_Workload]:
         active = self._host.active
