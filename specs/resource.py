@@ -28,6 +28,7 @@ class Use(NamedTuple):
 
     `field` is the spec's field with the name, which may be further `below`. `shared` means that it
     is the same thing on every server. `server` is the only server that has it; "" means all.
+    `restored` means that the resource writes it from the store when it starts.
     """
 
     field: str
@@ -35,6 +36,7 @@ class Use(NamedTuple):
     shared: bool = False
     below: Path = ()
     server: str = ""
+    restored: bool = False
 
     @property
     def path(self) -> Path:

@@ -235,8 +235,10 @@ class ReadinessLoop:
 
 
 def mount_points(resources: Iterable[Resource]) -> tuple[str, ...]:
-    """Return the directories on which these resources mount disks."""
-    return tuple(use.name for r in resources for use in r.spec.uses() if use.is_mount_point)
+    """Return the directories on which these resources mount disks, and what they restore."""
+    return tuple(
+        use.name for r in resources for use in r.spec.uses() if use.is_mount_point or use.restored
+    )
 
 
 def _other(name: str, reason: str) -> StartCheck:
