@@ -151,7 +151,10 @@ class ConfigSync(Claimed):
         return self
 
     def uses(self) -> tuple[Use, ...]:
-        return tuple(Use("paths", one.path, below=(n, "path")) for n, one in enumerate(self.paths))
+        return tuple(
+            Use("paths", one.path, below=(n, "path"), restored=not one.keys)
+            for n, one in enumerate(self.paths)
+        )
 
     async def readiness(self, place: Place) -> StartCheck:
         archive = archive_of(place)

@@ -16,6 +16,7 @@ SERVERS = """
 modprobe -a nfsd nfsv4 cifs nls_utf8 cmac gcm ccm sha512_generic
 mkdir -p /tmp/export /var/lib/nfs/v4recovery; chmod 777 /tmp/export; touch /var/lib/nfs/etab
 ip address add 10.77.9.9 dev lo
+echo 'hosts: files' >/etc/nsswitch.conf; echo '127.0.0.1 localhost n1' >/etc/hosts
 mount -t nfsd nfsd /proc/fs/nfsd
 exportfs -i -o rw,fsid=0,no_root_squash,no_subtree_check '*:/tmp/export'
 rpc.mountd -N 2 -N 3; rpc.nfsd -N 3 -G 10 -L 10 2

@@ -2,6 +2,7 @@
 
 import pytest
 
+from reconciler.loops.readiness import mount_points
 from specs.directory_rules import check_directories
 from specs.errors import SpecErrors
 from specs.load import Source, load
@@ -61,6 +62,11 @@ async def test_a_missing_component_is_known_before_a_failover(kind: str, program
 def test_a_routed_address_inside_a_network_of_the_servers_is_refused() -> None:
     ((_, reason),) = resource("vip", **SOUND["vip"]).spec.refusals(["10.88.0.0/24"])
     assert "use type floating-ip" in reason
+
+
+def test_a_standby_does_not_lack_what_a_start_restores() -> None:
+    paths = [{"path": "/etc/a"}, {"path": "/etc/b.ini", "keys": ["c"]}]
+    assert mount_points([resource("regsync", paths=paths)]) == ("/etc/a",)
 
 
 def codes(text: str) -> list[str]:

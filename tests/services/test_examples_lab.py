@@ -25,7 +25,7 @@ EXAMPLES = {
 ADDRESSES = {"n1": "10.77.2.11", "n2": "10.77.2.12"}
 SMB = "smbclient //10.77.2.116/documents -t 5 -U anna%secret"
 CUPS = "-h 10.77.2.117"
-BIRD = "mkdir -p /run/bird; pgrep -x bird || bird"
+BIRD = "mkdir -p /run/bird; pgrep -x bird || bird >/dev/null 2>&1"
 WAIT_S = 120
 
 
@@ -54,14 +54,14 @@ def until(lab: LabUnderTest, node: str, condition: str) -> None:
 def bring_to(server: str, *groups: str) -> None:
     for group in groups or EXAMPLES:
         ctl("wait", f"group/{group}", "--for", "online", "--timeout", "120s")
-        move = ("move", f"group/{group}", "--to", server, "--timeout", "90s")
+        move = ("move", f"group/{group}", "--to", server)
         eventually(
             lambda g=group, m=move: owner(g) == server or not in_process(*m)[0], group, WAIT_S
         )
 
 
 def owner(group: str) -> str:
-    return json.loads(ctl("get", f"group/{group}", "-o", "json"))["status"]["owner"]
+    return json.loads(ctl("get", f"group/{group}", "-o", "json"))[0]["status"]["owner"]
 
 
 def example(group: str, file: str = "") -> str:
@@ -113,7 +113,10 @@ def test_everything_moves_and_leaves_nothing_behind(lab: LabUnderTest) -> None:
     bring_to("n2")
     assert_served_by(lab, "n2")
     assert sh(lab, "n2", "cat /etc/kiosk/greeting") == "good morning"
-    assert sh(lab, "n1", "pgrep -x 'smbd|cupsd|bindfs|sleep'; grep gallery /proc/mounts") == ""
+    assert (
+        sh(lab, "n1", "ps -eo comm | grep -Ex 'smbd|cupsd|bindfs|sleep'; grep gallery /proc/mounts")
+        == ""
+    )
     assert "written on n2" in ctl("config", "restore", "kiosk-settings", "--to", "v1")
     assert "n3 may publish" in ctl("config", "allow")
     bring_to("n1")
@@ -209,6 +212,6 @@ def test_a_server_that_is_alone_ends_all_of_it_without_its_agent(lab: LabUnderTe
     lab.lab("kill", "n1/agent")
     lab.lab("cut", "n1", "--network", "all")
     until(lab, "n1", "! birdc show route | grep 10.88.0.10")
-    until(lab, "n1", "! pgrep -x 'smbd|cupsd|bindfs'")
+    until(lab, "n1", "! ps -eo comm | grep -Ex 'smbd|cupsd|bindfs'")
     lab.lab("bmc", "n1", "ok")
     assert_served_by(lab, "n2")

@@ -1,5 +1,6 @@
 """`virtual-name` with BIND, as dig sees it."""
 
+import asyncio
 import signal
 
 import pytest
@@ -32,6 +33,13 @@ async def test_records_move_without_a_gap_and_go_at_a_stop(bed: Bed) -> None:
     assert dig(bed, NAME, "A", NAME, "AAAA", "-x", "10.77.2.100") == ["10.77.1.11"]
     await second.deactivate(2)
     assert dig(bed, NAME, "ANY", "-x", "10.77.1.11") == ['"hello"']
+
+
+async def test_a_check_during_the_first_start_sees_no_stranger(bed: Bed) -> None:
+    await bind(bed)
+    driver = bed.driver(dns_name(bed))
+    _, *found = await asyncio.gather(driver.activate(permit()), *(lacks(driver) for _ in range(8)))
+    assert set(found) == {""}
 
 
 async def test_what_is_refused_changes_nothing(bed: Bed) -> None:

@@ -35,10 +35,11 @@ _KEY_FILE = re.compile(r'secret\s+"([^"]*)"')
 
 @dataclass(frozen=True, slots=True)
 class _Records:
-    """The values that one name should have, by type."""
+    """The values that one name should have, by type, and whose they are."""
 
     name: dns.name.Name
     values: Mapping[str, frozenset[str]]
+    owner: str
 
     def __str__(self) -> str:
         return self.name.to_text(omit_final_dot=True)
@@ -103,7 +104,7 @@ class NameServer:
 
     async def check(self, wanted: HostName) -> None:
         for records in _all_records(wanted):
-            update, _ = await self._begin(records, wanted.owner)
+            update, _ = await self._begin(records)
             await self._commit(update, records)
 
     async def difference(self, wanted: HostName) -> str:
@@ -121,7 +122,7 @@ class NameServer:
             await self.check(wanted)  # one update cannot span zones, and nothing is done in part
             before = await self._values(dns.name.from_text(wanted.name), ("A", "AAAA"))
         for records in _all_records(wanted):
-            update, mark = await self._begin(records, wanted.owner)
+            update, mark = await self._begin(records)
             _delete(update, records, mark)
             own = f'"clusterctl {wanted.owner} {permit.epoch}"'
             for kind, values in {**records.values, "TXT": frozenset([own])}.items():
@@ -130,28 +131,26 @@ class NameServer:
             await self._commit(update, records, permit)
         for address in sorted(before - set(wanted.addresses)):
             try:
-                await self._remove(_pointer(address, wanted), wanted.owner, permit.epoch)
+                await self._remove(_pointer(address, wanted), permit.epoch)
             except HostError:
                 continue  # somebody added this address by hand, and its zone is not ours
 
     async def withdraw(self, wanted: HostName, epoch: int) -> None:
         for records in _all_records(wanted):
-            await self._remove(records, wanted.owner, epoch)
+            await self._remove(records, epoch)
 
-    async def _remove(self, records: _Records, owner: str, epoch: int) -> None:
-        update, mark = await self._begin(records, owner)
+    async def _remove(self, records: _Records, epoch: int) -> None:
+        update, mark = await self._begin(records)
         if mark is not None and mark.epoch <= epoch:
             _delete(update, records, mark)
             await self._commit(update, records)
 
-    async def _begin(
-        self, records: _Records, owner: str
-    ) -> tuple[dns.update.UpdateMessage, _Mark | None]:
+    async def _begin(self, records: _Records) -> tuple[dns.update.UpdateMessage, _Mark | None]:
         """Return an update with its prerequisites, and our mark if the name has it."""
         update = dns.update.UpdateMessage(await self._zone(records))
         texts = sorted(await self._values(records.name, ("TXT",)))
         for text in texts:
-            if (found := _MARK.fullmatch(text)) and found[1] == owner:
+            if (found := _MARK.fullmatch(text)) and found[1] == records.owner:
                 update.present(records.name, "TXT", *texts)
                 return update, _Mark(text, int(found[2]))
         for kind in (*records.values, "CNAME"):
@@ -185,9 +184,10 @@ class NameServer:
         self, update: dns.update.UpdateMessage, records: _Records, permit: Permit | None = None
     ) -> None:
         code = (await self._exchange(update, permit)).rcode()
-        if code == Rcode.YXRRSET:
+        # Another server of ours may have made the records since the mark was looked for.
+        if code == Rcode.YXRRSET and (await self._begin(records))[1] is None:
             raise _taken(records)
-        if code == Rcode.NXRRSET:
+        if code in (Rcode.YXRRSET, Rcode.NXRRSET):
             raise NoNameServer(f"got another update of {records} at the same time")
         if code != Rcode.NOERROR:
             raise HostError(
@@ -228,8 +228,10 @@ def _all_records(wanted: HostName) -> list[_Records]:
     six = frozenset(address for address in wanted.addresses if ":" in address)
     values = {"A": frozenset(wanted.addresses) - six, "AAAA": six}
     pointers = [_pointer(address, wanted) for address in wanted.addresses if wanted.reverse]
-    return [_Records(dns.name.from_text(wanted.name), values), *pointers]
+    return [_Records(dns.name.from_text(wanted.name), values, wanted.owner), *pointers]
 
 
 def _pointer(address: str, wanted: HostName) -> _Records:
-    return _Records(dns.reversename.from_address(address), {"PTR": frozenset([f"{wanted.name}."])})
+    return _Records(
+        dns.reversename.from_address(address), {"PTR": frozenset([f"{wanted.name}."])}, wanted.owner
+    )

@@ -1,0 +1,42 @@
+"""`config-sync` at its limits, in an etcd whose roles were made by version 0.1.0."""
+
+import random
+import shutil
+from contextlib import AsyncExitStack
+from pathlib import Path
+
+import pytest
+
+from clusterctl.bootstrap.etcd_member import admit_agent, secure
+from clusterctl.bootstrap.leaving import open_admin
+from tests.config_sync.servers import KEYS, Servers
+from tests.integration.etcd_cluster import OWN_RELEASE, EtcdCluster
+from tests.services.bed import lacks
+
+pytestmark = [pytest.mark.integration, pytest.mark.long, pytest.mark.timeout(300)]
+
+
+async def test_an_older_server_is_allowed_and_restores_the_largest_set(tmp_path: Path) -> None:
+    OWN_RELEASE.require()
+    async with AsyncExitStack() as stack:
+        cluster = EtcdCluster.start(tmp_path, 1)
+        stack.callback(cluster.stop)
+        await cluster.ready()
+        admin = open_admin(tuple(cluster.endpoints), cluster.admin)
+        servers = Servers(tmp_path, cluster.store(cluster.authority.issue("agent-n1")))
+        for part in (admin, servers.store, servers):
+            stack.push_async_callback(part.close)
+        await secure(admin, KEYS, "n1")
+        cluster.etcdctl("role", "revoke-permission", "--prefix", "agent-n1", KEYS.config)
+        assert "next: clusterctl config allow" in await lacks(await servers.next_owner())
+        await admit_agent(admin, KEYS, "n1")
+        assert await lacks(await servers.next_owner()) == ""
+
+        rng, sizes = random.Random(1), [2**20] * 3 + [1000] * 996
+        files = {servers.folder / str(n): rng.randbytes(size) for n, size in enumerate(sizes)}
+        for path, content in files.items():
+            path.write_bytes(content)
+        await servers.start()
+        shutil.rmtree(servers.folder)
+        await servers.start()
+        assert {path: path.read_bytes() for path in servers.folder.iterdir()} == files
