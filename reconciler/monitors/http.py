@@ -1,13 +1,27 @@
 """Checks that a web server answers a request as expected."""
 
-from typing import Annotated, ClassVar, Literal
+from collections.abc import Mapping
+from typing import Annotated, Any, ClassVar, Literal, Self
 from urllib.parse import urlsplit
 
-from pydantic import AfterValidator, Field
+from pydantic import AfterValidator, Field, model_validator
 
-from reconciler.plugin import MonitorType, Site, type_field
-from reconciler.ports.probes import Sample
+from reconciler.monitors._network import ADDRESSES, Login, Places, expiry_field, secret_setting
+from reconciler.monitors._results import REACTIONS, Line, Reaction
+from reconciler.plugin import Site, type_field
+from reconciler.probe.result import Result
+from reconciler.secret_source import SecretSource
 from specs.declaration import monitor_field
+from specs.scalars import Duration
+
+HeaderName = Annotated[str, Field(pattern=r"^[A-Za-z0-9_-]{1,100}$")]
+_OWN_HEADERS = {
+    "authorization": ": specs are not secret, so use token, or user and password",
+    "host": ": use the field host",
+    "connection": "",
+    "content-length": "",
+    "transfer-encoding": "",
+}
 
 
 def _url(text: str) -> str:
@@ -35,10 +49,16 @@ def _status(text: str) -> str:
     return text
 
 
-class Http(MonitorType):
+def _free_header(name: str) -> str:
+    if name.lower() in _OWN_HEADERS:
+        raise ValueError(f"the monitor writes {name} itself{_OWN_HEADERS[name.lower()]}")
+    return name
+
+
+class Http(Login):
     """Sends one HTTP/1.1 request over its own connection.
 
-    Redirects count as answers, and are not followed.
+    Redirects count as answers, and are not followed. The result `tls` is a failure here.
 
     If the URL has a name instead of an address, a slow name server counts against the time-out. To
     check one of several HTTPS sites behind a floating address, write the address into `url` and the
@@ -59,12 +79,16 @@ class Http(MonitorType):
     """
 
     aliases: ClassVar[tuple[str, ...]] = ("httpw",)
+    added_fields: ClassVar[frozenset[str]] = frozenset(
+        {"on_result", "grace_period", "addresses", "need", "user", "password", "login_retry"}
+        | {"expiry_warning", "headers", "body", "token", "expect_headers", "reject_body"}
+    )
 
     type: Literal["http"] = type_field("http", aliases, impact="monitor")
     url: Annotated[str, Field(max_length=2000), AfterValidator(_url)] = monitor_field(
         "What is asked for.", example="http://10.77.2.100:8080/health"
     )
-    method: Literal["GET", "HEAD"] = monitor_field("How it is asked for.", default="GET")
+    method: Literal["GET", "HEAD", "POST"] = monitor_field("How it is asked for.", default="GET")
     expect_status: Annotated[
         tuple[Annotated[str, AfterValidator(_status)], ...], Field(min_length=1, max_length=50)
     ] = monitor_field(
@@ -95,18 +119,69 @@ class Http(MonitorType):
         example="/etc/ssl/our-ca.pem",
         default_text="the system's",
     )
+    expiry_warning: Duration = expiry_field()
+    addresses: Places | None = monitor_field(
+        ADDRESSES, default=None, example=["group/web"], default_text="the host of the URL"
+    )
+    headers: dict[Annotated[HeaderName, AfterValidator(_free_header)], Line] = monitor_field(
+        "Further headers of the request.",
+        default_factory=dict,
+        max_length=16,
+        example={"Accept": "application/json"},
+    )
+    body: Annotated[str, Field(max_length=8192)] | None = monitor_field(
+        "Body of a POST request.", default=None, example="check=deep"
+    )
+    token: SecretSource | None = monitor_field(
+        "Where each server finds a bearer token, instead of `user` and `password`.",
+        default=None,
+        example={"file": "/etc/clusterctl/secrets/token"},
+    )
+    expect_headers: dict[HeaderName, Line] = monitor_field(
+        "Headers of the answer, each with a text that it must hold.",
+        default_factory=dict,
+        max_length=16,
+        example={"Content-Type": "json"},
+    )
+    reject_body: Annotated[str, Field(min_length=1, max_length=1000)] | None = monitor_field(
+        "Text that the first 256 KiB of the answer must not hold.",
+        default=None,
+        example="Fatal error",
+    )
 
-    async def sample(self, site: Site) -> Sample:
-        settings = {
+    @model_validator(mode="after")
+    def _one_request(self) -> Self:
+        if self.body is not None and self.method != "POST":
+            raise ValueError("a body needs method: POST")
+        if self.reject_body and self.method == "HEAD":
+            raise ValueError("the answer to HEAD has no body for rejectBody to check")
+        if self.token and self.user:
+            raise ValueError("give either token, or user and password")
+        return self
+
+    def reactions(self) -> Mapping[str, Reaction]:
+        return {**REACTIONS, Result.TLS: "recover"}
+
+    def places(self) -> tuple[str, ...]:
+        return self.addresses or (urlsplit(self.url).hostname or "",)
+
+    def settings(self, site: Site) -> dict[str, Any]:
+        return {
+            **super().settings(site),
+            "password": secret_setting(self.token or self.password),
             "url": self.url,
             "method": self.method,
+            "headers": self.headers,
+            "content": self.body,
             "status": [_range(text) for text in self.expect_status],
-            "body": self.expect_body if self.method == "GET" else None,
+            "body": self.expect_body if self.method != "HEAD" else None,
+            "reject_body": self.reject_body,
+            "expect_headers": self.expect_headers,
             "host": self.host,
             "verify": self.verify_tls,
             "ca_file": self.ca_file,
+            "expiry_warning": self.expiry_warning,
         }
-        return await site.probes.run("http", settings, self.timeout)
 
 
 def _range(text: str) -> list[int]:

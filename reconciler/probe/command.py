@@ -15,6 +15,7 @@ from contextlib import suppress
 from typing import Any, NoReturn
 
 from reconciler.probe.answer import OUTPUT_LIMIT, Answer, bad, good, unknown
+from reconciler.probe.result import Result, found
 from reconciler.runner import cgroup, launch, tree
 from reconciler.runner.output import Concealer, OutputLog
 
@@ -61,7 +62,8 @@ def _judge(said: bytes, settings: Mapping[str, Any], timeout_s: float) -> Answer
             return bad(f"ended by signal {-code}", output)
         return bad(f"exit code {code}", output, code)
     if word == "timeout":
-        return bad(f"no end within {timeout_s:g} s; all its processes were killed", output)
+        reason = f"no end within {timeout_s:g} s; all its processes were killed"
+        return found(Result.TIMEOUT, reason, output)
     if word == "flood":
         return bad(f"it wrote more than {FLOOD_LIMIT} bytes and was killed", output)
     if word == "refused":

@@ -1,49 +1,72 @@
 """One HTTP/1.1 request and a judgement of its answer. Redirects are not followed."""
 
 import asyncio
+import base64
 import ssl
-from collections.abc import Mapping
-from typing import Any
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
-from reconciler.probe.answer import Answer, bad, good
+from reconciler.probe import tls
+from reconciler.probe.answer import Answer
+from reconciler.probe.result import Result, Settings, found, no_connection, peer_of
 
 BODY_LIMIT = 256 * 1024
 HEAD_LIMIT = 32 * 1024
+INTERIM_LIMIT = 5
 _OTHER_NAME = (62, 64)
 """OpenSSL's codes for a certificate that is good, but for another name or address."""
 
 
-class _Malformed(Exception):
+class _Malformed(ValueError):
     """The server answered, but not in HTTP."""
 
 
+class Reply(NamedTuple):
+    """The answer of a server. The names of `headers` are in lower case."""
+
+    status: int
+    summary: str
+    headers: Mapping[str, str]
+    body: str
+
+
 async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
-    """Settings: url, method, host, status ([first, last] pairs), body, verify, ca_file."""
+    """Settings: those of `ask`; status ([first, last] pairs), body, expect_headers, reject_body."""
     del timeout_s
+    return await ask(settings, _judge)
+
+
+async def ask(settings: Settings, judge: Callable[[Settings, Reply], Answer]) -> Answer:
+    """Settings: url, address, method, host, headers, content, user, password; see `probe.tls`."""
     parts = urlsplit(str(settings["url"]))
     secure = parts.scheme == "https"
     host, port = parts.hostname or "", parts.port or (443 if secure else 80)
+    address = settings.get("address") or host
+    settings = {**settings, "address": address, "port": port}
     try:
         if secure:
             names = (_server_name(str(settings.get("host") or "")), host)
-            reader, writer = await _secured(host, port, names, settings)
+            reader, writer = await _secured(address, port, names, settings)
         else:
-            reader, writer = await asyncio.open_connection(host, port, limit=HEAD_LIMIT)
-    except ssl.SSLCertVerificationError as error:
-        return bad(f"TLS with {host}:{port}: {error.reason}: {error.verify_message}")
+            reader, writer = await asyncio.open_connection(address, port, limit=HEAD_LIMIT)
     except ssl.SSLError as error:
-        return bad(f"TLS with {host}:{port}: {error.reason or error}")
+        return tls.failure(settings, error).answer
     except OSError as error:
-        return bad(f"no connection to {host}:{port}: {error.strerror or error}")
+        return no_connection(settings, error).answer
     try:
+        session = writer.get_extra_info("ssl_object")
+        certificate = session.getpeercert(True) if session else None
         writer.write(_request(parts.path or "/", parts.query, parts.netloc, settings))
-        status, reason, body = await _answer(reader, str(settings.get("method", "GET")))
-    except (_Malformed, asyncio.IncompleteReadError, asyncio.LimitOverrunError, OSError) as error:
-        return bad(f"{host}:{port} did not answer in HTTP: {error}")
+        reply = await _answer(reader, str(settings.get("method", "GET")))
+    except (ValueError, asyncio.IncompleteReadError, asyncio.LimitOverrunError, OSError) as error:
+        return found(Result.BAD_ANSWER, f"{peer_of(settings)} did not answer in HTTP: {error}")
     finally:
         writer.transport.abort()
-    return _judge(settings, status, reason, body)
+    is_refused = reply.status < 500 if settings.get("anonymous") else reply.status in (401, 403)
+    if settings.get("password") and is_refused:
+        return found(Result.DENIED, f"the login was refused: {reply.summary}")
+    return tls.with_expiry(judge(settings, reply), certificate, settings)
 
 
 async def _secured(
@@ -51,7 +74,7 @@ async def _secured(
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
     """Greet the server with the site's name and check the certificate for it. One that is valid for
     the URL's own host alone counts as well: it always did."""
-    context, refused = _context(settings), None
+    context, refused = tls.context(settings), None
     for name in dict.fromkeys(name for name in names if name):
         try:
             return await asyncio.open_connection(
@@ -71,36 +94,40 @@ def _server_name(host: str) -> str:
     return host.rstrip(".") if host.count(":") > 1 else host.partition(":")[0].rstrip(".")
 
 
-def _context(settings: Mapping[str, Any]) -> ssl.SSLContext:
-    context = ssl.create_default_context(cafile=settings.get("ca_file"))
-    if not settings.get("verify", True):
-        context.check_hostname = False
-        context.verify_mode = ssl.CERT_NONE
-    return context
-
-
 def _request(path: str, query: str, netloc: str, settings: Mapping[str, Any]) -> bytes:
     target = f"{path}?{query}" if query else path
-    host = settings.get("host") or netloc.rpartition("@")[2]
-    return (
-        f"{settings.get('method', 'GET')} {target} HTTP/1.1\r\nHost: {host}\r\n"
-        "User-Agent: clusterctl-monitor\r\nAccept: */*\r\nConnection: close\r\n\r\n"
-    ).encode("ascii", "replace")
+    method, content = settings.get("method", "GET"), (settings.get("content") or "").encode()
+    headers = {
+        "Host": settings.get("host") or netloc.rpartition("@")[2],
+        "User-Agent": "clusterctl-monitor",
+        "Accept": "*/*",
+        "Connection": "close",
+        **{name.title(): value for name, value in settings.get("headers", {}).items()},
+    }
+    if method == "POST":
+        headers["Content-Length"] = len(content)
+    if (secret := settings.get("password")) and not settings.get("anonymous"):
+        login = base64.b64encode(f"{settings.get('user')}:{secret}".encode()).decode()
+        headers["Authorization"] = f"Basic {login}" if settings.get("user") else f"Bearer {secret}"
+    lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
+    return f"{method} {target} HTTP/1.1\r\n{lines}\r\n".encode() + content
 
 
-async def _answer(reader: asyncio.StreamReader, method: str) -> tuple[int, str, bytes]:
-    head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1").split("\r\n")
-    words = head[0].split(" ", 2)
-    if len(words) < 2 or not words[0].startswith("HTTP/1.") or not words[1].isdigit():
-        raise _Malformed(f"it said {head[0][:60]!r}")
+async def _answer(reader: asyncio.StreamReader, method: str) -> Reply:
+    for _ in range(INTERIM_LIMIT):
+        head = (await reader.readuntil(b"\r\n\r\n")).decode("latin-1").split("\r\n")
+        words = head[0].split(" ", 2)
+        if len(words) < 2 or not words[0].startswith("HTTP/1.") or not words[1].isdigit():
+            raise _Malformed(f"it said {head[0][:60]!r}")
+        if (status := int(words[1])) not in (100, 102, 103):
+            break
     fields = {}
     for line in head[1:]:
-        name, _, value = line.partition(":")
+        name, _colon, value = line.partition(":")
         fields[name.strip().lower()] = value.strip()
-    reason = words[2] if len(words) > 2 else ""
-    if method == "HEAD":
-        return int(words[1]), reason, b""
-    return int(words[1]), reason, await _body(reader, fields)
+    body = b"" if method == "HEAD" or status in (204, 304) else await _body(reader, fields)
+    summary = f"status {' '.join(words[1:])}".strip()
+    return Reply(status, summary, fields, body.decode(errors="replace"))
 
 
 async def _body(reader: asyncio.StreamReader, fields: Mapping[str, str]) -> bytes:
@@ -108,15 +135,16 @@ async def _body(reader: asyncio.StreamReader, fields: Mapping[str, str]) -> byte
     if "chunked" in fields.get("transfer-encoding", "").lower():
         return await _chunks(reader)
     length = fields.get("content-length", "")
-    limit = min(int(length), BODY_LIMIT) if length.isdigit() else BODY_LIMIT
-    body = b""
-    while len(body) < limit and (data := await reader.read(limit - len(body))):
-        body += data
-    return body
+    if length.isdigit():
+        return await reader.readexactly(min(int(length), BODY_LIMIT))
+    try:
+        return await reader.readexactly(BODY_LIMIT)
+    except asyncio.IncompleteReadError as ended:  # without a length, closing ends the body
+        return ended.partial
 
 
 async def _chunks(reader: asyncio.StreamReader) -> bytes:
-    body = b""
+    body = bytearray()
     while len(body) < BODY_LIMIT:
         size = (await reader.readuntil(b"\r\n")).split(b";")[0].strip()
         try:
@@ -129,14 +157,23 @@ async def _chunks(reader: asyncio.StreamReader) -> bytes:
         if length > BODY_LIMIT:
             break
         await reader.readexactly(2)
-    return body[:BODY_LIMIT]
+    return bytes(body[:BODY_LIMIT])
 
 
-def _judge(settings: Mapping[str, Any], status: int, reason: str, body: bytes) -> Answer:
-    output = body.decode(errors="replace")
-    if not any(first <= status <= last for first, last in settings["status"]):
-        return bad(f"status {status} {reason}".strip(), output)
-    wanted = settings.get("body")
-    if wanted and str(wanted) not in output:
-        return bad(f"status {status}, but the answer does not hold {str(wanted)[:80]!r}", output)
-    return good(f"status {status}", output[:200])
+def _judge(settings: Settings, reply: Reply) -> Answer:
+    if not any(first <= reply.status <= last for first, last in settings["status"]):
+        return found(Result.UNEXPECTED, reply.summary, reply.body)
+    if flaw := _flaw(settings, reply):
+        return found(Result.UNEXPECTED, f"status {reply.status}, but {flaw}", reply.body)
+    return found(Result.OK, f"status {reply.status}", reply.body[:200])
+
+
+def _flaw(settings: Settings, reply: Reply) -> str:
+    for name, text in settings.get("expect_headers", {}).items():
+        if text not in reply.headers.get(name.lower(), ""):
+            return f"header {name} does not hold {text[:80]!r}"
+    if (wanted := settings.get("body")) and wanted not in reply.body:
+        return f"the answer does not hold {wanted[:80]!r}"
+    if (unwanted := settings.get("reject_body")) and unwanted in reply.body:
+        return f"the answer holds {unwanted[:80]!r}"
+    return ""

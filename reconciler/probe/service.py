@@ -13,20 +13,49 @@ from collections.abc import Awaitable, Callable, Mapping
 from typing import Any
 
 from reconciler import json_lines
-from reconciler.probe import command, disk, http, inventory, ping, processes
-from reconciler.probe.answer import Answer, bad, unknown
+from reconciler.probe import (
+    command,
+    disk,
+    http,
+    inventory,
+    link,
+    middleware,
+    ping,
+    processes,
+    userspace,
+    workers,
+)
+from reconciler.probe.answer import Answer, unknown
+from reconciler.probe.login import guarded
+from reconciler.probe.protocols import clamav, ldap, mail, nfs, radius, tcp
+from reconciler.probe.result import Result, found
 
 CONTROL = 3
 LINE_LIMIT = 256 * 1024
 
 Probe = Callable[[Mapping[str, Any], float], Awaitable[Answer]]
 PROBES: Mapping[str, Probe] = {
+    "clamav": guarded(clamav.check),
+    "client": guarded(workers.check),
     "command": command.probe,
     "disk": disk.probe,
-    "http": http.probe,
+    "http": guarded(http.probe),
+    "imap": guarded(mail.imap),
     "inventory": inventory.probe,
+    "ldap": guarded(ldap.check),
+    "link": link.probe,
+    "middleware": guarded(middleware.by_command),
+    "nfs": guarded(nfs.check),
     "ping": ping.probe,
+    "pop3": guarded(mail.pop3),
     "process": processes.probe,
+    "process-exit": processes.until_exit,
+    "process-name": processes.by_name,
+    "radius": guarded(radius.check),
+    "smtp": guarded(mail.smtp),
+    "tcp": guarded(tcp.check),
+    "userspace": userspace.probe,
+    "weblogic": guarded(middleware.weblogic),
 }
 
 
@@ -90,7 +119,7 @@ async def run(name: str, settings: Mapping[str, Any], timeout_s: float) -> Answe
         async with asyncio.timeout(timeout_s):
             return await probe(settings, timeout_s)
     except TimeoutError:
-        return bad(f"no answer within {timeout_s:g} s")
+        return found(Result.TIMEOUT, f"no answer within {timeout_s:g} s")
     except Exception as error:  # noqa: BLE001 - a fault of one probe must not end the others
         return unknown(f"{type(error).__name__}: {error}")
 

@@ -1,0 +1,49 @@
+"""What the monitors share that run the management command of an application server."""
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from pydantic import AfterValidator, Field
+
+from reconciler.monitors._results import Line, ResultMonitor
+from specs.declaration import monitor_field
+from specs.program import DEFAULT_PATH, Argument, VariableName
+
+
+def _word(text: str) -> str:
+    if text.startswith("-") or " " in text:
+        raise ValueError(f"{text[:60]!r} is not a name: it has a blank, or begins with -")
+    return text
+
+
+Word = Annotated[Line, AfterValidator(_word)]
+Words = Annotated[tuple[Word, ...], Field(min_length=1, max_length=100)]
+
+
+class CommandMonitor(ResultMonitor):
+    """Runs a vendor's command, and reads states out of its output."""
+
+    user: Line | None = monitor_field(
+        "User, by name or number, that the command runs as: the owner of the installation.",
+        default=None,
+        example="appserver",
+        default_text="the agent's user",
+    )
+    env: dict[VariableName, Argument] = monitor_field(
+        "Further environment variables. Nothing is inherited from the agent.",
+        default_factory=dict,
+        repr=False,
+        example={"JAVA_HOME": "/opt/java"},
+    )
+
+    def settings(
+        self,
+        command: list[str],
+        names: tuple[str, ...],
+        variables: Mapping[str, str] | None = None,
+        stdin: str = "",
+    ) -> dict[str, Any]:
+        """Return the settings of the probe `middleware`. `names` must all run."""
+        environment = {"PATH": DEFAULT_PATH, "LANG": "C", **(variables or {}), **self.env}
+        run = {"command": command, "environment": environment, "user": self.user, "input": stdin}
+        return {"product": self.type, "names": names, "run": run}

@@ -1,0 +1,37 @@
+"""Checks that a RADIUS server answers."""
+
+from typing import Any, Literal
+
+from reconciler.monitors._network import Login, port_field, secret_setting
+from reconciler.plugin import Site, type_field
+from reconciler.secret_source import SecretSource
+from specs.declaration import monitor_field
+from specs.scalars import Port
+
+
+class Radius(Login):
+    """Sends Status-Server to a RADIUS server, or logs a user in with PAP.
+
+    A server ignores unknown clients and wrong secrets, which looks like a hang. So try a new
+    monitor with `onResult: {timeout: warn}` first.
+
+    ```yaml
+    apiVersion: clusterctl/v1
+    kind: Monitor
+    metadata: {name: radius-answers}
+    spec:
+      type: radius
+      target: resource/freeradius
+      secret: {file: /etc/clusterctl/secrets/radius}
+    ```
+    """
+
+    type: Literal["radius"] = type_field("radius", impact="monitor")
+    port: Port = port_field(1812)
+    secret: SecretSource = monitor_field(
+        "Where each server finds the shared secret.",
+        example={"file": "/etc/clusterctl/secrets/radius"},
+    )
+
+    def settings(self, site: Site) -> dict[str, Any]:
+        return {**super().settings(site), "port": self.port, "secret": secret_setting(self.secret)}

@@ -1,0 +1,50 @@
+"""One check in a worker: its settings, how far it got, and the connections that it opened."""
+
+import socket
+from contextlib import suppress
+
+from reconciler.probe.answer import Answer
+from reconciler.probe.result import Result, Settings, found, no_connection
+
+
+class Attempt:
+    """`stage` completes "no answer while …"."""
+
+    def __init__(self, settings: Settings, timeout_s: float) -> None:
+        self.settings, self.timeout_s = settings, timeout_s
+        self.stage = "connecting"
+        self._sockets: list[socket.socket] = []
+
+    def connect(self) -> socket.socket:
+        """Open a connection that is cut when the time is over. Raises `Finding`."""
+        try:
+            if path := self.settings.get("socket"):
+                made = self._keep(socket.socket(socket.AF_UNIX))
+                made.connect(path)
+                return made
+            place = (self.settings["address"], self.settings["port"])
+            made = self._keep(socket.create_connection(place, self.timeout_s + 0.5))
+            made.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            made.settimeout(None)
+        except OSError as error:
+            raise no_connection(self.settings, error) from None
+        return made
+
+    def _keep(self, connection: socket.socket) -> socket.socket:
+        """Remember a connection for `cut`. It is copied, since TLS takes the original over."""
+        self._sockets += [connection.dup(), connection]
+        return connection
+
+    def late(self) -> Answer:
+        """Return the answer of a check whose time is over."""
+        return found(Result.TIMEOUT, f"no answer in time while {self.stage}")
+
+    def cut(self) -> None:
+        """Make the check's thread return from whatever it waits for on its connections."""
+        for connection in self._sockets:
+            with suppress(OSError):
+                connection.shutdown(socket.SHUT_RDWR)
+
+    def close(self) -> None:
+        for connection in self._sockets:
+            connection.close()

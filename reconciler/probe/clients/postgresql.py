@@ -1,0 +1,104 @@
+"""PostgreSQL, through pg8000."""
+
+import socket
+import struct
+
+from pg8000.native import Connection, DatabaseError
+
+from reconciler.probe import tls
+from reconciler.probe.clients.sql import POSTGRESQL_STATES, Database, Rows, by_state, look_up
+from reconciler.probe.result import Finding, Result
+
+_TLS_REQUEST = struct.pack("!II", 8, 80877103)
+_PROTOCOL_3 = 196608
+_LAG = """
+SELECT CASE
+  WHEN NOT pg_is_in_recovery()
+    THEN (SELECT coalesce(extract(epoch FROM max(replay_lag)), 0) FROM pg_stat_replication)
+  WHEN NOT EXISTS (SELECT FROM pg_stat_wal_receiver) THEN NULL
+  WHEN pg_last_wal_receive_lsn() <= pg_last_wal_replay_lsn() THEN 0
+  ELSE extract(epoch FROM now()
+    - coalesce(pg_last_xact_replay_timestamp(), pg_postmaster_start_time()))
+END"""
+
+
+class Postgresql(Database):
+    no_table = "42P01"
+    sessions = (
+        "SELECT pid, usename, state, wait_event, date_trunc('second', now() - xact_start)::text "
+        "FROM pg_stat_activity WHERE datname IS NOT NULL AND pid <> pg_backend_pid() "
+        "ORDER BY xact_start LIMIT 20"
+    )
+
+    def connect(self) -> None:
+        self.connection = Connection(
+            self.settings["user"],
+            password=self.settings.get("password") or "",
+            database=self.settings["database"],
+            sock=self._open(),
+            ssl_context=False,
+            application_name="clusterctl-monitor",
+        )
+
+    def _open(self) -> socket.socket:
+        channel = self.attempt.connect()
+        if self.settings.get("tls") != "required":
+            return channel
+        channel.sendall(_TLS_REQUEST)
+        if (reply := channel.recv(1)) != b"S":
+            result = Result.TLS if reply == b"N" else Result.BAD_ANSWER
+            raise Finding(result, "the server does not offer TLS")
+        name = tls.server_name(self.settings)
+        secured = tls.context(self.settings).wrap_socket(channel, server_hostname=name)
+        self.certificate = secured.getpeercert(True)
+        return secured
+
+    def greet(self) -> None:
+        """Leave when the password is asked for, as pg_isready does: that is no failed login."""
+        names = "user\0{user}\0database\0{database}\0\0".format_map(self.settings).encode()
+        with self._open() as channel:
+            channel.sendall(struct.pack("!II", 8 + len(names), _PROTOCOL_3) + names)
+            reply = channel.recv(4096)
+        if reply[:1] == b"E":
+            fields = reply[5:].decode(errors="replace").split("\0")
+            raise DatabaseError({field[:1]: field[1:] for field in fields})
+        if reply[:1] != b"R":
+            raise ValueError("no request for a password")
+
+    def run(self, statement: str) -> Rows:
+        # LOCAL, because a pooler hands the session on to others. Without `synchronous_commit`
+        # a missing standby would make this healthy primary look hung.
+        limits = (
+            f"SET LOCAL lock_timeout = {self.lock_wait_s * 1000:.0f};"
+            f"SET LOCAL statement_timeout = {self.attempt.timeout_s * 1000:.0f};"
+            "SET LOCAL synchronous_commit = local;"
+        )
+        return self.connection.run(limits + statement) or []
+
+    def is_read_only(self) -> bool:
+        return bool(self.connection.run("SHOW transaction_read_only") == [["on"]])
+
+    def lag_s(self) -> float:
+        ((lag,),) = self.run(_LAG)
+        if lag is None:
+            raise Finding(Result.LAGGING, "this replica receives nothing from its primary")
+        return float(lag)
+
+    def describe(self, error: Exception) -> tuple[str, str, Result]:
+        # If closing after a refusal fails too, the refusal is in the context.
+        cause: BaseException | None = error
+        while cause is not None and not (cause.args and isinstance(cause.args[0], dict)):
+            cause = cause.__context__ if self.connection is None else None
+        if cause is None:
+            if "Authentication method" in str(error):
+                return "", str(error), Result.MISCONFIGURED
+            return "", f"no valid answer: {error!r}", Result.BAD_ANSWER
+        state, text = cause.args[0].get("C", ""), cause.args[0].get("M", "")
+        if state == "57P03" and "shutting down" in text:  # starting has the same code
+            return state, text, Result.STOPPING
+        if state == "08P01" and "authentication failed" in text:  # PgBouncer has only this code
+            return state, text, Result.DENIED
+        return state, text, look_up(state, POSTGRESQL_STATES) or by_state(state)
+
+
+check = Postgresql.check

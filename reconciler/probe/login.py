@@ -1,0 +1,136 @@
+"""Gives a probe its secrets, keeps them out of its answer, and tries a refused login only once.
+
+After a refusal the probe runs with `anonymous` set: it goes as far as it can without the account,
+so that a service that dies meanwhile is still noticed. All monitors of one account share this.
+"""
+
+import asyncio
+import os
+import stat
+import time
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import lru_cache, partial
+
+from reconciler.probe.answer import Answer, unknown
+from reconciler.probe.result import Finding, Result, Settings, found
+
+SECRET_LIMIT = 8192
+_SECRETS = ("password", "secret")
+_ACCOUNT = ("client", "address", "port", "socket", "url", "source", "database", "user")
+_ALIVE = (Result.OK, Result.EXPIRING, Result.DENIED)
+_UNPROVEN = (None, Result.DOWN, Result.STARTING, Result.STOPPING, Result.TLS, Result.DENIED)
+
+Check = Callable[[Settings, float], Awaitable[Answer]]
+
+
+@dataclass
+class _Account:
+    is_proven: bool = False
+    first_try: asyncio.Event | None = None
+    refusal: str = ""
+    refused_at: float = float("-inf")
+
+
+@lru_cache(maxsize=4096)
+def _account(*_identity: object) -> _Account:
+    return _Account()
+
+
+def guarded(check: Check) -> Check:
+    """Make a probe of a check, which may raise `Finding`.
+
+    Settings: user, login_retry (seconds); password and secret, each {"file": …} or {"text": …};
+    login_file, for a command that reads its login itself.
+    """
+    return partial(_probe, check)
+
+
+async def _probe(check: Check, settings: Settings, timeout_s: float) -> Answer:
+    try:
+        secrets = {key: _read(settings[key]) for key in _SECRETS if settings.get(key)}
+    except Finding as finding:
+        return finding.answer
+    settings = {**settings, **{key: text for key, (text, _) in secrets.items()}}
+    if secrets or any(map(settings.get, ("user", "source", "login_file"))):
+        version = _version(settings.get("login_file"))
+        account = _account(*map(settings.get, _ACCOUNT), *secrets.values(), version)
+        answer = await _with_login(account, check, settings, timeout_s)
+    else:
+        answer = await _answer(check, settings, timeout_s)
+    reason, output = str(answer["reason"]), str(answer["output"])
+    for text, _ in secrets.values():
+        reason, output = reason.replace(text, "***"), output.replace(text, "***")
+    if not reason.isprintable():
+        reason = "".join(letter if letter.isprintable() else " " for letter in reason)
+    return {**answer, "reason": reason.strip(), "output": output}
+
+
+async def _with_login(
+    account: _Account, check: Check, settings: Settings, timeout_s: float
+) -> Answer:
+    if account.first_try is not None:
+        began = time.monotonic()
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout_s / 3):
+                await account.first_try.wait()
+        timeout_s -= time.monotonic() - began
+    is_refused = time.monotonic() - account.refused_at < settings["login_retry"]
+    if is_refused or account.first_try is not None:
+        answer = await _answer(check, {**settings, "anonymous": True}, timeout_s)
+        if answer.get("result") not in _ALIVE:
+            return answer
+        if is_refused:
+            return found(Result.DENIED, account.refusal)
+        return unknown("another monitor is trying the same login")
+    trying = account.first_try = None if account.is_proven else asyncio.Event()
+    try:
+        answer = await _answer(check, settings, timeout_s)
+    finally:
+        if trying is not None:
+            account.first_try = None
+            trying.set()
+    account.is_proven = answer.get("result") not in _UNPROVEN
+    if answer.get("result") != Result.DENIED:
+        return answer
+    account.refused_at = time.monotonic()
+    account.refusal = (
+        f"{str(answer['reason'])[:380]}; the login is tried again when its password file is "
+        "touched, or after loginRetry"
+    )
+    return found(Result.DENIED, account.refusal)
+
+
+async def _answer(check: Check, settings: Settings, timeout_s: float) -> Answer:
+    try:
+        return await check(settings, timeout_s)
+    except Finding as finding:
+        return finding.answer
+
+
+def _version(path: str | None) -> tuple[str | None, float]:
+    with suppress(OSError):
+        return path, os.path.getmtime(path) if path else 0.0
+    return path, 0.0
+
+
+def _read(source: Settings) -> tuple[str, int]:
+    """Return a secret, and when its file was changed."""
+    path, text, changed_ns = source.get("file"), source.get("text", ""), 0
+    if path:
+        try:
+            facts = os.stat(path)
+            if not stat.S_ISREG(facts.st_mode):
+                raise OSError(0, "it is not a regular file")
+            with open(path, encoding="utf-8") as file:
+                text, changed_ns = file.read(SECRET_LIMIT + 1).rstrip("\r\n"), facts.st_mtime_ns
+        except (OSError, UnicodeDecodeError) as error:
+            why = error.strerror if isinstance(error, OSError) else "it is not text"
+            reason = f"cannot read the secret file {path}: {why}"
+            raise Finding(Result.MISCONFIGURED, reason) from None
+    if not 0 < len(text) <= SECRET_LIMIT or any(mark in text for mark in "\r\n\0"):
+        place = path or "the environment"
+        reason = f"the secret in {place} must be one line of 1 to {SECRET_LIMIT} characters"
+        raise Finding(Result.MISCONFIGURED, reason)
+    return text, changed_ns

@@ -1,0 +1,63 @@
+"""The codes for what the probe of a service finds. The monitor decides what follows from each."""
+
+import errno
+from collections.abc import Mapping
+from enum import StrEnum
+from typing import Any
+
+from reconciler.probe.answer import Answer, bad
+
+Settings = Mapping[str, Any]
+
+
+class Result(StrEnum):
+    """What a probe found. `docs/monitors.md` explains each."""
+
+    OK = "ok"
+    DOWN = "down"
+    TIMEOUT = "timeout"
+    BAD_ANSWER = "bad-answer"
+    UNEXPECTED = "unexpected"
+    ERROR = "error"
+    STARTING = "starting"
+    STOPPING = "stopping"
+    READ_ONLY = "read-only"
+    FULL = "full"
+    BUSY = "busy"
+    LOCKED = "locked"
+    LAGGING = "lagging"
+    DEGRADED = "degraded"
+    DENIED = "denied"
+    TLS = "tls"
+    EXPIRING = "expiring"
+    MISCONFIGURED = "misconfigured"
+
+
+def found(result: Result, reason: str, output: str = "") -> Answer:
+    """Return the answer for a result."""
+    healthy = None if result is Result.MISCONFIGURED else result is Result.OK
+    return {**bad(reason, output), "healthy": healthy, "result": result.value}
+
+
+class Finding(Exception):
+    """Ends a probe with this result."""
+
+    def __init__(self, result: Result, reason: str, output: str = "") -> None:
+        super().__init__(reason)
+        self.result, self.answer = result, found(result, reason, output)
+
+
+def peer_of(settings: Settings) -> str:
+    """Return the socket, or the address and port, as messages name them."""
+    if settings.get("socket"):
+        return str(settings["socket"])
+    address, port = settings["address"], settings["port"]
+    return f"[{address}]:{port}" if ":" in address else f"{address}:{port}"
+
+
+def no_connection(settings: Settings, error: OSError) -> Finding:
+    """Explain a failed connection. A probe without descriptors says nothing about the service."""
+    is_ours = error.errno in (errno.EMFILE, errno.ENFILE)
+    why = "connection refused" if isinstance(error, ConnectionRefusedError) else error.strerror
+    reason = f"no connection to {peer_of(settings)}: {why or error}"
+    return Finding(Result.MISCONFIGURED if is_ours else Result.DOWN, reason)

@@ -1,0 +1,30 @@
+"""Does what every service needs of its server: a new process, a thread, memory, a file."""
+
+import os
+import threading
+
+from reconciler.probe.answer import Answer
+from reconciler.probe.child import NoAnswer, answer_of
+from reconciler.probe.result import Result, Settings, found
+
+
+async def probe(settings: Settings, timeout_s: float) -> Answer:
+    """Settings: memory (bytes)."""
+    try:
+        return await answer_of("userspace", lambda: _work(settings["memory"]), timeout_s * 0.9)
+    except NoAnswer:
+        return found(Result.TIMEOUT, f"a new process did not finish within {timeout_s:g} s")
+    except OSError as error:
+        return found(Result.ERROR, f"no process can be started: {error.strerror}")
+
+
+def _work(memory: int) -> Answer:
+    try:
+        thread = threading.Thread()
+        thread.start()
+        thread.join()
+        with open(os.devnull, "wb") as file:
+            file.write(b"\1" * memory)
+    except (OSError, RuntimeError, MemoryError) as error:
+        return found(Result.ERROR, f"a new process cannot work: {error!r}")
+    return found(Result.OK, "a new process got a thread, memory and a file")
