@@ -11,22 +11,28 @@ PACKAGES = ("specs", "reconciler", "clusterctl")
 # Import names that differ from the package's name, and parts of a package that pins them.
 NAMES = {
     "dbus_fast": "dbus-fast",
+    "dns": "dnspython",
     "grpc": "grpcio",
     "pyipmi": "python-ipmi",
+    "pymysql": "PyMySQL",
     "ruamel": "ruamel.yaml",
 }
 PARTS = {"pydantic_core": "pydantic"}
 
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
+EXTRAS = {name: found for name, found in PROJECT["optional-dependencies"].items() if name != "dev"}
+DRIVERS = {ROOT / f"reconciler/probe/clients/{name}.py" for name in EXTRAS}
 
 
 def package_names(requirements: list[str]) -> set[str]:
     return {re.split(r"[<>=\[; ]", text, maxsplit=1)[0] for text in requirements}
 
 
-def imported() -> set[str]:
+def imported(*, by_drivers: bool = False) -> set[str]:
     found: set[str] = set()
     for path in (file for name in PACKAGES for file in (ROOT / name).rglob("*.py")):
+        if (path in DRIVERS) != by_drivers:
+            continue
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
             if isinstance(node, ast.Import):
                 found |= {alias.name.partition(".")[0] for alias in node.names}
@@ -46,6 +52,11 @@ def explained() -> set[str]:
 
 def test_imports_are_exactly_the_declared_packages() -> None:
     assert imported() == package_names(PROJECT["dependencies"])
+
+
+def test_extras_are_exactly_what_the_drivers_import_and_have_their_reasons() -> None:
+    declared = package_names([one for extra in EXTRAS.values() for one in extra])
+    assert imported(by_drivers=True) == declared <= explained()
 
 
 def test_each_python_package_has_its_reason() -> None:

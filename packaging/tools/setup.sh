@@ -79,6 +79,11 @@ missing_packages() {
   [ "$wish" = long ] || return 0
   have debootstrap || printf 'debootstrap '
   [ -d /usr/lib/ocf/resource.d/heartbeat ] || printf 'resource-agents '
+  # What the monitors are tried against.
+  for package in vsftpd dovecot-imapd dovecot-pop3d postfix slapd bind9 clamav-daemon freeradius \
+    nfs-ganesha libsqliteodbc odbc-postgresql tdsodbc; do
+    dpkg -s $package >/dev/null 2>&1 || printf '%s ' $package
+  done
   # What resource agents need, and the services that `create` makes groups of.
   for pair in apache2:apache2-bin rsync:rsync wget:wget modprobe:kmod \
     haproxy:haproxy mariadbd:mariadb-server tgtd:tgt; do
@@ -165,6 +170,13 @@ if [ ! -x "$venv/bin/python" ] || [ "$(cat "$stamp" 2>/dev/null)" != "$(fingerpr
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
     -e "$root[dev]" || die "pip could not install the packages named in pyproject.toml"
   fingerprint >"$stamp"
+fi
+if [ "$wish" = long ] && ! "$venv/bin/python" -c 'import pg8000, pymysql, oracledb, pyodbc' 2>/dev/null; then
+  say "installing the drivers of the database monitors"
+  drivers=postgresql,mysql,oracle,odbc
+  [ "$(uname -m)" != x86_64 ] || drivers=$drivers,db2
+  "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
+    -e "$root[$drivers]" || die "pip could not install the extras named in pyproject.toml"
 fi
 # Servers of a lab cannot write bytecode: each of their processes would compile what has changed.
 "$venv/bin/python" -m compileall -q "$root/specs" "$root/reconciler" "$root/clusterctl" || true
