@@ -60,7 +60,8 @@ class _Worker:
 
     async def ask(self, settings: Settings, deadline: float) -> Answer:
         number = next(self._numbers)
-        answer = self._awaited[number] = self._loop.create_future()
+        answer: asyncio.Future[Answer] = self._loop.create_future()
+        self._awaited[number] = answer
         late = self._loop.call_at(deadline, self._stop, number)
         try:
             if not self._is_ready.is_set():

@@ -64,6 +64,13 @@ class Watch:
         self.directory, self.probes = directory, _Probes()
         self.resources: dict[str, Resource] = {}
 
+    @property
+    def pid(self) -> int:
+        """Return the pid of the probe process."""
+        assert self.probes._process is not None
+        assert self.probes._process._pid is not None
+        return self.probes._process._pid
+
     def secret(self, text: str) -> dict[str, str]:
         path = self.directory / f"secret-{len(list(self.directory.iterdir()))}"
         path.write_text(text + "\n")

@@ -65,7 +65,7 @@ def check(attempt: Attempt) -> Answer:
             return found(result, f"while {attempt.stage}: {error}")
         except ssl.SSLError as error:
             raise tls.failure(attempt.settings, error) from None
-        except (*ftplib.all_errors, ValueError) as error:
+        except (ftplib.Error, OSError, EOFError, ValueError) as error:
             return found(Result.BAD_ANSWER, f"while {attempt.stage}: no valid answer: {error!r}")
         with suppress(*ftplib.all_errors):
             client.quit()

@@ -57,7 +57,8 @@ class Odbc(Database):
         if product == "PostgreSQL":
             self.run(f"SET lock_timeout = {wait_ms}")
         elif product == "SQLite":
-            self.run(f"PRAGMA busy_timeout = {wait_ms}")
+            self.close()  # its driver waits by itself, and takes the limit only when it connects
+            self._log_in(None, None, Timeout=wait_ms)
         elif product == "Microsoft SQL Server":
             self.run(f"SET LOCK_TIMEOUT {wait_ms}")
         elif product in ("MySQL", "MariaDB"):
@@ -70,8 +71,8 @@ class Odbc(Database):
     def greet(self) -> None:
         self._log_in("clusterctl-no-login", "none")
 
-    def _log_in(self, user: str | None, password: str | None) -> None:
-        text = connection_string({**self.attributes(), "UID": user, "PWD": password})
+    def _log_in(self, user: str | None, password: str | None, **more: int) -> None:
+        text = connection_string({**self.attributes(), "UID": user, "PWD": password, **more})
         limit_s = math.ceil(self.attempt.timeout_s)
         self.connection = pyodbc.connect(text, autocommit=True, timeout=limit_s)
         with suppress(pyodbc.Error):  # not every driver has it

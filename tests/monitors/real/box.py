@@ -67,15 +67,14 @@ class Box:
         tree.signal_all(pids, number)
 
     @contextmanager
-    def full(self, directory: str = "/srv") -> Iterator[None]:
-        """Leave no room on a file system."""
+    def full(self) -> Iterator[None]:
+        """Leave no room in `/srv`."""
         self.run(
-            f"head -c 4096 /dev/zero >{directory}/filler; "
-            f"mount -o remount,size=$(($(df -k --output=used {directory} | tail -1) + 512))k {directory}; "
-            f"head -c 64M /dev/zero >>{directory}/filler || true"
+            "mount -o remount,size=$(($(df -k --output=used /srv | tail -1) + 512))k /srv; "
+            "head -c 64M /dev/zero >filler || true"
         )
         yield
-        self.run(f"mount -o remount,size=1g {directory}")
+        self.run("mount -o remount,size=1g /srv")
 
 
 def _name(pid: int) -> str:

@@ -1,4 +1,4 @@
-"""Starts each server in a box, with the account `monitor`. The benchmark uses them too."""
+"""Starts each server in a box, with the account `monitor`."""
 
 import hashlib
 import signal

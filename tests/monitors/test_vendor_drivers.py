@@ -1,0 +1,97 @@
+"""The checks of Oracle and Db2 on stand-ins of their drivers, which keep their tables in SQLite."""
+
+import runpy
+import sqlite3
+import sys
+from contextlib import closing
+from types import SimpleNamespace
+from typing import Any, Self
+
+import pytest
+
+from reconciler.ports.probes import Sample
+from reconciler.probe.clients.attempt import Attempt
+from reconciler.probe.clients.sql import connection_string
+from tests.monitors.test_conformance import Asked, site
+from tests.monitors.watch import spec_of
+
+VIEWS = {
+    "dual": "'PRIMARY'",
+    "v$dataguard_stats": "'+00 00:01:05'",
+    "sysdummy1": "1",
+    "MON_GET_HADR": "'CONNECTED', 65",
+    "LOCK TIMEOUT": "1",
+}
+ERRORS = {
+    "starting": ("ORA-01033", "SQL1117N"),
+    "stopping": ("ORA-01089", "SQL1224N"),
+    "read-only": ("ORA-16000", "SQL1773N"),
+    "full": ("ORA-01653", "SQL0964C"),
+    "busy": ("ORA-00018", "SQL1040N"),
+    "locked": ("ORA-30006", "SQL0911N"),
+    "denied": ("ORA-01017", "SQL30082N"),
+    "error": ("ORA-00600", "SQL0902C"),
+}
+
+
+class Connection:
+    """It is its own cursor."""
+
+    def __init__(self, tables: sqlite3.Connection) -> None:
+        self.tables, self.error = tables, ""
+
+    def cursor(self) -> Self:
+        return self
+
+    def execute(self, statement: str) -> Self:
+        if self.error:
+            raise RuntimeError(self.error)
+        statement = next(
+            (f"SELECT {VIEWS[view]}" for view in VIEWS if view in statement), statement
+        )
+        try:
+            rows = self.tables.execute(statement.partition(" FOR UPDATE")[0])
+        except sqlite3.OperationalError:
+            raise RuntimeError("ORA-00942 SQL0204N SQLSTATE=42704") from None
+        self.description, self.fetchmany = rows.description, rows.fetchmany
+        return self
+
+    def close(self) -> None: ...
+
+
+@pytest.mark.parametrize(("product", "driver"), [("oracle", "oracledb"), ("db2", "ibm_db")])
+async def test_levels_lag_and_errors(
+    product: str, driver: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async def result(**more: Any) -> str:
+        asked, login = Asked(Sample(True)), {"user": "u", "password": {"file": "/p"}}
+        await spec_of({"type": product, "database": "shop", **login, **more}).sample(site(asked))
+        return str(check(Attempt(asked.requests[0][1], 10))["result"])
+
+    with closing(sqlite3.connect(":memory:")) as tables:
+        connection = Connection(tables)
+        module = SimpleNamespace(
+            connect=lambda *_, **__: connection,
+            AUTH_MODE_DEFAULT=0,
+            exec_immediate=Connection.execute,
+            fetchmany=lambda cursor, count: cursor.fetchmany(count),
+            free_result=Connection.close,
+        )
+        monkeypatch.setitem(sys.modules, driver, module)
+        check = runpy.run_module(f"reconciler.probe.clients.{product}")["check"]
+        assert await result(level="read") == "misconfigured"
+        assert (await result(maxLag="65s"), await result(maxLag="64s")) == ("ok", "lagging")
+        tables.execute(
+            "CREATE TRIGGER t BEFORE UPDATE ON clusterctl_monitor BEGIN SELECT RAISE(IGNORE); END"
+        )
+        assert await result() == "unexpected"
+        for wanted, codes in ERRORS.items():
+            connection.error = f"{codes[product == 'db2']}: words of the server"
+            assert await result() == wanted
+
+
+def test_a_password_adds_no_attribute() -> None:
+    assert (
+        connection_string({"UID": "u", "PWD": "a};Server=b", "X": None})
+        == "UID=u;PWD={a}};Server=b};"
+    )
