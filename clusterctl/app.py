@@ -61,12 +61,18 @@ COMMANDS: dict[str, dict[str, str]] = {
         "barrier": "Start groups without waiting for missing servers.",
         "fence": "Power off a server, test fencing, or confirm a server off.",
         "mirror": "Show mirrored disks; copy, compare, or choose a side.",
+        "event": "Post a message or a failure from outside.",
+        "notify": "Send a test notice, or switch a warning lamp off.",
         "agent": "Put an agent on hold for maintenance; show all agents.",
         "drain": "Move all groups off a server, and keep it free.",
         "undrain": "Let a drained server take groups again.",
+        "pause": "Start, stop, move and fence nothing for a time.",
+        "resume": "Say what the end of a pause would do, and end it.",
+        "update": "Update the servers one at a time.",
+        "server": "Reboot a server or shut it down, in a safe order.",
     },
     "Servers": {
-        "cluster": "Create a cluster, and join servers to it.",
+        "cluster": "Create a cluster, join servers to it, or shut it down.",
         "cert": "Show and renew the certificates of servers.",
         "backup": "Back up the store, and restore it.",
         "store": "Confirm a restored store; free space in the store.",
@@ -77,6 +83,7 @@ COMMANDS: dict[str, dict[str, str]] = {
     },
     "Help": {
         "completion": "Print a shell completion script.",
+        "report": "Write an archive for support, without secrets.",
         "version": "Print versions.",
     },
 }

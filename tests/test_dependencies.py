@@ -13,6 +13,7 @@ NAMES = {
     "dbus_fast": "dbus-fast",
     "dns": "dnspython",
     "grpc": "grpcio",
+    "prometheus_client": "prometheus-client",
     "pyipmi": "python-ipmi",
     "pymysql": "PyMySQL",
     "ruamel": "ruamel.yaml",

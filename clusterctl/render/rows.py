@@ -8,6 +8,13 @@ from clusterctl.objects import Ref
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, since
 from clusterctl.views.group import operation_json
+from clusterctl.views.jobs import job_json
+from clusterctl.views.maintenance import (
+    pause_for,
+    pause_json,
+    paused_mark,
+)
+from clusterctl.views.notices import listener_status, notifier_status
 from reconciler.decide.records import Drill
 
 Row = tuple[str, ...]
@@ -23,6 +30,8 @@ HEADERS: Mapping[str, tuple[Row, Row]] = {
         ("NAME", "TYPE", "TARGET", "STATE", "ON"),
         ("SINCE", "RESTARTS", "FAILOVERS", "REASON"),
     ),
+    "Notifier": (("NAME", "CHANNEL", "STATE", "SENT", "WAITING"), ("LAST", "REASON")),
+    "Listener": (("NAME", "STATE", "URLS"), ("REASON",)),
     "Operation": (("ID", "KIND", "TARGET", "PHASE"), ("WHO", "AGE", "RESULT")),
 }
 # For each kind, the kinds whose specs must be parsed to print it.
@@ -33,6 +42,8 @@ NEEDS: Mapping[str, tuple[str, ...]] = {
     "Group": ("Group", "Resource"),
     "Resource": ("Resource",),
     "Monitor": ("Monitor",),
+    "Notifier": ("Notifier",),
+    "Listener": ("Listener",),
     "Operation": (),
 }
 
@@ -52,7 +63,18 @@ def document(cluster: ClusterState, ref: Ref) -> dict[str, Any]:
     """Return the object as `-o json` promises it: apiVersion, kind, metadata, spec, status."""
     if ref.kind == "Operation":
         return _operation_document(cluster, ref.name)
-    return {**cluster.spec_json(ref), "status": _STATUS[ref.kind](cluster, ref.name)}
+    status = _STATUS[ref.kind](cluster, ref.name)
+    if (pause := pause_for(cluster.records, _pause_target(cluster, ref))) is not None:
+        status["pause"] = pause_json(pause)
+    if ref.kind == "Resource" and (job := cluster.records.jobs.get(ref.name)) is not None:
+        status["job"] = job_json(job, cluster.records)
+    return {**cluster.spec_json(ref), "status": status}
+
+
+def _pause_target(cluster: ClusterState, ref: Ref) -> str:
+    if ref.kind == "Resource" and cluster.specs:
+        return f"group/{cluster.specs.resources[ref.name].spec.group}"
+    return ref.short
 
 
 def _cluster(cluster: ClusterState, name: str, _style: Style) -> tuple[Row, Row]:
@@ -126,7 +148,7 @@ def _group(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
     view = cluster.group(name)
     cells = (
         name,
-        style.mark(view.phase),
+        style.mark(view.phase) + paused_mark(cluster.records, f"group/{name}"),
         view.owner or "-",
         since(view.since_wall, cluster.wall),
         str(view.epoch),
@@ -141,7 +163,8 @@ def _resource(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]
         name,
         spec.type if spec else "-",
         spec.group if spec else "-",
-        style.mark(status["state"]),
+        style.mark(status["state"])
+        + paused_mark(cluster.records, _pause_target(cluster, Ref("Resource", name))),
         status["server"] or "-",
     )
     reason = reason_of((status["reason"],))
@@ -165,7 +188,8 @@ def _monitor(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
         name,
         spec.type if spec else "-",
         spec.target if spec else "-",
-        style.mark("warning") if view.warned else style.mark(view.state.value),
+        style.mark("warning" if view.warned else view.state.value)
+        + paused_mark(cluster.records, f"monitor/{name}"),
         ",".join(view.on) or "-",
     )
     worst = view.warned or view.worst
@@ -174,6 +198,20 @@ def _monitor(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
     counts = (str(worst.restarts), str(worst.failovers))
     reason = reason_of((worst.reason, worst.waiting))
     return cells, (since(worst.since_wall, cluster.wall), *counts, reason)
+
+
+def _notifier(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
+    status = notifier_status(name, cluster.records)
+    channel = cluster.specs.notifiers[name].spec.channel if cluster.specs else "-"
+    counts = (str(status["sent"]), str(status["waiting"]))
+    more = (status["lastSent"] or "-", reason_of(status["reasons"]))
+    return (name, channel, style.mark(status["state"]), *counts), more
+
+
+def _listener(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
+    status = listener_status(name, cluster.records)
+    cells = (name, style.mark(status["state"]), ",".join(status["urls"].values()))
+    return cells, (reason_of(status["reasons"]),)
 
 
 def _operation(cluster: ClusterState, name: str, style: Style) -> tuple[Row, Row]:
@@ -212,6 +250,8 @@ _ROWS: Mapping[str, Callable[[ClusterState, str, Style], tuple[Row, Row]]] = {
     "Group": _group,
     "Resource": _resource,
     "Monitor": _monitor,
+    "Notifier": _notifier,
+    "Listener": _listener,
     "Operation": _operation,
 }
 _STATUS: Mapping[str, Callable[[ClusterState, str], dict[str, Any]]] = {
@@ -221,4 +261,6 @@ _STATUS: Mapping[str, Callable[[ClusterState, str], dict[str, Any]]] = {
     "Group": lambda cluster, name: cluster.group(name).to_json(),
     "Resource": _resource_status,
     "Monitor": lambda cluster, name: cluster.monitor(name).to_json(),
+    "Notifier": lambda cluster, name: notifier_status(name, cluster.records),
+    "Listener": lambda cluster, name: listener_status(name, cluster.records),
 }

@@ -16,6 +16,7 @@ from reconciler import json_lines
 from reconciler.probe import (
     command,
     disk,
+    health,
     http,
     inventory,
     link,
@@ -39,6 +40,7 @@ PROBES: Mapping[str, Probe] = {
     "client": guarded(workers.check),
     "command": command.probe,
     "disk": disk.probe,
+    "health": health.probe,
     "http": guarded(http.probe),
     "imap": guarded(mail.imap),
     "inventory": inventory.probe,

@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from reconciler.adapters.etcd.endpoints import Endpoint, Endpoints, Watermark
 from reconciler.adapters.etcd.failure import AttemptFailed, Kind
 from reconciler.adapters.etcd.wire import WatchAnswer, WatchStream
+from reconciler.adapters.ticks import until_tick
 from reconciler.ports.store import Denied, KeyValue, Listing, StoreError, WatchBatch
 
 Change = tuple[str, KeyValue | None]
@@ -29,16 +30,21 @@ class WatchTiming:
 
     After `progress_s` of silence the member is asked for a progress notification. After
     `stale_after_s` of silence the stream is given up. `relist_s` is the time between two full
-    listings.
+    listings. A stream stays at another member for `return_s` before it returns to the own one.
     """
 
     progress_s: float = 0.5
     stale_after_s: float = 2.0
     relist_s: float = 600.0
+    return_s: float = 2.0
 
 
 class _ListAgain(Exception):
     """The stream cannot or should not continue from its revision."""
+
+
+class _OwnMemberIsBack(Exception):
+    """The stream is at another server, whose crash would blind this one just when it must act."""
 
 
 class _Unanswered(Exception):
@@ -91,6 +97,8 @@ class Watch:
                 listed = False
             except _Unanswered:
                 self._begin_at_known = True
+            except _OwnMemberIsBack:
+                continue
             except Denied:
                 raise
             except (AttemptFailed, StoreError) as failure:
@@ -124,7 +132,9 @@ class Watch:
 
         It ends with `AttemptFailed`, `Denied` or an exception from above.
         """
-        endpoint = self._endpoints.in_order()[0]
+        endpoint, own = self._endpoints.in_order()[0], self._endpoints.configured()[0]
+        loop = asyncio.get_running_loop()
+        return_at = float("inf") if endpoint is own else loop.time() + self._timing.return_s
         begin = self._revision if self._begin_at_known else self._revision + 1
         self._begin_at_known = False
         try:
@@ -139,6 +149,8 @@ class Watch:
                     answer, reader = reader.result(), None
                     yield self._accept(answer)
                     ahead = answer.created and begin > self._revision
+                    if own.down_since is None and loop.time() >= return_at:
+                        raise _OwnMemberIsBack
             finally:
                 stream.cancel()
                 if reader is not None:
@@ -160,7 +172,11 @@ class Watch:
         while True:
             if loop.time() >= self._relist_at:
                 raise _ListAgain
-            await asyncio.wait({reader}, timeout=self._timing.progress_s)
+            # All watches ask at the same moment, but none gives up later for that.
+            every_s, now = self._timing.progress_s, loop.time()
+            limit_s = 2 * every_s if ahead else self._patience_s(endpoint)
+            pause_s = min(until_tick(now, every_s), silent_since + limit_s - now)
+            await asyncio.wait({reader}, timeout=pause_s)
             if reader.done():
                 return
             silent_s = loop.time() - silent_since
