@@ -70,6 +70,8 @@ def test_a_database_that_hangs_is_restarted(db: ClusterUnderTest) -> None:
     db.on(owner, "kill", "-STOP", pid)
     event = db.wait_event("recovery_started", began, monitor="db-writes")
     assert (event["step"], event["reason"]) == ("restart", "no answer in time while connecting")
+    db.on(owner, "kill", "-CONT", pid)  # or its stop would take the whole stopTimeout
+    db.wait_event("resource_started", began, resource="db-server")
     db.wait_event("monitor_recovered", began, 120, monitor="db-writes")
 
 

@@ -38,6 +38,7 @@ _BY_TEXT = {
     "pg_hba.conf": "28000",
     "system is shutting down": "57P01",
     "the database system is": "57P03",
+    'FATAL:  database "': "3D000",
     "too many c": "53300",
     "connection slots": "53300",
     "no such table": "42S02",
