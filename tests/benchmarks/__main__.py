@@ -19,8 +19,10 @@ from tests.benchmarks import (
     growth,
     idle,
     machine,
+    migration,
     mirror,
     mirror_lab,
+    mixed,
     page,
     peers,
     place,
@@ -34,6 +36,12 @@ PROFILES = ("default", "fast-lan")
 CALM = ("idle", "status", "idle-200")
 ON_THE_PAGE = (*FAULTS, "peers", "apply", *CALM, "decide")
 ALL = (*ON_THE_PAGE, "mirror")
+BY_NAME = {
+    "migration": lambda runs: migration.measure(runs, libvirt=False),
+    "migration-libvirt": lambda runs: migration.measure(runs, libvirt=True),
+    "mixed": lambda _: mixed.measure(),
+}
+"""These run only when they are named: they need what `setup.sh long` and `guest` install."""
 GAP_MS = 12
 Run = dict[str, Any]
 
@@ -105,7 +113,7 @@ def _told(runs: Iterator[Run]) -> list[Run]:
 
 def main(argv: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks")
-    parser.add_argument("names", nargs="*", choices=[*ALL, []], metavar="NAME")
+    parser.add_argument("names", nargs="*", choices=[*ALL, *BY_NAME, []], metavar="NAME")
     parser.add_argument("--profile", choices=PROFILES, action="append")
     parser.add_argument("--runs", type=int, default=5)
     parser.add_argument("--seconds", type=float, default=idle.SECONDS, help="of the idle cost")
@@ -134,6 +142,8 @@ def main(argv: list[str]) -> int:
     if "mirror" in names:
         runs += _told(mirror.measure(min(options.runs, 3)))
         runs += _told(mirror_lab.measure(options.runs))
+    for name in sorted(BY_NAME.keys() & names):
+        runs += _told(BY_NAME[name](options.runs))
     if options.soak:
         runs += _told(_soak(options.soak))
     options.json.parent.mkdir(parents=True, exist_ok=True)

@@ -38,6 +38,10 @@ GOALS: dict[tuple[str, str], Goal] = {
     ("decide-full", "default"): Goal(1000),
     ("decide-change", "default"): Goal(10),
     ("decide-step", "default"): Goal(50),
+    ("migration", "default"): Goal(100),
+    ("migration-libvirt", "default"): Goal(100),
+    ("mixed-apply", "default"): Goal(15000),
+    ("mixed-idle", "default"): Goal(2.0),
     ("soak", "default"): Goal(0),
     ("mirror-sync-seq", "default"): Goal(0.6, at_least=True),
     ("mirror-sync-fsync", "default"): Goal(0.5, at_least=True),
@@ -58,6 +62,7 @@ OF_BASE = "x base line"
 UNITS = {
     **dict.fromkeys(("idle-cpu", "idle-200-cpu", "idle-pulse", "idle-echo"), "% of a core"),
     **dict.fromkeys(("idle-memory", "idle-200-memory"), "MiB"),
+    **dict.fromkeys(("mixed-idle", "mixed-monitored"), "% of a core for 100"),
     "soak": "suspicions",
     "mirror-sync-seq": OF_BASE,
     "mirror-sync-fsync": OF_BASE,
