@@ -178,7 +178,7 @@ packages=$(missing_packages)
 [ -z "$packages" ] || install_packages $packages
 unpack_etcd
 case $wish in test | long) unpack_other_etcds ;; esac
-case $wish in long | data) install_postgres ;; esac
+case $wish in long | data | bench) install_postgres ;; esac
 if [ ! -x "$venv/bin/python" ] || [ "$(cat "$stamp" 2>/dev/null)" != "$(fingerprint)" ]; then
   make_venv
   say "installing Python packages"
@@ -192,6 +192,10 @@ if [ "$wish" = long ] && ! "$venv/bin/python" -c 'import pg8000, pymysql, oracle
   [ "$(uname -m)" != x86_64 ] || drivers=$drivers,db2
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
     -e "$root[$drivers]" || die "pip could not install the extras named in pyproject.toml"
+fi
+if [ "$wish" = bench ] && ! "$venv/bin/python" -c 'import pg8000' 2>/dev/null; then
+  "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
+    -e "$root[postgresql]" || die "pip could not install the driver of PostgreSQL"
 fi
 # Servers of a lab cannot write bytecode: each of their processes would compile what has changed.
 "$venv/bin/python" -m compileall -q "$root/specs" "$root/reconciler" "$root/clusterctl" || true

@@ -23,6 +23,7 @@ from tests.benchmarks import (
     mirror,
     mirror_lab,
     mixed,
+    monitors,
     page,
     peers,
     place,
@@ -35,7 +36,7 @@ from tests.benchmarks.faults import FAULTS
 PROFILES = ("default", "fast-lan")
 CALM = ("idle", "status", "idle-200")
 ON_THE_PAGE = (*FAULTS, "peers", "apply", *CALM, "decide")
-ALL = (*ON_THE_PAGE, "mirror")
+ALL = (*ON_THE_PAGE, "monitors", "mirror")
 BY_NAME = {
     "migration": lambda runs: migration.measure(runs, libvirt=False),
     "migration-libvirt": lambda runs: migration.measure(runs, libvirt=True),
@@ -139,6 +140,8 @@ def main(argv: list[str]) -> int:
         runs += _told(_calm(names, options.seconds, options.runs))
     if "decide" in names:
         runs += _told(growth.measure(options.runs))
+    if "monitors" in names:
+        runs += _told(monitors.measure(options.seconds))
     if "mirror" in names:
         runs += _told(mirror.measure(min(options.runs, 3)))
         runs += _told(mirror_lab.measure(options.runs))
