@@ -1,6 +1,7 @@
 """What 500 monitors at 10 s cost on one server: a web server and PostgreSQL with SCRAM logins."""
 
 import json
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -53,7 +54,8 @@ def measure(seconds: float) -> Iterator[dict[str, Any]]:
             machine.busy_percent(SETTLE_S)
             parts = idle._processes(lab, OWNER)
             costs = machine.cost_of(parts, seconds)
-            assert _healthy(lab) == sum(mix.values()), "probes that fail would be cheaper"
+            results = _results(lab)
+            assert results == {"ok": sum(mix.values())}, f"failed probes are no measure: {results}"
             probes = [cost for pid, cost in costs.items() if parts[pid] == "probe"]
             agent = sum(cost.cpu for pid, cost in costs.items() if parts[pid] == "agent")
             cpu, memory = sum(cost.cpu for cost in probes), sum(cost.rss for cost in probes)
@@ -62,6 +64,6 @@ def measure(seconds: float) -> Iterator[dict[str, Any]]:
             yield {"benchmark": f"{name}-memory", "value": round(memory, 1)}
 
 
-def _healthy(lab: Lab) -> int:
+def _results(lab: Lab) -> Counter[str]:
     monitors = json.loads(lab.clusterctl("get", "monitors", "-o", "json"))
-    return sum(one["status"]["servers"][OWNER]["result"] == "ok" for one in monitors)
+    return Counter(one["status"]["servers"][OWNER]["result"] for one in monitors)

@@ -1,5 +1,6 @@
 """The monitors of examples/22-database-monitors on a lab, with PostgreSQL on a mirrored disk."""
 
+import re
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -38,9 +39,9 @@ def test_a_read_only_database_warns_and_is_left_alone(db: ClusterUnderTest) -> N
     began = time.time()
     sql(db, "alter role postgres set default_transaction_read_only = on")
     db.wait_event("monitor_warned", began, monitor="db-writes")
-    db.eventually(lambda: "read-only" in db.ctl("status", check=False).stdout, "status shows it")
+    db.eventually(lambda: "read-only" in db.ctl("status", check=False).out, "status shows it")
     assert db.status("monitor/db-writes")["servers"][db.owner("db")]["result"] == "read-only"
-    print(db.ctl("describe", "monitor/db-writes").stdout)
+    assert re.search(r"result\W+read-only", db.ctl("describe", "monitor/db-writes").out)
     sql(db, "begin read write; alter role postgres reset all; commit")
     db.wait_event("monitor_warning_ended", began, monitor="db-writes")
     assert not db.events("recovery_started", since=began)
@@ -59,7 +60,7 @@ def test_status_shows_a_monitor_that_cannot_probe_and_a_rule_over_others(
     path.write_text("".join(document("Monitor", name, quiet | specs[name]) for name in specs))
     db.ctl("apply", str(path))
     assert "1 of 2" in db.wait_event("monitor_warned", began, monitor="rule")["reason"]
-    db.eventually(lambda: "shoq" in db.ctl("status", check=False).stdout, "status shows it")
+    db.eventually(lambda: "shoq" in db.ctl("status", check=False).out, "status shows it")
     for name in reversed(specs):
         db.ctl("delete", f"monitor/{name}")
 
