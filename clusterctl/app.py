@@ -61,6 +61,7 @@ COMMANDS: dict[str, dict[str, str]] = {
         "barrier": "Start groups without waiting for missing servers.",
         "fence": "Power off a server, test fencing, or confirm a server off.",
         "mirror": "Show mirrored disks; copy, compare, or choose a side.",
+        "config": "List, compare and restore versions of synchronised files.",
         "event": "Post a message or a failure from outside.",
         "notify": "Send a test notice, or switch a warning lamp off.",
         "agent": "Put an agent on hold for maintenance; show all agents.",

@@ -121,6 +121,7 @@ CODES: dict[str, str] = {
     "E0316": "a mirror that cannot grow now",
     "E0317": "an address or interface that cannot work",
     "E0318": "a fence device that would end another server",
+    "E0360": "a type that the agent of some server is too old for",
     "E0401": "timings that contradict each other",
     "E0402": "no network carries heartbeats",
     "E0403": "a heartbeat path that cannot work",
@@ -155,5 +156,6 @@ CODES: dict[str, str] = {
     "W0627": "a time-out that is shorter than a resource agent advises",
     "W0628": "something is missing on a server that may run the group",
     "W0629": "a server did not say whether something is missing there",
+    "W0660": "data that should follow a group are on none of its disks",
 }
 """The meaning of each code, which never changes. Codes with `W` are warnings."""

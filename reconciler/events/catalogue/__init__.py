@@ -9,6 +9,7 @@ from reconciler.events.catalogue import (
     maintenance,
     mirrors,
     monitors,
+    names_and_files,
     notices,
     peers,
     resources,
@@ -21,6 +22,7 @@ from reconciler.events.entry import EventType
 SECTIONS: Mapping[str, tuple[EventType, ...]] = {
     "Groups": groups.EVENTS,
     "Resources": resources.EVENTS,
+    "Routes, names and files": names_and_files.EVENTS,
     "Mirrored disks": mirrors.EVENTS,
     "Monitors": monitors.EVENTS,
     "Notices, listeners and posts": notices.EVENTS,
