@@ -3,7 +3,7 @@
 Every command that changes specs uses it, so that all report the same errors and refusals.
 """
 
-from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, TypeVar
 
@@ -133,7 +133,24 @@ def propose(
         if prune and ref not in given.objects and kept[str(ref)].source == source
     )
     new = old.merged(given, removed)
+    if old.cluster and new.objects and not any(ref.kind == "Cluster" for ref in new.objects):
+        raise Failure(
+            f"pruning would remove the Cluster: it belongs to source {source!r}, and the files lack"
+            " it [E0204]",
+            ExitCode.USAGE,
+            "add the output of `clusterctl get cluster,servers -o yaml` to the files, or give them"
+            " a source of their own: --source NAME --force-conflicts",
+        )
     return _checked(stored, old, new, texts, removed, refused=check_written(new, texts))
+
+
+def missing_in(given: SpecSet, stored: StoredSet, sources: Collection[str]) -> list[ObjectRef]:
+    """Return the objects of these sources that the files lack. The Cluster and the Servers come
+    from the installation, so they are expected only in files that have one of them."""
+    installed = ("Cluster", "Server")
+    has_site = any(ref.kind in installed for ref in given.objects)
+    own = (ObjectRef.parse(name) for name, item in stored.objects.items() if item.source in sources)
+    return [r for r in own if r not in given.objects and (has_site or r.kind not in installed)]
 
 
 def removal(stored: StoredSet, types: "TypeCatalogue", ref: ObjectRef) -> Proposal:
@@ -187,19 +204,25 @@ def _checked(
 
 def _refuse_foreign(stored: StoredSet, names: Iterable[str], source: str) -> None:
     kept = stored.objects
-    foreign = [(name, kept[name].source) for name in sorted(names) if name in kept]
-    lines = [
+    foreign = [(n, kept[n].source) for n in sorted(names) if n in kept and kept[n].source != source]
+    if not foreign:
+        return
+    lines = (
         f"{short(name)} belongs to source {owner!r}, but you apply as {source!r}"
         for name, owner in foreign
-        if owner != source
-    ]
-    if lines:
-        raise Failure(
-            "\n".join(lines),
-            ExitCode.CONFLICT,
-            f"take them over with --force-conflicts, apply with --source {foreign[0][1]},"
-            " or leave these objects out of your files",
-        )
+    )
+    name, owner = foreign[0]
+    ways = (
+        f"take them over with --force-conflicts, apply with --source {owner},"
+        " or leave these objects out of your files"
+    )
+    if owner == "sync":
+        ways = f"change the files that the cluster follows, or: {override_command(short(name))}"
+    raise Failure("\n".join(lines), ExitCode.CONFLICT, ways)
+
+
+def override_command(name: str) -> str:
+    return f"clusterctl override {name} --for 4h --reason TEXT"
 
 
 def short(ref: ObjectRef | str) -> str:
