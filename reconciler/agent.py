@@ -30,6 +30,7 @@ from reconciler.adapters.linux.host import LinuxHost
 from reconciler.adapters.linux.local_state import FileLocalState
 from reconciler.adapters.linux.machine import LinuxMachine
 from reconciler.adapters.linux.notify import READY, STOPPING, notify
+from reconciler.adapters.linux.priority import bound_share, raise_priority
 from reconciler.adapters.linux.probes import LinuxProbes
 from reconciler.adapters.linux.runners import LinuxRunners
 from reconciler.adapters.linux.shutdown import shut_down
@@ -37,6 +38,7 @@ from reconciler.adapters.peers.pulse_peers import PulsePeers
 from reconciler.adapters.power import RegisteredPower
 from reconciler.binding import LeftoverDriver, bind
 from reconciler.config import DEFAULT_CONFIG, AgentConfig, load_config
+from reconciler.config_sync.archive import ConfigArchive
 from reconciler.decide.keys import Keys
 from reconciler.decide.local.circumstances import circumstances
 from reconciler.decide.local.elsewhere import elsewhere
@@ -46,6 +48,7 @@ from reconciler.loops.agent_loops import AgentLoops, AgentPorts
 from reconciler.loops.agent_metadata import AgentMetadataLoop
 from reconciler.loops.consents import StoreConsents
 from reconciler.loops.crm_tools import CrmTools
+from reconciler.loops.decision_log import DecisionLog
 from reconciler.loops.facts import FactsLoop
 from reconciler.loops.followers import Follow
 from reconciler.loops.job_records import StoreJobRecords
@@ -80,7 +83,6 @@ EXIT_RESTART = 70
 EXIT_STAY_AWAY = 75
 LOG_BYTES = 2**20
 REPLACED_AFTER_S = 3.0
-REAL_TIME_PRIORITY = 10
 
 
 class StoreReplaced(Exception):
@@ -147,6 +149,8 @@ class Agent:
             mirrors=self.host.mirrors,
             read_mirror=self.host.disks.idle_mirror,
         )
+        self.decisions = DecisionLog(config.state_directory, self.clock, VERSION)
+        self.state.on_decision = self.decisions.note
         self.loops = AgentLoops(self.state, ports)
         self.pulse_setup = PulseSetup(
             config, self.state, self.peers, self.host, self.loops.group_of, self.loops.adopted
@@ -157,12 +161,14 @@ class Agent:
         with closing(self.probes):
             async with self.host, asyncio.TaskGroup() as tasks:
                 tasks.create_task(self.peers.run())
+                tasks.create_task(bound_share(self.clock))
                 tasks.create_task(self.events.publish(self.store))
                 tasks.create_task(self.pulse_setup.run())
                 tasks.create_task(self._take_part_in_procedures())
                 tasks.create_task(self._end_when_replaced())
                 tasks.create_task(Sidecars(self.state, self.config, self.events, VERSION).run())
                 tasks.create_task(self._facts().run())
+                tasks.create_task(self.decisions.run())
                 tasks.create_task(LogsLoop(self.state, partial(answers, self.config)).run())
                 tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
                 tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())
@@ -272,6 +278,7 @@ class Agent:
             elsewhere=lambda: elsewhere(self.state.snapshot(), resource.metadata.name),
             records=StoreMirrorRecords(self.state),
             consents=StoreConsents(self.state),
+            archive=lambda name: ConfigArchive(self.store, self.keys, name),
             jobs=StoreJobRecords(self.state),
         )
 
@@ -312,16 +319,6 @@ class Agent:
         if model is None:
             raise ValueError(f"a remembered resource has the unknown type {spec.get('type')!r}")
         return Resource.model_validate({**dumped, "spec": model.model_validate(spec)})
-
-
-def raise_priority() -> str | None:
-    """A low real-time priority, not inherited by what we start; the reason if it is refused."""
-    try:
-        flags = os.SCHED_RR | os.SCHED_RESET_ON_FORK
-        os.sched_setscheduler(0, flags, os.sched_param(REAL_TIME_PRIORITY))
-    except OSError as error:
-        return error.strerror
-    return None
 
 
 async def _main(config: AgentConfig) -> int:

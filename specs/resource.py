@@ -28,6 +28,7 @@ class Use(NamedTuple):
 
     `field` is the spec's field with the name, which may be further `below`. `shared` means that it
     is the same thing on every server. `server` is the only server that has it; "" means all.
+    `restored` means that the resource writes it from the store when it starts.
     """
 
     field: str
@@ -35,6 +36,7 @@ class Use(NamedTuple):
     shared: bool = False
     below: Path = ()
     server: str = ""
+    restored: bool = False
 
     @property
     def path(self) -> Path:
@@ -159,6 +161,11 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
 
     def uses(self) -> tuple[Use, ...]:
         """Return disks and directories that no other resource may use. Types with any override
+        this."""
+        return ()
+
+    def data_directories(self) -> tuple[Use, ...]:
+        """Return directories that should be on a disk of the group. Types with any override
         this."""
         return ()
 

@@ -4,7 +4,9 @@ from collections.abc import Iterator
 from typing import Any
 
 from clusterctl.views.group import iso
+from clusterctl.views.liveness import doubt
 from clusterctl.views.stored import StoredRecords
+from reconciler.decide.records import OperationKind, OperationPhase
 from reconciler.decide.records.maintenance import (
     CLUSTER,
     FEATURE,
@@ -46,6 +48,13 @@ def pause_for(records: StoredRecords, *targets: str) -> Pause | None:
     """Return the pause of the cluster, or else of the first of these targets that has one."""
     found = (records.pauses.get(pause_name(target)) for target in (CLUSTER, *targets))
     return next(filter(None, found), None)
+
+
+def unconfirmed(records: StoredRecords, target: str) -> list[str]:
+    """Return the servers that seem to be there, and have not confirmed the target's pause."""
+    pause = records.pauses.get(pause_name(target))
+    here = (server for server in records.sessions if not doubt(server, records))
+    return sorted(set(here) - set(pause.confirmed)) if pause else []
 
 
 def paused_mark(records: StoredRecords, target: str) -> str:
@@ -118,7 +127,11 @@ def next_for(procedure: Procedure) -> str:
 def pause_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
     """Yield (object, sentence, next command) for each pause, and for agents that pass over it."""
     for _, pause in sorted(records.pauses.items()):
-        yield pause.target, pause_words(pause), resume_command(pause)
+        yield (
+            pause.target,
+            pause_words(pause).removeprefix(f"{pause.target} "),
+            resume_command(pause),
+        )
     for server in older_agents(records) if records.pauses else ():
         yield f"server/{server}", "its agent is too old to obey a pause", "clusterctl agent status"
 
@@ -135,8 +148,13 @@ def maintenance_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
         if procedure.reason and cordon is not None and cordon.procedure == procedure.id:
             yield f"server/{procedure.server}", procedure_words(procedure), ""
     for group, way in sorted(records.returns.items()):
-        if way.start:
+        if way.stopped_by:
             text = f"starts again on {way.server} when the servers are back"
             yield f"group/{group}", text, "clusterctl barrier bypass"
         else:
             yield f"group/{group}", f"goes back to {way.server} as soon as that can run it", ""
+    for asked in records.operations.values():
+        # Until its start begins, a group looks as if it were meant to be stopped.
+        is_new = asked.phase is OperationPhase.PENDING and not asked.result
+        if asked.kind is OperationKind.START and is_new:
+            yield asked.target, "is about to start", "clusterctl operation list"
