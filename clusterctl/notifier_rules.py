@@ -6,6 +6,7 @@ A mistyped name in a route would otherwise show only as a notice that never come
 import fnmatch
 from collections.abc import Collection, Iterator
 
+from clusterctl.bootstrap.layout import CLIENT_PORT, PEER_PORT
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.views.maintenance import older_agents
@@ -60,6 +61,10 @@ def _listeners(specs: SpecSet) -> Iterator[SpecProblem]:
         if networks and spec.network is not None and spec.network not in networks:
             message = f"there is no network {spec.network!r}{suggestion(spec.network, networks)}"
             yield item.problem(("spec", "network"), message, "E0201")
+        if spec.port in (CLIENT_PORT, PEER_PORT):
+            # The Listener would take it at etcd's next restart, on one server after the other.
+            message = f"port {spec.port} belongs to the store: choose another, such as 7480"
+            yield item.problem(("spec", "port"), message, "E0309")
         if (first := taken.setdefault((spec.network, spec.port), name)) != name:
             message = f"listener/{first} already has port {spec.port} there"
             yield item.problem(("spec", "port"), message, "E0309")

@@ -39,6 +39,8 @@ def check_url(text: str) -> str:
 def _public_url(text: str) -> str:
     if "@" in urlsplit(check_url(text)).netloc:
         raise ValueError("everybody who reads the specs would read this login: use urlFrom")
+    if (urlsplit(text).hostname or "").endswith(("hooks.slack.com", ".webhook.office.com")):
+        raise ValueError("the URL of a chat's webhook is a secret: use urlFrom, and give format")
     return text
 
 
@@ -102,6 +104,8 @@ class MailChannel(TlsClient):
             raise ValueError("give both user and passwordFrom, or neither")
         if self.tls == "none" and not is_loopback(self.host):
             raise ValueError("tls: none is for a relay on 127.0.0.1 only: write tls: starttls")
+        if self.port == 465 and "tls" not in self.model_fields_set:
+            raise ValueError("port 465 does not speak STARTTLS: write tls: implicit")
         return self
 
 
@@ -134,6 +138,8 @@ class WebhookChannel(TlsClient):
             raise ValueError("format matrix needs room and tokenFrom")
         if self.format != "matrix" and self.room is not None:
             raise ValueError("room is for format matrix only")
+        if self.room is not None and not self.room.startswith("!"):
+            raise ValueError('room takes the id from its settings, such as "!abc:example.org"')
         return self
 
 
@@ -181,6 +187,14 @@ class SyslogChannel(TlsClient):
     facility: Literal[
         "daemon", "local0", "local1", "local2", "local3", "local4", "local5", "local6", "local7"
     ] = live_field("The facility.", default="daemon")
+
+    @model_validator(mode="after")
+    def _complete(self) -> Self:
+        if self.host is None and (self.port or self.ca_file or self.transport != "tls"):
+            raise ValueError("port, transport and caFile are for a log host: give host")
+        if self.port == 514 and "transport" not in self.model_fields_set:
+            raise ValueError("port 514 rarely speaks TLS: write transport: udp, tcp or tls")
+        return self
 
 
 class LampChannel(Model):

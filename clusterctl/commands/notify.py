@@ -65,7 +65,9 @@ async def _request(
             raise Failure("no Notifier is applied", ExitCode.USAGE, "clusterctl explain notifier")
         names, servers = names or list(known), _senders(cluster, server)
         if action == "off":
-            servers = servers[:1]
+            # The server that switched it on is known to reach it.
+            record = cluster.records.notices.get(names[0])
+            servers = [record.sender] if record and record.sender in servers else servers[:1]
             if known[names[0]].spec.lamp is None:
                 raise Failure(f"notifier/{names[0]} is not a lamp", ExitCode.USAGE)
         request = await EventWriter(connection).emit(

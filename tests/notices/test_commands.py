@@ -5,14 +5,17 @@ from pathlib import Path
 
 import pytest
 
+from clusterctl.notices.channels import lamp
+from clusterctl.notices.service import NoticeService
 from clusterctl.web.series import METRICS
 from reconciler.decide.records import Session
 from reconciler.decide.records.notices import Delivery, ListenerStatus, PostedFailure
 from reconciler.plugin import Registry, installed
 from tests.clusterctl.conftest import KEYS, FakeCluster, TestPdu
-from tests.notices.given import document
+from tests.notices.given import FakeAgent, connection, document, event, notifier
 
 ROOT = Path(__file__).parents[2]
+MATRIX = "format: matrix, url: 'https://a.example', tokenFrom: {env: A}"
 
 
 @pytest.mark.parametrize(
@@ -28,6 +31,12 @@ ROOT = Path(__file__).parents[2]
         ("Notifier", "{webhook: {url: 'https://a:s3cret@a.example'}}", "use urlFrom"),
         ("Notifier", '{mail: {host: a, from: a@b, to: ["a@b\\nBcc: c"]}}', "not a mail address"),
         ("Notifier", "{snmp: {host: a, user: b}}", "user and passwordFrom"),
+        ("Notifier", "{webhook: {url: 'https://hooks.slack.com/s3cret'}}", "use urlFrom"),
+        ("Notifier", f"{{webhook: {{{MATRIX}, room: '#ops:a'}}}}", "takes the id"),
+        ("Notifier", "{mail: {host: a, port: 465, from: a@b, to: [a@b]}}", "tls: implicit"),
+        ("Notifier", "{syslog: {transport: udp}}", "give host"),
+        ("Notifier", "{syslog: {host: a, port: 514}}", "transport: udp"),
+        ("Listener", "{port: 2379}", "belongs to the store"),
         ("Listener", "{serve: [events]}", "needs tokenFrom"),
         ("Listener", "{network: pubic}", "'public'"),
     ],
@@ -92,3 +101,25 @@ def test_a_failure_is_posted_where_its_target_runs(cluster: FakeCluster) -> None
     assert (failure.message, failure.epochs) == ("bro ken", {"web": 3})
     assert "failure_cleared" in cluster.run(*post, "--clear").out
     assert not cluster.records(key)
+
+
+def test_a_lamp_is_switched_off_by_the_server_that_reaches_it(cluster: FakeCluster) -> None:
+    file = cluster.file("x.yaml", document("Notifier", "lamp", "{lamp: {host: 127.0.0.1}}"))
+    assert cluster.applied().run("apply", "-f", file).code == 0
+    cluster.online().put(KEYS.delivery("lamp"), Delivery(sender="n2"))
+    agent = FakeAgent("n2", notifiers={"lamp": notifier(lamp={"host": "127.0.0.1"})})
+    agent.setup = agent.setup.model_copy(update={"revision": 2})
+
+    def emit(name: str, **fields: object) -> None:
+        answer = event(name, by="n2", **fields)
+        cluster.put(KEYS.event(answer.id), answer)
+
+    async def run_command(_channel: object, command: str) -> str:
+        return f"took {command}"
+
+    cluster.monkeypatch.setattr(agent, "emit", emit)
+    cluster.monkeypatch.setattr(lamp, "run_command", run_command)
+    cluster.background.append(NoticeService(agent, connection(cluster.state)).run)
+    result = cluster.run("notify", "off", "lamp")
+    assert result.code == 0
+    assert re.search(r"lamp +n2 .*ok +took clear", result.out)
