@@ -2,11 +2,12 @@
 
 import hashlib
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from clusterctl.render.events import WHOLE_OUTPUT
 from clusterctl.render.table import clean
+from clusterctl.report.redact import Redactor
 from clusterctl.views.group import iso
 from reconciler.decide.records import EventRecord
 from reconciler.events import CATALOGUE, Severity
@@ -29,6 +30,13 @@ class Item:
     subject: str
     count: int = 1
     resolves: bool = False
+
+    def redacted(self) -> "Item":
+        """Return the item without what looks like a secret: a reason may quote a program."""
+        if self.subject.startswith("notifier/"):
+            return self  # a `SendError` has no secret, but may name a file called "token"
+        fields = Redactor().clean(self.event.fields, "")
+        return replace(self, event=self.event.model_copy(update={"fields": fields}))
 
     @property
     def advice(self) -> str:

@@ -122,7 +122,8 @@ class Outbox:
         cluster = self._link.setup.config.cluster
         try:
             if found.items:
-                await self._send(Notice(cluster, self._me, found.items, found.more, bool(own)))
+                items = tuple(item.redacted() for item in found.items)
+                await self._send(Notice(cluster, self._me, items, found.more, bool(own)))
                 record = after_success(record, self.spec, self._me, self._clock.wall())
             else:
                 record = record.model_copy(update={"pause_s": 0.0})
@@ -141,6 +142,8 @@ class Outbox:
         try:
             await send(self.spec, notice)
         except PartlySent as error:  # another try would flood those who got it
+            if all(item.event.name == "recipient_refused" for item in notice.items):
+                return  # or two Notifiers with a wrong address would answer each other for ever
             self._link.emit("recipient_refused", notifier=self.name, reason=str(error))
 
     def _note_failure(self, error: SendError, waiting: int) -> None:

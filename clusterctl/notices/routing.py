@@ -1,6 +1,7 @@
 """Says what an event is about, how bad it is, and whether a Notifier's routes select it. Pure."""
 
 import hashlib
+import re
 from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from fnmatch import fnmatchcase
@@ -34,7 +35,10 @@ ENDS: Mapping[str, tuple[str, ...]] = {
 """For each event that is good news, the events about the same object whose trouble it ends."""
 
 _KINDS = ("notifier", "listener", "monitor", "resource", "group")
-_DISTINCT = ("message", "phase", "step", "action", "outcome", "operation", "epoch", "revision")
+_DISTINCT = (
+    *("message", "phase", "step", "action", "outcome", "operation", "epoch", "revision"),
+    *("script", "process", "key"),
+)
 """Fields that make two events of one name and object different news."""
 
 
@@ -62,6 +66,8 @@ def _severity(event: EventRecord) -> Severity:
 
 def scope_of(item: Item) -> str:
     """Return whose trouble it is. A monitor that is well on n2 may still fail on n1."""
+    if item.event.name.startswith("fence_test_"):  # each server tests each level by itself
+        return f"{item.subject}@{item.event.server}/{item.event.fields.get('level')}"
     moves = item.subject.startswith(("group/", "notifier/"))
     return item.subject if moves else f"{item.subject}@{server_of(item.event)}"
 
@@ -69,6 +75,9 @@ def scope_of(item: Item) -> str:
 def fingerprint(item: Item) -> str:
     """Return `SCOPE NAME DIGEST`, which is equal for events that say the same."""
     details = repr([server_of(item.event), *map(item.event.fields.get, _DISTINCT)])
+    if item.event.name == "monitor_warned":
+        # A monitor says each warning once, so one that is held back here would never be heard.
+        details += re.sub(r"\d+", "", str(item.event.fields.get("reason")))
     return f"{scope_of(item)} {item.event.name} {hashlib.sha256(details.encode()).hexdigest()[:8]}"
 
 

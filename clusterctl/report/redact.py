@@ -20,7 +20,9 @@ MOST_KNOWN = 1000
 FILE_BYTES = 16 * 1024
 
 _WORD = (
-    r"(?:pass(?:word|wd|phrase)|(?<![a-z])pass|[_-]pwd?|secret|token|credentials?|community"
+    # A variable such as SECRET_KEY_BASE, unless it names the place of the secret.
+    r"(?:(?-i:(?:PASSWORD|SECRET|TOKEN)_[A-Z0-9_]{1,40}(?<!FILE)(?<!PATH)(?<!DIR))"
+    r"|pass(?:word|wd|phrase)|(?<![a-z])pass|[_-]pwd?|secret|token|credentials?|community"
     r"|authorization|cookie|(?:api|access|secret|private|auth)[_-]?key|_key)"
 )
 _NAME = re.compile(rf"(?:{_WORD}|^pwd)\d*$", re.IGNORECASE)
@@ -30,14 +32,18 @@ _FORMS = {
     for what, pattern in {
         "a private key": r"(-----BEGIN [A-Z ]{0,20}PRIVATE KEY-----(?s:.*?)(?:KEY-----|\Z))",
         "a login in a URL": r"://[^\s/:@]{0,200}:([^\s/]{1,500})@",
-        "a webhook": r"(?:hooks\.slack\.com/|webhook\.office\.com/|[?&]sig=)([^\s\"']+)",
+        "a webhook": r"(?:hooks\.slack\.com/|webhook\.office\.com/|[?&]sig="
+        r"|https://[^\s/]{1,253}/(?:api/web)?hooks/)([^\s\"']+)",
         "a login in a header": r"(?:\bBearer|Authorization\W{1,6}\w{1,20}) +([\w.~+/=-]{6,})",
         "a named secret": rf"""(?:{_WORD}|;pwd)\\?["']? {{0,9}}[=:] {{0,9}}"""
         rf"""(?!Bearer |Basic ){_VALUE}""",
         "a secret option": rf"(?:(?<![\w-])-[\w-]{{0,40}}{_WORD}|identified by) +{_VALUE}",
         "a password in SQL": r"\bpassword +'([^'\n]+)'",
+        "a password in a file": rf"\b(?:requirepass|masterauth|auth_pass|bindpw) +{_VALUE}",
+        "a login of Oracle": r"\b(?:sqlplus|rman target) (?:-\w+ ){0,5}[\"']?\w+/([^\s@\"']+)",
         "a login option": r"(?: -u| --user)[ =][^\s:]{1,100}:([^\s\"']+)",
         "a password option": rf"\b(?:(?:mysql|mariadb)[^\n]{{0,200}}? (?-i:-p)"
+        r"|(?-i:ipmitool.{0,200}? -P|redis-cli.{0,200}? -a|ldap.{0,200}? -w) "
         rf"|sshpass -p ?){_VALUE}",
     }.items()
 }

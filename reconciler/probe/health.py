@@ -46,7 +46,7 @@ async def probe(settings: Settings, timeout_s: float) -> Answer:
 def examine(settings: Settings) -> Answer:
     """Make all checks that are not ignored. The output has a line for each."""
     found: dict[str, list[str]] = {"move": [], "warn": []}
-    lines = []
+    lines, failed = [], []
     for name, reaction in settings["checks"].items():
         if reaction not in found:
             continue
@@ -56,6 +56,7 @@ def examine(settings: Settings) -> Answer:
         except (OSError, ValueError, subprocess.SubprocessError) as error:
             findings, said = [], f"not checked: {error}"
         found[reaction] += findings
+        failed += [name.replace("_", "-")] if findings else []
         lines.append(f"{name.replace('_', ' ')}: {said}")
     # A typing error in the spec is no reason to move anything, but must be seen.
     present = _directories(settings)
@@ -63,7 +64,9 @@ def examine(settings: Settings) -> Answer:
     reason, output = "; ".join((*found["move"], *found["warn"]))[:500], "\n".join(lines)
     if found["move"]:
         return bad(reason, output)
-    return {**good(reason or "nothing found", output), "warning": bool(reason)}
+    # A new result is a new event, so a standing warning does not hide that of another check.
+    warning = {"warning": bool(reason), "result": ",".join(failed)}
+    return {**good(reason or "nothing found", output), **warning}
 
 
 def _directories(settings: Settings) -> list[str]:

@@ -192,7 +192,12 @@ async def test_a_script_reads_the_notice_and_its_children_hold_nothing_up(tmp_pa
 
 @pytest.mark.parametrize(
     ("body", "timeout", "said"),
-    [("echo no; exit 3", 30, "3: no"), ("sleep 99", 0.1, "within 0.1 s"), ("yes", 30, "1 MiB")],
+    [
+        ("echo no; exit 3", 30, "3: no"),
+        ("sleep 99", 0.1, "within 0.1 s"),
+        ("yes", 30, "1 MiB"),
+        ("echo TOKEN=s3cret; exit 1", 30, "TOKEN=.removed.$"),
+    ],
 )
 async def test_a_script_that_fails_hangs_or_floods(body: str, timeout: float, said: str) -> None:
     with pytest.raises(SendError, match=said):

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from clusterctl.notices import delivery, outbox
-from clusterctl.notices.channels import SendError
+from clusterctl.notices.channels import PartlySent, SendError
 from clusterctl.notices.delivery import Digest, Waiting, after_failure, after_success, digest
 from clusterctl.notices.notice import Notice
 from clusterctl.notices.routing import ENDS, is_selected, item_of, matches
@@ -73,6 +73,19 @@ def test_trouble_is_told_once_until_it_ends_or_gets_old() -> None:
 def test_a_group_is_well_again_on_whichever_server() -> None:
     first = folded(event("group_judged", group="web", phase="blocked"))
     assert folded(event("group_online", by="n3", group="web"), after=first).told == {}
+
+
+def test_a_fence_test_that_passes_elsewhere_resolves_nothing() -> None:
+    first = folded(event("fence_test_failed", server="n3", level=1))
+    for by, level, resolves in (("n2", 1, False), ("n1", 2, False), ("n1", 1, True)):
+        passed = event("fence_test_passed", by=by, server="n3", level=level)
+        assert bool(folded(passed, after=first).items) is resolves
+
+
+def test_another_warning_is_news_and_another_figure_is_not() -> None:
+    reasons = ("at 95 C", "at 96 C", "at 96 C; /var is read-only")
+    found = folded(*(event("monitor_warned", monitor="m", reason=one) for one in reasons))
+    assert [item.count for item in found.items] == [2, 1]
 
 
 def test_ten_thousand_events_are_one_notice_with_the_worst() -> None:
@@ -178,3 +191,25 @@ async def test_what_the_store_does_not_take_is_sent_once_by_its_server(
         await senders.fail("a")
     assert senders.told == ["n3 server/n3", "n1 group/a"]
     assert "its own only" in senders.got[0].text
+
+
+async def test_a_password_that_a_program_printed_is_not_sent(cluster: FakeCluster) -> None:
+    senders = Senders(cluster)
+    senders.store(event("group_failed", group="a", reason="no postgres://me:s3cret@db"))
+    async with senders.run("n1"):
+        await until(lambda: senders.got)
+    assert "me:[removed]@db" in senders.got[0].text
+    assert "s3cret" not in str(senders.got[0].to_json())
+
+
+async def test_refused_recipients_make_no_loop(cluster: FakeCluster) -> None:
+    async def send(_spec: object, _notice: Notice) -> None:
+        raise PartlySent("550")
+
+    senders = Senders(cluster)
+    cluster.monkeypatch.setattr(outbox, "send", send)
+    async with senders.run("n1"):
+        await senders.fail("a")
+        senders.store(event("recipient_refused", notifier="other"))
+        await until(lambda: senders.record.sent == 2)
+    assert senders.agents["n1"].events == ["recipient_refused"]

@@ -3,6 +3,7 @@
 import os
 import time
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -81,3 +82,18 @@ def test_what_cannot_be_checked_is_said_and_moves_nothing(root: Path) -> None:
     answer = examine(root, fileSystems=["/vra"])
     assert (answer["healthy"], answer["reason"]) == (True, "/vra does not exist")
     assert "ecc: not checked" in answer["output"]
+
+
+def test_the_clock_warns_and_hides_no_later_warning(
+    root: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def look(state: int, min_free: int = 1) -> Any:
+        library = SimpleNamespace(adjtimex=lambda _: state)
+        monkeypatch.setattr(health.ctypes, "CDLL", lambda *_, **__: library)
+        checks = {"failedUnits": "ignore", "freeSpace": "warn"}
+        return examine(root, checks=checks, minFree=min_free)
+
+    # Synchronised, before a leap second, not allowed to ask, not synchronised.
+    assert [look(state)["warning"] for state in (0, 1, -1, 5)] == [False, False, False, True]
+    assert (look(5)["healthy"], look(5)["reason"]) == (True, "the clock is not synchronised")
+    assert [look(5, free)["result"] for free in (1, 2**60)] == ["time", "free-space,time"]

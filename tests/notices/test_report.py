@@ -30,6 +30,14 @@ def unpacked(path: Path) -> dict[str, str]:
         "export DB_PASS='a s3cret'",
         r'{"reason": "{\"token\": \"s3cret\"}"}',
         "postgres://me:p@s3cret@db/shop",
+        {"environment": {"SECRET_KEY_BASE": "s3cret"}},
+        "DB_PASSWORD_PROD=s3cret",
+        "ipmitool -p 623 -U me -P s3cret power status",
+        ["redis-cli", "-a", "s3cret"],
+        "ldapsearch -x -w s3cret",
+        "sqlplus -s me/s3cret@shop",
+        "requirepass s3cret",
+        "https://chat.example.org/hooks/s3cret",
         "DSN=x;PWD=s3cret",
         "Authorization: Basic s3cret==",
         "ALTER USER me PASSWORD 's3cret'",
@@ -47,6 +55,7 @@ def test_a_secret_is_removed_and_listed(data: object) -> None:
 
 def test_what_only_speaks_of_secrets_stays() -> None:
     data = {"passwordFrom": {"file": "/x"}, "key": "run/a", "bypass": "wrong password? passed: 3"}
+    data |= {"PASSWORD_FILE": "/x", "script": "TOKEN_PATH=/x /etc/hooks/start"}
     assert Redactor().clean(data, "") == data
 
 

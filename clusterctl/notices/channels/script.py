@@ -9,6 +9,7 @@ from typing import BinaryIO
 
 from clusterctl.notices.channels import SendError
 from clusterctl.notices.notice import Notice
+from clusterctl.report.redact import Redactor
 from specs.program import DEFAULT_PATH
 from specs.script import Script
 
@@ -23,7 +24,7 @@ class _Output(asyncio.SubprocessProtocol):
         self.ended, self.closed = asyncio.Event(), asyncio.Event()
 
     def pipe_data_received(self, _fd: int, data: bytes) -> None:
-        self.tail, self.size = (self.tail + data)[-200:], self.size + len(data)
+        self.tail, self.size = (self.tail + data)[-4096:], self.size + len(data)
         if self.size > FLOOD_BYTES:
             self.ended.set()
 
@@ -63,7 +64,7 @@ async def send(channel: Script, notice: Notice) -> str:
     if output.size > FLOOD_BYTES:
         raise SendError("the script wrote more than 1 MiB")
     if (code := process.get_returncode()) != 0:
-        said = output.tail.decode(errors="replace").strip()
+        said = Redactor().clean(output.tail.decode(errors="replace").strip(), "")[-200:]
         raise SendError(f"the script ended with {code}: {said or 'no output'}")
     return "the script ended with 0"
 

@@ -1,7 +1,8 @@
 """Says whether load balancers should send a group's clients to this server.
 
 Invariant: two servers never say yes at the same time. Yes needs the permit, which ends before
-another server gets one, or a group that only a release or a fence can take from this server.
+another server gets one, or a group that only a release or a fence can take from this server. A
+false proof breaks this for as long as the group itself runs twice.
 """
 
 from reconciler.decide.local.rights import may_activate
