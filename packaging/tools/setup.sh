@@ -88,6 +88,11 @@ missing_packages() {
   done
   [ -e /usr/share/doc/rsyslog-gnutls ] || printf 'rsyslog-gnutls '
   [ -d /usr/lib/ocf/resource.d/heartbeat ] || printf 'resource-agents '
+  # What the monitors are tried against.
+  for package in vsftpd dovecot-imapd dovecot-pop3d postfix slapd bind9 clamav-daemon freeradius \
+    nfs-ganesha libsqliteodbc odbc-postgresql tdsodbc; do
+    dpkg -s $package >/dev/null 2>&1 || printf '%s ' $package
+  done
   [ -d /usr/share/tomcat10 ] || printf 'tomcat10-common '
   have ganesha.nfsd || printf 'nfs-ganesha nfs-ganesha-vfs '
   for pair in libvirtd:libvirt-daemon-system virsh:libvirt-clients qemu-system-x86_64:qemu-system-x86 \
@@ -173,13 +178,24 @@ packages=$(missing_packages)
 [ -z "$packages" ] || install_packages $packages
 unpack_etcd
 case $wish in test | long) unpack_other_etcds ;; esac
-case $wish in long | data) install_postgres ;; esac
+case $wish in long | data | bench) install_postgres ;; esac
 if [ ! -x "$venv/bin/python" ] || [ "$(cat "$stamp" 2>/dev/null)" != "$(fingerprint)" ]; then
   make_venv
   say "installing Python packages"
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
     -e "$root[dev]" || die "pip could not install the packages named in pyproject.toml"
   fingerprint >"$stamp"
+fi
+if [ "$wish" = long ] && ! "$venv/bin/python" -c 'import pg8000, pymysql, oracledb, pyodbc' 2>/dev/null; then
+  say "installing the drivers of the database monitors"
+  drivers=postgresql,mysql,oracle,odbc
+  [ "$(uname -m)" != x86_64 ] || drivers=$drivers,db2
+  "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
+    -e "$root[$drivers]" || die "pip could not install the extras named in pyproject.toml"
+fi
+if [ "$wish" = bench ] && ! "$venv/bin/python" -c 'import pg8000' 2>/dev/null; then
+  "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
+    -e "$root[postgresql]" || die "pip could not install the driver of PostgreSQL"
 fi
 # Servers of a lab cannot write bytecode: each of their processes would compile what has changed.
 "$venv/bin/python" -m compileall -q "$root/specs" "$root/reconciler" "$root/clusterctl" || true
