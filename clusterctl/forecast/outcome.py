@@ -6,7 +6,15 @@ from enum import StrEnum
 from typing import Any
 
 from clusterctl.forecast.model import Model
-from clusterctl.forecast.scenario import FENCE, START, STOP, Faults, Subject
+from clusterctl.forecast.scenario import (
+    FENCE,
+    START,
+    STOP,
+    Faults,
+    Subject,
+    addresses_of,
+    network_of,
+)
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, table
 from clusterctl.views.timeline import Step
@@ -212,5 +220,11 @@ def _notes(model: Model, faults: Faults) -> Iterator[str]:
             yield f"never measured, so counted as no time: {verb} {', '.join(names)}"
     if faults.cuts and model.specs.monitors:
         yield "monitors are not simulated; one that notices the cut may move a group"
+    if faults.cuts:
+        addresses = (
+            a for group in sorted(model.serving()) for a in addresses_of(model.specs, group)
+        )
+        if routed := [one for one in addresses if not network_of(model.specs, one)]:
+            yield f"routes are not simulated; clients may lose {', '.join(routed)}"
     if model.wiring.off - faults.killed:
         yield f"also off at the end: {', '.join(sorted(model.wiring.off - faults.killed))}"

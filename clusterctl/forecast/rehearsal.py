@@ -199,6 +199,7 @@ def _lab(servers: int, profile: str) -> Iterator[plan.Plan]:
     # The commands that install the lab must not inherit the way to the real cluster.
     for name in ("CLUSTERCTL_ENDPOINTS", "CLUSTERCTL_CLUSTER", "CLUSTERCTL_CONTEXT"):
         os.environ.pop(name, None)
+    handlers = {number: signal.getsignal(number) for number in _ENDINGS}
     for number in _ENDINGS[1:]:
         signal.signal(number, lambda *_: signal.raise_signal(signal.SIGINT))
     signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -214,3 +215,5 @@ def _lab(servers: int, profile: str) -> Iterator[plan.Plan]:
         if lab is not None:
             down.take_down(lab, up.INDEX_DIRECTORY, keep_files=False)
         shutil.rmtree(directory, ignore_errors=True)
+        for number, handler in handlers.items():
+            signal.signal(number, handler)

@@ -8,8 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.diagnostics.site import PING, site
+from tests.clusterctl.conftest import KEYS, FakeCluster, cluster
+from tests.diagnostics.site import PING, site, spec
+from tests.diagnostics.test_simulate import bring_online
 from tests.integration.lab_under_test import clusterctl, needs_lab, traces
+
+__all__ = ["cluster"]
 
 pytestmark = [*needs_lab, pytest.mark.long]
 
@@ -56,3 +60,13 @@ def test_a_rehearsal_that_is_ended_leaves_nothing(tmp_path_factory: pytest.TempP
         process.terminate()
         assert (process.stderr.read(), process.wait()) == ("interrupted\n", 130)
     assert (traces(lab), lab.exists()) == ([], False)
+
+
+@pytest.mark.filterwarnings("ignore:subprocess .* is still running")  # the lab's first process
+def test_groups_of_a_live_cluster_begin_where_they_really_run(cluster: FakeCluster) -> None:
+    bring_online(cluster)
+    before = cluster.records(KEYS.root)
+    prefers_others = cluster.file("web.yaml", spec("Group", "web", "{servers: [n3, n2, n1]}"))
+    result = cluster.run("rehearse", "--kill", "n1", "-f", prefers_others)
+    assert "moves n1 n3 about" in " ".join(result.out.split()), result
+    assert cluster.records(KEYS.root) == before

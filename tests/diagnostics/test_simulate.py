@@ -78,11 +78,15 @@ def test_a_hybrid_disk_fails_over_within_its_site_and_to_the_other(cluster: Fake
         assert simulate(cluster, site(more=more), f"--kill {dead}")["groups"][0]["after"] == [heir]
 
 
-def test_the_live_state_and_its_history_count_and_stay_as_they_are(cluster: FakeCluster) -> None:
+def bring_online(cluster: FakeCluster) -> None:
     async def members(_: MemoryStore) -> list[MemberHealth]:
         return [MemberHealth(name, "", True, False, 0.0) for name in ("n1", "n2", "n3")]
 
     cluster.online().monkeypatch.setattr(MemoryStore, "members", members)
+
+
+def test_the_live_state_and_its_history_count_and_stay_as_they_are(cluster: FakeCluster) -> None:
+    bring_online(cluster)
     assert "at least 0.3 s" in cluster.run("simulate", "--kill", "n1").out
     took = [("fence_confirmed", 4000), *(("group_online", ms) for ms in (2000, 3000, 60000))]
     for name, ms in took:
