@@ -74,7 +74,7 @@ missing_packages() {
   fi
   case $wish in long | data | bench) have mkfs.ext4 || printf 'e2fsprogs ' ;; esac
   case $wish in test | long) ;; *) return 0 ;; esac
-  for pair in systemd-nspawn:systemd-container dbus-daemon:dbus; do
+  for pair in systemd-nspawn:systemd-container dbus-daemon:dbus git:git; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
   [ "$wish" = long ] || return 0
