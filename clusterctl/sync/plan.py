@@ -5,6 +5,7 @@ from dataclasses import dataclass, replace
 
 from clusterctl.changes import Proposal, change_lines, propose
 from clusterctl.objects import Ref
+from clusterctl.planning.plan import Plan as ApplyPlan
 from clusterctl.sync.origin import Reading, script_path
 from reconciler.decide.records.sync import Baseline, Difference, SyncControl, Syncer, SyncStatus
 from reconciler.spec_revisions import StoredSet, digest_of
@@ -97,6 +98,19 @@ def make_plan(now: Situation, policy: Policy, types: TypeCatalogue) -> Plan:
         doubts if proposal.changes else (),
         digest_of(repr((now.reading.digest, replaced)).encode()),
     )
+
+
+def with_stops(plan: Plan, change: ApplyPlan, policy: Policy) -> Plan:
+    """Add what the change does to what runs now. To remove any of that always needs a yes, and one
+    that was given while it did not run does not count."""
+    if change.stops:
+        doubt = f"the files remove what runs, and a yes stops it first: {_names(change.stops)}"
+        question = digest_of(repr((plan.question, change.stops)).encode())
+        plan = replace(plan, doubts=(doubt, *plan.doubts), question=question)
+    if not (plan.doubts or policy.confirm_stops):
+        return plan
+    stops = (f"group/{one.group}: {one.text}" for one in change.effects if one.stops_on)
+    return replace(plan, doubts=(*plan.doubts, *stops))
 
 
 def _other_history(now: Situation) -> Iterator[str]:

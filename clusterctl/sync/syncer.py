@@ -11,26 +11,25 @@ import secrets
 import socket
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import replace
 from typing import Any
 
-from clusterctl.apply_effects import forecast
-from clusterctl.changes import Proposal, guard_removals, on_newest
+from clusterctl.changes import Proposal, on_newest
 from clusterctl.cluster_state import close, read_run, read_stored_specs
 from clusterctl.connection import Connection
 from clusterctl.failure import Failure, explained
-from clusterctl.notifier_rules import refuse_beside_older_agents
 from clusterctl.objects import Ref
 from clusterctl.operations import who
-from clusterctl.planning.plan import check_on_servers
+from clusterctl.planning.apply import stop_first
+from clusterctl.planning.plan import Plan as ApplyPlan
+from clusterctl.planning.plan import Request, check_on_servers
 from clusterctl.sync.control import SyncRecords, commit, put, read_sync, synced_specs
 from clusterctl.sync.origin import Origin, Reading, Stalled
-from clusterctl.sync.plan import Plan, Policy, Situation, make_plan, may_lead
+from clusterctl.sync.plan import Plan, Policy, Situation, make_plan, may_lead, with_stops
 from clusterctl.views.sync import CONFIRM, STALLED, state_lines
 from reconciler.decide.records import EventRecord
 from reconciler.decide.records.sync import Baseline, Syncer, SyncState, SyncStatus
 from reconciler.decide.ulid import RANDOM_BYTES, ulid
-from reconciler.ports.store import Denied, LeaseLost, Put, StoreError, Transaction
+from reconciler.ports.store import Denied, LeaseLost, Put, StoreError, Transaction, Unchanged
 from reconciler.spec_revisions import HeadInfo, RepositoryError
 from specs.errors import SpecError
 from specs.load import TypeCatalogue
@@ -179,15 +178,18 @@ class SyncLoop:
             return await self._stall(seen, status, found)
         try:
             head, now = await self._situation(seen, status, found)
-            plan = await self._with_stops(await self._plan(now))
+            plan = await self._plan(now)
             status = status.model_copy(update={"differences": plan.differences})
             if seen.control.suspended(now.wall):
                 raise Stalled(SyncState.SUSPENDED)
+            change = None if plan.proposal.nothing else await self._as_apply(plan.proposal, head)
+            plan = with_stops(plan, change, self._policy) if change else plan
             if plan.doubts and not self._policy.yes and seen.control.confirmed != plan.question:
                 status = status.model_copy(update={"question": plan.question})
                 confirm = "repeat this command with --yes" if self._policy.once else CONFIRM
                 raise Stalled(SyncState.UNCONFIRMED, *plan.doubts, next_command=confirm)
-            await self._check(plan.proposal)
+            if change is not None:
+                await self._prepare(seen, change)
         except SpecError as error:
             why = Stalled(SyncState.INVALID, *map(str, error.problems), next_command=_MEND)
         except Failure as failure:
@@ -232,24 +234,28 @@ class SyncLoop:
             self._planned = (inputs, plan)
         return self._planned[1]
 
-    async def _with_stops(self, plan: Plan) -> Plan:
-        """Add what would be interrupted, where a person is to be asked."""
-        if not plan.proposal.changes or not (plan.doubts or self._policy.confirm_stops):
-            return plan
-        effects = forecast(plan.proposal, await read_run(self._connection), self._clock.wall())
-        stops = (f"group/{one.group}: {one.text}" for one in effects if one.stops_on)
-        return replace(plan, doubts=(*plan.doubts, *stops))
-
-    async def _check(self, proposal: Proposal) -> None:
-        """Raise what `apply` would raise, and log its warnings."""
-        if proposal.nothing:
-            return
+    async def _as_apply(self, proposal: Proposal, head: HeadInfo | None) -> ApplyPlan:
+        """Return the plan of an `apply --prune --stop`, or raise its refusal."""
+        request = Request(proposal.new, self._policy.source, prune=True, force=True, stop=True)
         records = await read_run(self._connection)
-        refuse_beside_older_agents(proposal.new, records)
-        guard_removals(proposal, records)
-        warnings = await check_on_servers(self._connection, proposal, records, self._types)
-        for warning in (*proposal.warnings, *warnings):
+        change = ApplyPlan(request, proposal, head, records, self._clock.wall())
+        if change.refusal is not None:
+            raise change.refusal
+        return change
+
+    async def _prepare(self, seen: SyncRecords, change: ApplyPlan) -> None:
+        """Make the last checks of `apply`, and stop what must not outlive its spec."""
+        connection = self._connection
+        warnings = await check_on_servers(connection, change.proposal, change.records, self._types)
+        for warning in (*change.warnings, *warnings):
             self._say(str(warning))
+        if change.stops:
+            await commit(connection, Transaction(self._still_elected(seen), ()))
+            await stop_first(connection, change)
+
+    def _still_elected(self, seen: SyncRecords) -> tuple[Unchanged, ...]:
+        keys = self._keys
+        return seen.unchanged(keys.sync_status, keys.sync_control, keys.syncer(self._id))
 
     async def _stall(self, seen: SyncRecords, status: SyncStatus, why: Stalled) -> SyncStatus:
         problems = [_storable(text) for text in why.problems[:MOST_PROBLEMS]]
@@ -260,7 +266,10 @@ class SyncLoop:
             state, next_command = SyncState.SUSPENDED, "clusterctl sync resume"
         update = {"state": state, "problems": tuple(problems), "next_command": next_command}
         status, old = status.model_copy(update=update), seen.records.sync_status
-        if write := self._write(seen, status):
+        # A yes is good for one try. Otherwise a stop that failed would be asked for without end.
+        spent = state is SyncState.REFUSED and seen.control.confirmed
+        used_up = [put(self._keys.sync_control, seen.control, confirmed="")] if spent else []
+        if write := self._write(seen, status, *used_up):
             await commit(self._connection, write)
         if state in STALLED and (old is None or old.problems != status.problems):
             await self._emit("sync_stalled", origin=status.origin, state=state, reason=problems[0])
@@ -325,9 +334,8 @@ class SyncLoop:
             return None
         lasts = old and (old.state, old.baseline) == (status.state, status.baseline)
         since = old.since_wall if old and lasts else self._clock.wall()
-        compares = seen.unchanged(keys.sync_status, keys.sync_control, keys.syncer(self._id))
         writes = (put(keys.sync_status, status, since_wall=since), *more)
-        return Transaction(compares, writes, keys.sync_status)
+        return Transaction(self._still_elected(seen), writes, keys.sync_status)
 
     async def _emit(self, name: str, **fields: Any) -> None:
         wall = self._clock.wall()

@@ -70,6 +70,7 @@ def test_followed_lines_wait_for_earlier_ones_and_come_once() -> None:
     assert ([line.text for line in rest.lines], list(rest.notes)) == (["three", "four"], ["n1"])
 
 
+@pytest.mark.long
 def test_top_shows_no_numbers_for_a_server_that_is_away(served: FakeCluster) -> None:
     shown = json.loads(served.run("top", "-o", "json").out)
     assert [bool(server["memory"]) for server in shown["servers"]] == [True, True, False]

@@ -37,13 +37,17 @@ def test_only_the_inventory_is_removed_and_much_of_it_only_with_a_yes(site: Site
     assert (site.sync("--yes").code, site.last.objects) == (2, 9)
 
 
-def test_what_runs_is_not_removed_even_with_a_yes(site: Site) -> None:
+def test_what_runs_is_removed_only_with_a_yes_and_once_it_has_stopped(site: Site) -> None:
     site.cluster.online()
     assert site.sync().code == 0
     site.save("cluster.yaml", "---\n".join(SPECS.split("---\n")[:4]))
-    refused = site.sync("--yes")
-    assert (refused.code, site.last.objects) == (5, 9)
-    assert "clusterctl stop group/web" in refused.out
+    assert "a yes stops it first: group/web" in site.sync("--max-removal", "100").out
+    assert site.cluster.operations() == []
+    site.cluster.answers["stop"] = (True, "but it has started again")
+    assert (site.sync("--yes").code, site.last.objects) == (5, 9)
+    end = site.cluster._end
+    site.cluster._end = lambda *its: (site.cluster.remove(KEYS.group("web")), end(*its))
+    assert (site.sync("--yes").code, site.last.objects) == (0, 6)
 
 
 def test_a_restart_can_be_made_to_wait_for_a_yes(site: Site) -> None:

@@ -27,6 +27,7 @@ def test_a_revision_has_commit_author_and_a_dirty_mark(site: Site) -> None:
     assert (site.last.commit, site.last.dirty) == (first, True)
 
 
+@pytest.mark.long
 def test_nothing_is_read_in_the_middle_of_a_rebase_or_under_a_lock(site: Site) -> None:
     for seconds in (1, 2, 3):
         site.save("shop.yaml", group("shop", seconds))

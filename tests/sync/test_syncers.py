@@ -14,7 +14,7 @@ from clusterctl.views.sync import sync_warnings
 from reconciler.adapters.memory.faults import FINE, Fate, NoFaults
 from reconciler.decide.records.sync import Exemption, SyncControl, SyncState
 from reconciler.ports.store import Denied
-from tests.clusterctl.conftest import KEYS, WALL
+from tests.clusterctl.conftest import KEYS, SPECS, WALL
 from tests.sync.conftest import Site, group
 
 
@@ -66,11 +66,11 @@ async def test_a_syncer_that_was_replaced_while_it_planned_applies_nothing(site:
     first, second = site.syncer(), site.syncer(copy)
     await first.step()
 
-    async def replaced(_proposal: object) -> None:
+    async def replaced(*_: object) -> None:
         await first.resign()
         await second.step()
 
-    site.cluster.monkeypatch.setattr(first, "_check", replaced)
+    site.cluster.monkeypatch.setattr(first, "_prepare", replaced)
     site.save("more.yaml", group("more"))
     assert (await first.step(), site.last.revision) == (None, 1)
 
@@ -103,6 +103,20 @@ async def test_a_yes_counts_for_the_change_that_was_shown_and_once(site: Site) -
     await syncer.step()
     (site.folder / "shop.yaml").unlink()
     assert await state_after_step(syncer) is SyncState.UNCONFIRMED
+
+
+async def test_a_stop_that_fails_uses_up_its_yes(site: Site) -> None:
+    await asyncio.to_thread(site.cluster.online)
+    syncer = site.syncer()
+    await syncer.step()
+    site.save("cluster.yaml", "---\n".join(SPECS.split("---\n")[:4]))
+    asked = await syncer.step()
+    site.cluster.answers["stop"] = (False, "stuck")
+    site.cluster.open_store(None, site.connection().clock)
+    await change_control(site.connection(), lambda _: {"confirmed": asked.question})
+    states = [await state_after_step(syncer) for _ in range(2)]
+    assert states == [SyncState.REFUSED, SyncState.UNCONFIRMED]
+    assert (len(site.cluster.operations()), site.last.objects) == (1, 9)
 
 
 @pytest.mark.long
