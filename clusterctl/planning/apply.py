@@ -35,6 +35,19 @@ async def apply_plan(
         raise plan.refusal
     if not plan.stops:
         return await _store(connection, plan, author, message)
+    asked = await stop_first(connection, plan, stop_timeout_s)
+    try:
+        return await _store(connection, plan, author, message)
+    except (RepositoryError, StoreError, asyncio.CancelledError) as error:
+        unsure = isinstance(error, Indeterminate | asyncio.CancelledError)
+        state = "the specs may be unchanged" if unsure else "the specs are unchanged"
+        raise _left_stopped(error, asked, state) from None
+
+
+async def stop_first(
+    connection: Connection, plan: Plan, stop_timeout_s: float = DEFAULT_WAIT_S
+) -> list[str]:
+    """Stop what the plan removes or moves, and return its names."""
     head = await connection.repository.head()
     if head is None or head.revision != plan.revision:
         raise Conflict("somebody applied since the plan was made")
@@ -44,12 +57,7 @@ async def apply_plan(
         guard_removals(plan.proposal, await read_run(connection))
     except (Failure, StoreError, asyncio.CancelledError) as error:
         raise _left_stopped(error, asked, "the specs are unchanged") from None
-    try:
-        return await _store(connection, plan, author, message)
-    except (RepositoryError, StoreError, asyncio.CancelledError) as error:
-        unsure = isinstance(error, Indeterminate | asyncio.CancelledError)
-        state = "the specs may be unchanged" if unsure else "the specs are unchanged"
-        raise _left_stopped(error, asked, state) from None
+    return asked
 
 
 async def _stop(connection: Connection, plan: Plan, asked: list[str], timeout_s: float) -> None:
