@@ -2,7 +2,8 @@
 
 A group is settled if it runs on a healthy server, no other group or server can make it move, and
 its last plan was empty. It is planned again when one of its inputs changes, and after `TRUST_S` in
-any case. Leaving a group out can only delay a write: it never grants anything.
+any case. Leaving a group out can only delay a write: it never grants anything. A rule that
+moves a healthy group for a new reason adds its input here.
 """
 
 from reconciler.decide.memo import memoized
@@ -10,6 +11,7 @@ from reconciler.decide.operations.recovery_lock import group_of
 from reconciler.decide.operations.steps import open_operations
 from reconciler.decide.ownership.case import GroupCase, GroupPlan, stuck_epochs
 from reconciler.decide.ownership.placement import availability
+from reconciler.decide.servers.health import illness_of
 from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.snapshot import Snapshot, Specs
 
@@ -48,6 +50,8 @@ class Settled:
         snapshot, name, owner = case.snapshot, case.name, case.owner
         if owner is None or plan != _NOTHING or availability(snapshot, owner) is not None:
             return
+        if illness_of(snapshot, owner) is not None:
+            return  # it leaves as soon as another server is well
         is_held_back = name in _asked_for(snapshot) or pause_of_group(snapshot, name) is not None
         if not is_held_back and _stands_alone(case):
             self._servers[owner] = _of_server(snapshot, owner)
@@ -73,7 +77,7 @@ def _asked_for(snapshot: Snapshot) -> set[str]:
 
 def _of_server(snapshot: Snapshot, server: str) -> object:
     session, fence = snapshot.sessions.get(server), snapshot.fences.get(server)
-    return availability(snapshot, server), session, fence
+    return availability(snapshot, server), illness_of(snapshot, server), session, fence
 
 
 def _of_group(snapshot: Snapshot, group: str, owner: str) -> object:

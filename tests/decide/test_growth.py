@@ -61,3 +61,11 @@ def test_grants_that_depend_on_many_records_still_fit_into_a_transaction() -> No
     writes = scene.decide().writes
     compared = {w.key for w in writes} | {key for w in writes for key, _ in w.depends}
     assert 100 < len(compared) <= MAX_OPERATIONS - 4  # the loop adds the coordinator's guards
+
+
+def test_no_group_of_an_unhealthy_server_is_settled(monkeypatch: pytest.MonkeyPatch) -> None:
+    snapshot, settled = large(4, 12).snapshot(), Settled()
+    decide(snapshot, settled)
+    ill = {"n2": "monitor heat"}
+    monkeypatch.setattr("reconciler.decide.settled.illness_of", lambda _, name: ill.get(name))
+    assert [len(list(decide_in_steps(snapshot, settled))) for _ in range(2)] == [3, 3]
