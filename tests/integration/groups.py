@@ -50,7 +50,7 @@ def owners() -> dict[str, str]:
     """Return the server of each group that runs with all of its resources."""
     found = {group["metadata"]["name"]: group["status"] for group in _listed("get", "group")}
     given_up = [s["reasons"] for s in found.values() if s["phase"] == "failed" and not s["owner"]]
-    assert not given_up
+    assert not given_up, given_up
     return {
         name: status["owner"]
         for name, status in found.items()

@@ -62,12 +62,13 @@ NAMED = {
     "monitor_ip": ADDRESS,
 }
 TGTD = {"command": ["tgtd", "-f"], "startedWhen": {"port": 3260}, "stopSignal": "SIGKILL"}
+TARGET = {"implementation": "tgt", "iqn": IQN, "tid": 1}
 UNIT = {"implementation": "tgt", "target_iqn": IQN, "lun": 1, "path": f"{DATA}/lun"}
 SERVERS = (
     ocf("served", "tomcat", TOMCAT, startTimeout="2m"),
     ocf("served", "named", NAMED),
     document("Resource", "tgtd", group="served", type="application", **TGTD, dependsOn=["disk"]),
-    ocf("served", "iSCSITarget", {"implementation": "tgt", "iqn": IQN}, dependsOn=["tgtd"]),
+    ocf("served", "iSCSITarget", TARGET, dependsOn=["tgtd"]),
     ocf("served", "iSCSILogicalUnit", UNIT, dependsOn=["iscsitarget"]),
 )
 
