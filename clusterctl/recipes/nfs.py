@@ -132,14 +132,11 @@ def _server(basics: Basics, run: str) -> Piece:
 
 
 def _monitor(basics: Basics) -> Piece:
-    where = f"{basics.host}.{_PORT >> 8}.{_PORT & 255}"
-    transport = "tcp6" if ":" in basics.host else "tcp"
     spec = {
-        "type": "custom",
+        "type": "nfs",
         "target": f"resource/{basics.named('server')}",
-        "command": ["rpcinfo", "-T", transport, "-a", where, "100003", "4"],
+        "addresses": [basics.host],
         "interval": "10s",
         "timeout": "5s",
     }
-    notes = {"command": "An empty request of NFS 4. The address ends with the bytes of the port."}
-    return Piece("Monitor", basics.named("answers"), spec, "Says that the server answers.", notes)
+    return Piece("Monitor", basics.named("answers"), spec, "Says that the server answers.")

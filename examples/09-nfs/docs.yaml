@@ -107,9 +107,8 @@ apiVersion: clusterctl/v1
 kind: Monitor
 metadata: {name: docs-answers}
 spec:
-  type: custom
+  type: nfs
   target: resource/docs-server
-  # An empty request of NFS 4. The address ends with the bytes of the port.
-  command: [rpcinfo, -T, tcp, -a, 10.77.2.120.8.1, '100003', '4']
+  addresses: [10.77.2.120]
   interval: 10s
   timeout: 5s
