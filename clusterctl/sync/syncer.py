@@ -23,6 +23,7 @@ from clusterctl.fence_rules import check_fences
 from clusterctl.notifier_rules import refuse_beside_older_agents
 from clusterctl.objects import Ref
 from clusterctl.operations import who
+from clusterctl.planning.plan import refuse_newer_forms
 from clusterctl.sync.control import SyncRecords, commit, put, read_sync, synced_specs
 from clusterctl.sync.origin import Origin, Reading, Stalled
 from clusterctl.sync.plan import Plan, Policy, Situation, make_plan, may_lead
@@ -233,6 +234,7 @@ class SyncLoop:
             return
         records = await read_run(self._connection)
         refuse_beside_older_agents(proposal.new, records)
+        refuse_newer_forms(proposal, records)
         guard_removals(proposal, records)
         warnings = check_devices(proposal, records) + check_fences(proposal, records, self._types)
         warnings += await check_agents(self._connection, proposal, records)
