@@ -134,13 +134,12 @@ def propose(
     )
     new = old.merged(given, removed)
     if old.cluster and new.objects and not any(ref.kind == "Cluster" for ref in new.objects):
-        raise Failure(
-            f"pruning would remove the Cluster: it belongs to source {source!r}, and the files lack"
-            " it [E0204]",
-            ExitCode.USAGE,
-            "add the output of `clusterctl get cluster,servers -o yaml` to the files, or give them"
-            " a source of their own: --source NAME --force-conflicts",
+        message = (
+            f"there is no Cluster in the files, so pruning source {source!r} would remove it; add "
+            "the output of: clusterctl get cluster,servers -o yaml"
         )
+        file = next((item.source for item in given.objects.values()), source)
+        raise SpecErrors(SpecProblem(file, 0, 0, "", message, "E0204"))
     return _checked(stored, old, new, texts, removed, refused=check_written(new, texts))
 
 

@@ -99,8 +99,7 @@ def _message(detail: ErrorDetails, model: type[BaseModel], path: Path) -> tuple[
         return "required, but missing", "E0103"
     if kind in _EXPECTED:
         found = described(detail["input"])
-        quotes = kind == "string_type" and isinstance(detail["input"], bool | int | float)
-        hint = ": put it in quotes" * quotes
+        hint = _how_to_write(kind, detail["input"])
         return f"expected {_EXPECTED[kind]}, found {found}{hint}", "E0104"
     if kind in ("literal_error", "enum"):
         return _not_one_of(detail, str(context.get("expected", ""))), "E0105"
@@ -116,6 +115,16 @@ def _message(detail: ErrorDetails, model: type[BaseModel], path: Path) -> tuple[
     if kind == "union_tag_invalid":
         return f"type is not one of: {context.get('expected_tags', '')}", "E0106"
     return detail["msg"][:1].lower() + detail["msg"][1:], "E0105"
+
+
+def _how_to_write(kind: str, value: Any) -> str:
+    if kind == "string_type" and isinstance(value, bool | int | float):
+        return ": put it in quotes"
+    if kind == "int_type" and isinstance(value, float):
+        return " with a decimal point"
+    if kind == "int_type" and isinstance(value, str) and value.isascii() and value.isdecimal():
+        return ": leave out the quotes"
+    return ""
 
 
 def _unknown_key(key: str, models: list[type[BaseModel]]) -> str:

@@ -4,6 +4,7 @@ Missing Servers are made up twice, as a small and as a larger cluster. Only what
 reported, so no rule has to know that something is missing.
 """
 
+import ipaddress
 from collections.abc import Iterator, Sequence
 
 from specs.check import check
@@ -25,8 +26,24 @@ _MADE_UP = "(made up)"
 def check_partial(specs: SpecSet) -> list[SpecProblem]:
     """Return the problems that the set has in any cluster."""
     found = check(specs) if specs.servers else _with_any_servers(specs)
-    has_cluster = any(ref.kind == "Cluster" for ref in specs.objects)
-    return [problem for problem in found if has_cluster or problem.code != "E0204"]
+    if any(ref.kind == "Cluster" for ref in specs.objects):
+        return found
+    return [*(problem for problem in found if problem.code != "E0204"), *_reserved(specs)]
+
+
+def _reserved(specs: SpecSet) -> Iterator[SpecProblem]:
+    """Yield addresses that no machine can have. Their own prefix stands in for the network."""
+    for name, resource in specs.resources.items():
+        written = str(getattr(resource.spec, "address", ""))
+        if written.partition("/")[0] not in resource.spec.addresses():
+            continue
+        address = ipaddress.ip_interface(written)
+        network = address.network
+        ends = {network.network_address: "network", network.broadcast_address: "broadcast"}
+        if network.version == 4 and network.prefixlen <= 30 and address.ip in ends:
+            message = f"{address.ip} is the {ends[address.ip]} address of {network}"
+            item = specs.objects[ObjectRef("Resource", name)]
+            yield item.problem(("spec", "address"), message, "E0304")
 
 
 def unchecked(specs: SpecSet) -> Iterator[str]:

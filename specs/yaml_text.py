@@ -43,6 +43,7 @@ _INDICATOR = re.compile(r":$|(?:^|\s)[-?]$")
 """Indicators that a value follows."""
 
 _LOOK_ALIKE = re.compile(r"[ a-zA-Z0-9_.-]*:?([\xa0\u2002-\u200b\u2013\u2014\u202f\u3000\uff1a])")
+_FOREIGN = re.compile(r"^ *(//|```)", re.MULTILINE)
 _VERSION = re.compile(r"^%YAML[ \t]+1\.2[ \t]*\r?\n")
 _MARKER = re.compile(r"^(---|\.\.\.)(?=[ \t\r\n]|$)")
 _UNPRINTABLE = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f-\x84\x86-\x9f\ud800-\udfff\ufffe\uffff]")
@@ -250,6 +251,9 @@ def _feed(builder: "_Builder", text: str) -> None:
             builder.tab = error.problem_mark.index
             message = "a tab: indent with spaces, and put a text that holds tabs in quotes"
         line, column = (mark.line, mark.column) if mark else (0, 0)
+        if found := _FOREIGN.search("\n".join(text.split("\n")[: line + 1])):
+            number = builder.line_offset + text.count("\n", 0, found.start()) + 1
+            message += f"; line {number} begins with {found[1]}, but only # begins a comment"
         line, column, message = _look_alike(text, line) or (line, column, f"not YAML: {message}")
         builder.fault(line, column, (), message, "E0004")
         builder.root = None

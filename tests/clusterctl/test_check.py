@@ -52,3 +52,8 @@ def test_convert_changes_the_form_and_keeps_the_comments(cluster: FakeCluster) -
     as_json = cluster.run("convert", str(path), "-o", "json").out
     back = cluster.run("convert", "-", stdin=as_json.encode()).out
     assert (back.count("---\n"), "  failover:\n    maxFailures: 2\n" in back) == (2, True)
+
+
+def test_a_broadcast_address_is_known_by_its_prefix(cluster: FakeCluster) -> None:
+    result = cluster.run("check", cluster.file("web.yaml", WEB.replace("2.100/", "2.255/")))
+    assert (result.code, "broadcast address of 10.77.2.0/24" in result.err) == (2, True)

@@ -69,6 +69,14 @@ def test_an_edit_is_applied_or_kept(cluster: FakeCluster) -> None:
     assert (result.code, f"{kept}:5:" in result.err, "n9" in kept.read_text()) == (2, True, True)
 
 
+def test_a_mistake_leads_back_into_the_editor(cluster: FakeCluster) -> None:
+    cluster.applied().monkeypatch.setattr("clusterctl.commands.edit.on_terminal", lambda: True)
+    cluster.monkeypatch.setenv("VISUAL", "sed -i -e s/n9/n3/ -e s/n2/n9/")
+    result = cluster.run("edit", "web", stdin=b"\n")
+    assert (result.code, "no Server 'n9'" in result.err) == (0, True)
+    assert (text_of(cluster), drafts(cluster)) == (GROUP.replace("n2", "n3"), [])
+
+
 def test_the_second_of_two_people_sees_both_versions(cluster: FakeCluster) -> None:
     edit = Draft.open
 

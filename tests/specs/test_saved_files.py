@@ -163,6 +163,9 @@ def test_json_that_is_cut_off_is_not_a_shorter_list() -> None:
         ("apiVersion: ", "apiVersion:\xa0", 1, "U+00A0 NO-BREAK SPACE"),
         ("  name", "\xa0\xa0name", 4, "U+00A0 NO-BREAK SPACE"),
         ("n3]\n", "n3]\n" + OTHER, 7, "--- missing"),
+        ("apiVersion", "// shop\napiVersion", 2, "line 1 begins with //"),
+        ("n3]", "n3]\n  activationRetries: 2.0", 7, "with a decimal point"),
+        ("n3]", "n3]\n  activationRetries: '2'", 7, "leave out the quotes"),
     ],
 )
 def test_what_cannot_be_seen_is_named(old: str, new: str, line: int, words: str) -> None:
