@@ -77,6 +77,11 @@ COMMANDS: dict[str, dict[str, str]] = {
         "update": "Update the servers one at a time.",
         "server": "Reboot a server or shut it down, in a safe order.",
     },
+    "Look ahead": {
+        "simulate": "Tell what faults would do (exit 1 if a group stays down).",
+        "rehearse": "Try faults in a lab that is made of your specs.",
+        "replay": "Make a past decision again, from its inputs.",
+    },
     "Servers": {
         "cluster": "Create a cluster, join servers to it, or shut it down.",
         "cert": "Show and renew the certificates of servers.",

@@ -36,7 +36,7 @@ def after_pause(
         *(
             f"group/{one.group}: {one.text}, because specs have changed"
             for one in changes
-            if one.group in groups and runs(resumed, one.group)
+            if one.group in groups and one.resources
         ),
         *_of_monitors(paused, resumed),
     ]
@@ -109,7 +109,9 @@ def _on_its_owner(snapshot: Snapshot, owned: Ownership, earlier: Specs) -> Itera
         states = {resource.name: resource.state for resource in status.resources}
         for name in wanted(snapshot.specs.resources_of(owned.group), owned.stopped_resources):
             state = states.get(name, "inactive")
-            if state != "active" and name in earlier.resources:
+            if state == "unknown":
+                yield f"{name} cannot be seen now; it is started on {owned.owner} unless it runs"
+            elif state != "active" and name in earlier.resources:
                 yield f"{name} is {state}, so it is started on {owned.owner}"
 
 
