@@ -22,7 +22,7 @@ from clusterctl.failure import Failure, explained
 from clusterctl.notifier_rules import refuse_beside_older_agents
 from clusterctl.objects import Ref
 from clusterctl.operations import who
-from clusterctl.planning.plan import check_on_servers
+from clusterctl.planning.plan import check_on_servers, refuse_newer_forms
 from clusterctl.sync.control import SyncRecords, commit, put, read_sync, synced_specs
 from clusterctl.sync.origin import Origin, Reading, Stalled
 from clusterctl.sync.plan import Plan, Policy, Situation, make_plan, may_lead
@@ -246,6 +246,7 @@ class SyncLoop:
             return
         records = await read_run(self._connection)
         refuse_beside_older_agents(proposal.new, records)
+        refuse_newer_forms(proposal, records)
         guard_removals(proposal, records)
         warnings = await check_on_servers(self._connection, proposal, records, self._types)
         for warning in (*proposal.warnings, *warnings):
