@@ -103,6 +103,7 @@ CODES: dict[str, str] = {
     "E0207": "a monitor of another type of resource",
     "E0208": "relations between groups contradict each other",
     "E0209": "groups wait for each other, or follow each other, in a circle",
+    "E0290": "more objects of a kind than a cluster may have",
     "E0301": "an address is used twice",
     "E0302": "an address is outside the network it is declared in",
     "E0303": "a server has an address in a network that the Cluster does not have",
