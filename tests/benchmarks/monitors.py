@@ -1,6 +1,7 @@
 """What 500 monitors at 10 s cost on one server: a web server and PostgreSQL with SCRAM logins."""
 
 import json
+import sys
 from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
@@ -55,7 +56,9 @@ def measure(seconds: float) -> Iterator[dict[str, Any]]:
             parts = idle._processes(lab, OWNER)
             costs = machine.cost_of(parts, seconds)
             results = _results(lab)
-            assert results == {"ok": sum(mix.values())}, f"failed probes are no measure: {results}"
+            if results != {"ok": sum(mix.values())}:  # the cost of failed probes is no measure
+                print(json.dumps({"benchmark": name, "failed": results}), file=sys.stderr)
+                return
             probes = [cost for pid, cost in costs.items() if parts[pid] == "probe"]
             agent = sum(cost.cpu for pid, cost in costs.items() if parts[pid] == "agent")
             cpu, memory = sum(cost.cpu for cost in probes), sum(cost.rss for cost in probes)

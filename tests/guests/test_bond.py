@@ -7,7 +7,7 @@ from tests.guests.test_machine import python
 pytestmark = guest_test
 
 BOND = """
-modprobe bonding miimon=100
+modprobe bonding miimon=100 max_bonds=1
 modprobe veth
 for member in left right; do
   ip link add name $member type veth peer name $member-end
