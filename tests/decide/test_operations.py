@@ -264,6 +264,15 @@ def test_a_single_resource_is_stopped_and_started_within_its_group() -> None:
     assert granted(scene.decide()).stopped_resources == ()  # type: ignore[union-attr]
 
 
+def test_the_stop_of_a_removed_resource_ends_once_the_owner_has_the_same_specs() -> None:
+    scene = Scene().own("n1", stopped_resources=("gone", "ip")).resource("ip").status("n1", epoch=1)
+    report, revision = scene.group_status["n1", "web"], scene.snapshot().specs.revision
+    for ahead, left in ((-1, None), (1, None), (0, ("ip",))):
+        scene.group_status["n1", "web"] = report.model_copy(update={"revision": revision + ahead})
+        record = granted(scene.decide())
+        assert (record.stopped_resources if record else None) == left
+
+
 def test_a_resource_of_a_group_that_does_not_run_is_refused() -> None:
     scene = Scene().own(None, wanted=Wanted.OFFLINE).resource("ip")
     decision = scene.operation(STOP, "resource/ip").decide()

@@ -91,13 +91,12 @@ def test_an_address_that_was_taken_off_is_state_drift(site: LabUnderTest) -> Non
     eventually(lambda: in_process("drift")[0] == 0, "the address is back")
 
 
-def test_prune_stops_a_resource_and_a_rollback_says_how_to_start_it(tmp_path: Path) -> None:
+def test_prune_stops_a_resource_and_a_rollback_starts_it(tmp_path: Path) -> None:
     path = tmp_path / "less.yaml"
     path.write_text(installed() + run("get", "group/web", "resource/web-address", "-o", "yaml"))
     run("apply", str(path), "--prune", "--stop", "--wait")
-    (stays,) = json.loads(run("rollback", "--wait", "-o", "json"))["staysDown"]
-    run(*stays.partition("next: clusterctl")[2].split())
-    run("drift")
+    run("rollback", "--wait")
+    eventually(lambda: in_process("drift")[0] == 0, "the resource runs again")
 
 
 def test_a_renamed_group_stops_before_its_successor_starts(tmp_path: Path) -> None:

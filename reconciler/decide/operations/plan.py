@@ -325,6 +325,10 @@ def _resource_step(
 def stopped_resources(snapshot: Snapshot, group: str, record: Ownership) -> tuple[str, ...]:
     """Return the group's stopped resources after the open operations on single resources."""
     stopped = set(record.stopped_resources)
+    report = snapshot.group_status.get((record.owner or "", group))
+    if stopped and report is not None and report.revision == snapshot.specs.revision:
+        # A stop ends with its resource. An owner that still has the spec would start it again.
+        stopped &= snapshot.specs.resources_of(group).keys()
     for stored in open_operations(snapshot):
         operation = stored.record
         scope, _, name = operation.target.partition("/")
