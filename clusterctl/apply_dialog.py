@@ -18,7 +18,7 @@ from clusterctl.changes import changes_json, guard_half, on_newest, short
 from clusterctl.cluster_state import read_cluster_state
 from clusterctl.connection import CliContext, Connection, connected
 from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
+from clusterctl.failure import Failure, explained
 from clusterctl.global_options import SECONDS, output_option
 from clusterctl.objects import Ref, find_ref
 from clusterctl.operations import DEFAULT_WAIT_S, who
@@ -33,6 +33,7 @@ from clusterctl.spec_files import RevisionNumber
 from clusterctl.views.preview import Impact, ImpactKind
 from clusterctl.views.timeline import Step
 from reconciler.decide.records import EventRecord
+from reconciler.ports.store import StoreError
 from reconciler.repository import StoredObject
 
 Planner = Callable[[Connection], Awaitable[Plan]]
@@ -142,7 +143,16 @@ class ApplyDialog:
         async with connected(self._cli) as connection:
             plan = await on_newest(lambda: self._plan_and_apply(connection))
             if self.revision is not None:
-                await self._report(connection, plan, self.revision)
+                try:
+                    await self._report(connection, plan, self.revision)
+                except (OSError, StoreError) as error:
+                    cause = explained(error)
+                    if cause is None or self.revision == plan.revision:
+                        raise
+                    text = f"r{self.revision} is applied, but its report broke off: {cause.message}"
+                    counts = self._options.wait or isinstance(error, OSError)
+                    code = cause.code if counts else ExitCode.DONE
+                    raise Failure(text, code, "clusterctl status") from None
         return plan
 
     async def _plan_and_apply(self, connection: Connection) -> Plan:
@@ -202,6 +212,8 @@ class ApplyDialog:
         try:
             rollout = Rollout(plan, revision, self._position)
             return await rollout.follow(connection, show, self._options.wait_timeout)
+        except ExceptionGroup as errors:
+            raise errors.exceptions[0] from None  # both watches end for the same reason
         except asyncio.CancelledError:
             text = f"interrupted; r{revision} is applied, and the cluster goes on with it"
             raise Failure(text, ExitCode.INTERRUPTED, "clusterctl status") from None

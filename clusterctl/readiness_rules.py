@@ -6,6 +6,7 @@ what is missing a moment later.
 
 import asyncio
 import secrets
+from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -15,7 +16,7 @@ from clusterctl.connection import Connection
 from clusterctl.views.readiness import reports, unready
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Session
-from reconciler.decide.records.readiness import Inquiry, Lack, ServerReadiness
+from reconciler.decide.records.readiness import Inquiry, Lack, LackCode, ServerReadiness
 from reconciler.decide.ulid import RANDOM_BYTES, ulid
 from reconciler.ports.store import Put, StoreError, Transaction
 from specs.errors import SpecProblem
@@ -48,11 +49,11 @@ async def check_readiness(
         if f"Resource/{name}" in texts or f"Group/{resource.spec.group}" in texts
     ]
     answers, silent = await _ask(connection, changed, records) if changed else ({}, ())
-    problems = []
+    freed, problems = _freed_ports(proposal, records), []
     for resource in changed:
         name, group = resource.metadata.name, resource.spec.group
         known = {
-            server: _as_report(resource, records.sessions[server], said[name])
+            server: _as_report(resource, records.sessions[server], said[name], freed[server])
             for server, said in answers.items()
             if name in said and server in specs.eligible_servers(group)
         }
@@ -80,14 +81,27 @@ def _unanswered(
     return []
 
 
-def _as_report(resource: Resource, session: Session, lacks: Sequence[Lack]) -> ServerReadiness:
+def _freed_ports(proposal: Proposal, records: StoredRecords) -> defaultdict[str, set[Lack]]:
+    """Return by server the ports of running resources that must stop before this change."""
+    freed = defaultdict[str, set[Lack]](set)
+    for name in (ref.name for ref in proposal.leaving if ref.kind == "Resource"):
+        spec = proposal.old.resources[name].spec
+        owned, served = records.groups.get(spec.group), getattr(spec, "started_when", None)
+        if served and owned and owned.owner and name not in owned.stopped_resources:
+            freed[owned.owner].add(Lack(code=LackCode.PORT, name=f"{served.address}:{served.port}"))
+    return freed
+
+
+def _as_report(
+    resource: Resource, session: Session, lacks: Sequence[Lack], freed: set[Lack]
+) -> ServerReadiness:
     """Return the answer as if the resource were applied, without what `device_rules` warns of."""
     name, disks = resource.metadata.name, {use.name for use in resource.spec.uses()}
     return ServerReadiness(
         server=session.server,
         boot_id=session.boot_id,
         checked={name: resource.spec.group},
-        lacks={name: tuple(lack for lack in lacks if lack.name not in disks)},
+        lacks={name: tuple(one for one in lacks if one.name not in disks and one not in freed)},
     )
 
 

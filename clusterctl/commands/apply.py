@@ -11,7 +11,7 @@ from clusterctl.connection import CliContext
 from clusterctl.exit_codes import ExitCode
 from clusterctl.global_options import ClusterCommand
 from clusterctl.planning.plan import Request, make_plan
-from clusterctl.planning.saved import plan_again, read_plan
+from clusterctl.planning.saved import plan_again, read_plan, refuse_plans
 from clusterctl.spec_files import (
     force_option,
     path_options,
@@ -64,6 +64,7 @@ def command(
         )
     types = cli.types()
     if plan is None:
+        refuse_plans(paths)
         given = read_specs(paths, types, "apply")
         request = Request(given, source, prune, force, stop, options.if_revision)
         return ApplyDialog(cli, partial(make_plan, request=request, types=types), options).run()

@@ -83,7 +83,10 @@ def _rewrite(source: Source, text: str) -> None:
         click.echo(f"{source.name} unchanged")
         return
     before = path.stat()
-    replace_file(path, text, mode=stat.S_IMODE(before.st_mode), durable=True)
+    try:
+        replace_file(path, text, mode=stat.S_IMODE(before.st_mode), durable=True)
+    except OSError as error:
+        raise OSError(error.errno, error.strerror, source.name) from None
     if os.geteuid() == 0:
         os.chown(path, before.st_uid, before.st_gid)
     click.echo(f"{source.name} converted")

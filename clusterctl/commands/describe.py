@@ -10,7 +10,7 @@ from clusterctl.cluster_state import ClusterState, read_cluster_state
 from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.global_options import ClusterCommand, output_option
-from clusterctl.objects import Ref, parse_ref
+from clusterctl.objects import Ref, find_ref, parse_ref
 from clusterctl.operations import require
 from clusterctl.render.events import WHOLE_OUTPUT, concerns, event_line, read_events
 from clusterctl.render.rows import NEEDS, document
@@ -26,16 +26,17 @@ _LAST_EVENTS = 10
 @click.pass_obj
 def command(cli: CliContext, ref: str, output: str) -> ExitCode:
     """Show everything about KIND/NAME: spec, state with reasons, operations, last events."""
-    wanted = parse_ref(ref)
+    named = parse_ref(ref) if "/" in ref else None  # a wrong kind is named without a cluster
 
-    async def work() -> tuple[ClusterState, list[EventRecord]]:
+    async def work() -> tuple[Ref, ClusterState, list[EventRecord]]:
         async with connected(cli) as connection:
+            wanted = named or find_ref(ref, (await connection.repository.read()).objects)
             if wanted.kind != "Operation":
                 await require(connection, wanted)
             cluster = await read_cluster_state(connection, NEEDS[wanted.kind], cli.types())
-            return cluster, await read_events(connection)
+            return wanted, cluster, await read_events(connection)
 
-    cluster, events = asyncio.run(work())
+    wanted, cluster, events = asyncio.run(work())
     if not cluster.exists(wanted):
         raise click.UsageError(f"there is no {wanted.short}")
     shown = document(cluster, wanted)

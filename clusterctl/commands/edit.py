@@ -81,9 +81,14 @@ class Draft:
         scripts = {(directory / name).resolve(): text for name, text in item.files.items()}
         texts = {path: text for path, text in scripts.items() if path.is_relative_to(directory)}
         self._texts = {**texts, self.path: item.text}
-        for path, text in self._texts.items():
-            path.parent.mkdir(parents=True, exist_ok=True)
-            replace_file(path, text)
+        try:
+            for path, text in self._texts.items():
+                path.parent.mkdir(parents=True, exist_ok=True)
+                replace_file(path, text)
+        except OSError as error:
+            shutil.rmtree(directory, ignore_errors=True)
+            message = f"{directory.parent}: {error.strerror}"
+            raise Failure(message, ExitCode.FAILED, "set TMPDIR to another directory") from None
 
     def open(self, editor: list[str]) -> None:
         """Run the editor for as long as the person needs. Ctrl-C belongs to it meanwhile."""
@@ -92,6 +97,8 @@ class Draft:
             code = subprocess.run([*editor, self.path], check=False).returncode
         finally:
             signal.signal(signal.SIGINT, before)
+        if code == -signal.SIGINT:
+            raise Failure("interrupted; nothing was applied", ExitCode.INTERRUPTED)
         if code:
             raise Failure(f"{editor[0]} ended with {code}; nothing was applied", ExitCode.FAILED)
 

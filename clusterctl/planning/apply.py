@@ -34,7 +34,11 @@ async def apply_plan(
     if plan.refusal is not None:
         raise plan.refusal
     if not plan.stops:
-        return await _store(connection, plan, author, message)
+        try:
+            return await _store(connection, plan, author, message)
+        except asyncio.CancelledError:
+            text = "interrupted; the change may have been stored"
+            raise Failure(text, ExitCode.INTERRUPTED, "clusterctl history") from None
     asked = await stop_first(connection, plan, stop_timeout_s)
     try:
         return await _store(connection, plan, author, message)

@@ -13,6 +13,7 @@ from clusterctl.changes import (
     missing_in,
     propose,
     replacement,
+    short,
     stops_needed,
 )
 from clusterctl.cluster_state import read_run, read_stored_specs
@@ -24,7 +25,7 @@ from clusterctl.fence_rules import check_fences
 from clusterctl.notifier_rules import refuse_beside_older_agents
 from clusterctl.readiness_rules import check_readiness
 from clusterctl.render.table import clean
-from clusterctl.views.maintenance import older_agents
+from clusterctl.views.maintenance import older_agents, pause_for
 from clusterctl.views.preview import Impact
 from clusterctl.views.stored import StoredRecords
 from reconciler.repository import HeadInfo, StoredSet
@@ -96,6 +97,16 @@ class Plan:
             can_stop = self.stops and not self.request.stop
             hint = "\nwith --stop, what runs is stopped first" if can_stop else ""
             return Failure(refusal.message + hint, refusal.code, refusal.next_command)
+        return self._paused_stop()
+
+    def _paused_stop(self) -> Failure | None:
+        """Refuse all stops if a pause would refuse one: the others would be for nothing."""
+        resources = self.proposal.old.resources
+        for ref in self.stops:
+            group = ref.name if ref.kind == "Group" else resources[ref.name].spec.group
+            if pause := pause_for(self.records, f"group/{group}"):
+                text = f"refused: {short(ref)} would have to stop, but {pause.target} is paused"
+                return Failure(text, ExitCode.REFUSED, f"clusterctl resume {pause.target}")
         return None
 
     @property

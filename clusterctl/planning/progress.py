@@ -7,7 +7,7 @@ from contextlib import aclosing, suppress
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
-from clusterctl.cluster_state import close, follow
+from clusterctl.cluster_state import close, follow, tell_silence
 from clusterctl.connection import Connection
 from clusterctl.planning.outage import STARTED, STOPPED, measured_ms
 from clusterctl.planning.plan import Plan
@@ -75,7 +75,10 @@ class Rollout:
             )
             for watch in watches:
                 watch.cancel()
-        return self._outcomes()
+        outcomes = self._outcomes()
+        if any(one.result is Result.PENDING for one in outcomes):
+            await store_position(connection)  # raises if it is the store that is late
+        return outcomes
 
     async def _wait_while(self, is_open: Callable[[Outcome], bool], timeout_s: float) -> None:
         with suppress(TimeoutError):
@@ -85,9 +88,17 @@ class Rollout:
                     await self._changed.wait()
 
     async def _watch_records(self, connection: Connection) -> None:
-        async with aclosing(follow(connection)) as states:
+        is_told = False
+
+        def tell_once(reason: str) -> None:
+            nonlocal is_told
+            if not is_told:
+                tell_silence(reason)
+            is_told = True
+
+        async with aclosing(follow(connection, on_silence=tell_once)) as states:
             async for state in states:
-                self._records = state.records
+                self._records, is_told = state.records, False
                 self._changed.set()
 
     async def _watch_events(

@@ -4,6 +4,8 @@ The file has the objects and their scripts, so it is applied without the files t
 """
 
 import json
+import shlex
+from collections.abc import Iterable
 from pathlib import Path
 from typing import Literal
 
@@ -82,6 +84,18 @@ def read_plan(path: Path) -> SavedPlan:
     if saved.checksum != saved.digest():
         raise Failure(f"{path} was changed after it was saved", ExitCode.USAGE, again)
     return saved
+
+
+def refuse_plans(paths: Iterable[str]) -> None:
+    """Raise `Failure` (2) for a saved plan that is given in place of specs."""
+    for path in paths:
+        try:
+            is_plan = Path(path).is_file() and read_plan(Path(path))
+        except (Failure, OSError):
+            continue
+        if is_plan:
+            instead = f"clusterctl apply --plan {shlex.quote(path)}"
+            raise Failure(f"{path} is a saved plan, not a file of specs", ExitCode.USAGE, instead)
 
 
 async def plan_again(connection: Connection, saved: SavedPlan, types: TypeCatalogue) -> Plan:

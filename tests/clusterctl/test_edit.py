@@ -1,8 +1,10 @@
 """edit, set, earlier revisions, drift, and the ways to name objects."""
 
+import errno
 import json
 import shlex
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -171,3 +173,22 @@ def test_explain_lists_types_fits_the_terminal_and_ends_with_an_example(
     text, _, example = cluster.run("explain", "resource/fip").out.partition("Example:")
     assert max(map(len, text.splitlines())) <= 50
     assert "type: floating-ip" in example
+
+
+def test_describe_takes_a_bare_name(cluster: FakeCluster) -> None:
+    assert cluster.online().run("describe", "web").out.startswith("group/web ")
+    assert "did you mean 'web-server'" in cluster.run("describe", "web-sever").err
+
+
+def test_a_full_disk_is_named_and_leaves_nothing_behind(cluster: FakeCluster) -> None:
+    path = cluster.applied().file("a.yaml", GROUP.replace("kind: ", "kind:\t"))
+    before = set(cluster.directory.iterdir())
+    cluster.monkeypatch.setattr("os.fchmod", Mock(side_effect=OSError(errno.ENOSPC, "full")))
+    assert cluster.run("convert", path, "--in-place").err == f"{path}: full\n"
+    assert cluster.run("edit", "web").err.startswith(f"{cluster.directory}: full\n")
+    assert set(cluster.directory.iterdir()) == before
+
+
+def test_ctrl_c_in_the_editor_keeps_the_edit(cluster: FakeCluster) -> None:
+    cluster.applied().monkeypatch.setenv("VISUAL", "sh -c 'echo >> $0; kill -INT $$'")
+    assert (cluster.run("edit", "web").code, len(drafts(cluster))) == (130, 1)

@@ -1,8 +1,12 @@
 """Nothing stops by surprise: plans, saved plans, the question, and the progress."""
 
+import asyncio
+import errno
 import json
+import re
 from collections.abc import Callable
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -16,6 +20,7 @@ from reconciler.decide.records import (
     ServerStatus,
 )
 from reconciler.decide.records.maintenance import Pause
+from reconciler.ports.store import NoLeader
 from specs.text_edit import data_of
 from tests.clusterctl.conftest import KEYS, SPECS, WALL, FakeCluster, SteadyClock
 from tests.clusterctl.test_apply import NEW
@@ -88,6 +93,7 @@ def test_a_saved_plan_is_applied_once_and_without_its_files(cluster: FakeCluster
     cluster.run("plan", str(path), "--save", saved)
     assert cluster.run("check", str(path.parent)).out == "7 objects, no errors\n"
     path.unlink()
+    assert cluster.run("apply", saved).err.endswith(f"next: clusterctl apply --plan {saved}\n")
     whole = Path(saved).read_text()
     for damaged in (whole[:200], whole.replace("2.101", "2.102")):
         assert cluster.run("apply", "--plan", cluster.file("bad.json", damaged)).code == 2
@@ -194,3 +200,42 @@ def test_older_agents_get_only_texts_that_they_can_read(cluster: FakeCluster) ->
         assert refused.code == 5
         cluster.run(*refused.err.partition("next: clusterctl")[2].split())
         assert cluster.run("apply", path).code == 0
+
+
+def test_a_pause_refuses_a_prune_before_any_stop(cluster: FakeCluster) -> None:
+    cluster.online().put(KEYS.pause("group.web"), Pause(target="group/web", until_wall=WALL + 60))
+    for verb in ("plan", "apply"):
+        result = cluster.run(verb, cluster.file("a.yaml", SITE), "--prune", "--stop")
+        assert (result.code, "group/web is paused" in result.out + result.err) == (5, True)
+    assert not cluster.operations()
+
+
+@pytest.mark.parametrize(
+    ("where", "error", "said"),
+    [
+        ("planning.progress.store_position", NoLeader(), "r2 is applied, .* no quorum"),
+        ("planning.progress.follow", NoLeader(), "r2 is applied, .* no quorum"),
+        ("render.plan.painted_changes", OSError(errno.ENOSPC, "full"), "r2 is applied, .* full"),
+        ("planning.apply._store", asyncio.CancelledError(), "may have been stored"),
+    ],
+)
+def test_a_change_that_breaks_off_says_whether_it_is_stored(
+    cluster: FakeCluster, where: str, error: BaseException, said: str
+) -> None:
+    cluster.online().monkeypatch.setattr(f"clusterctl.{where}", Mock(side_effect=error))
+    result = cluster.run("set", "web", "labels.a=b", "--wait", "--wait-timeout", "10ms")
+    assert re.search(said, result.err)
+
+
+def test_the_progress_names_a_silent_store_once(cluster: FakeCluster) -> None:
+    def silent(_: object, on_silence: Callable[[str], None]) -> None:
+        on_silence("no leader")
+        on_silence("connection refused")
+        raise NoLeader
+
+    cluster.online().monkeypatch.setattr("clusterctl.planning.progress.follow", silent)
+    result = cluster.run("set", "web", "labels.a=b", "--wait")
+    assert (result.code, result.err.count("the store does not answer")) == (3, 1)
+    at_a_terminal(cluster)
+    unasked = cluster.run("apply", cluster.file("a.yaml", RESTART), "--yes")
+    assert (unasked.code, "r3 is applied" in unasked.err) == (0, True)

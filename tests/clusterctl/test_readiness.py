@@ -133,3 +133,17 @@ def test_a_server_that_does_not_answer_delays_an_apply_and_stops_nothing(
     assert "web can't go to n2: /usr/bin/app is missing there [W0628]" in result.err
     text = "n1 did not say within 0.2 s what is missing there; clusterctl status shows it later"
     assert f"queue.yaml:4:1  warning: spec: {text} [W0629]" in result.err
+
+
+def test_a_renamed_resource_is_not_in_its_own_way(cluster: FakeCluster) -> None:
+    new = NEW.replace("]}", "], startedWhen: {address: 127.0.0.1, port: 80}}")
+    old = cluster.online().file("old.yaml", new.replace("queue", "old"))
+    assert cluster.run("apply", old, "--source", "mine").code == 0
+    report(cluster, "n1")
+    report(cluster, "n2")
+    taken = (Lack(code=LackCode.PORT, name="127.0.0.1:80"),)
+    answering(cluster, n1=taken, n2=taken)
+    plan = ("plan", cluster.file("new.yaml", new), "--source", "mine")
+    assert "on n1: another program" in cluster.run(*plan).err
+    said = cluster.run(*plan, "--prune", "--stop").err
+    assert (said.count("W0628"), "to n2: another program" in said) == (1, True)
