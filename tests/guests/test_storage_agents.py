@@ -4,6 +4,7 @@ from contextlib import closing
 
 from tests.guests.conftest import Pair
 from tests.guests.driving import Driving, Store
+from tests.guests.guest import TREE
 from tests.guests.iscsi import share
 from tests.guests.marks import guest_test
 from tests.integration.groups import ocf
@@ -60,6 +61,8 @@ def test_an_export_comes_back_with_its_data_after_a_power_loss(pair: Pair) -> No
     share(pair)
     for guest in (pair.one, pair.two):
         guest.shell(PREPARE)
+        # Read its files once: without KVM, a cold start of that process is taken for a hang.
+        guest.run(f"{TREE}/.venv/bin/python", "-c", "import reconciler.probe.service")
     pair.one.shell(MAKE)
 
     def as_client(address: str, command: str) -> str:

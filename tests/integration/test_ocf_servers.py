@@ -46,7 +46,7 @@ BASE = (
     document("Resource", "disk", group="served", **DISK, mountPoint=DATA, formatConsent="first"),
 )
 TOMCAT = {
-    "java_home": "/usr/lib/jvm/default-java",
+    "java_home": str(Path("/usr/bin/java").resolve().parents[1]),
     "java_opts": "-XX:TieredStopAtLevel=1",
     "catalina_home": "/usr/share/tomcat10",
     "catalina_base": DATA,
