@@ -129,3 +129,14 @@ def test_the_syncer_outlasts_a_store_without_quorum(lab: LabUnderTest) -> None:
     print(log())
     assert lab.output("n1", "systemctl", "show", "-P", "Result", "clusterctl-sync") == "success\n"
     assert "no syncer runs" in ctl("status")
+
+
+def test_a_yes_stops_and_removes_a_group_that_left_git(lab: LabUnderTest) -> None:
+    conf = lab.directory / "shared/conf"
+    (conf / "web.yaml").unlink()
+    commit(conf)
+    lab.output("n1", "systemctl", "start", "clusterctl-sync")
+    eventually(lambda: shown("sync", "status")["state"] == "unconfirmed", "it asks", WAIT_S)
+    assert "a yes stops it first: group/web" in ctl("sync", "now", code=5)
+    ctl("sync", "now", "--yes")
+    assert [group["name"] for group in shown("status")["groups"]] == ["more"]
