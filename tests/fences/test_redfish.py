@@ -93,7 +93,7 @@ async def test_a_redirect_on_the_same_machine_is_followed(bmc: Bmc) -> None:
 @pytest.mark.parametrize(
     "location",
     [
-        "https://192.0.2.1/redfish/v1/",
+        "https://127.0.0.2/redfish/v1/",
         "http://127.0.0.1:{port}/redfish/v1/",
         "https://127.0.0.1/redfish/v1/",
         "//[/redfish/v1/",

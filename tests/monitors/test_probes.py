@@ -5,8 +5,8 @@ import os
 import signal
 import ssl
 import sys
-from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager, closing
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
 from pathlib import Path
@@ -19,6 +19,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from reconciler.adapters.linux.probes import LinuxProbes
 from reconciler.ports.probes import ProbeUnavailable, Sample
 from reconciler.runner.record import identify, stat_fields
+from tests.integration.veth_pair import Namespace, why_not
 
 DEADLINE_S = 15.0
 PYTHON = sys.executable
@@ -325,6 +326,20 @@ async def test_a_certificate_for_the_host_of_the_url_goes_on_to_count(
 # -- ping and process --------------------------------------------------------------------------
 
 
+@pytest.fixture
+def own_network() -> Iterator[None]:
+    """Enter a network whose cable leads nowhere, so that no echo leaves this machine."""
+    if reason := why_not():
+        pytest.skip(reason)
+    with closing(Namespace()) as network, network.entered():
+        network.run("ip", "link", "add", "here", "type", "veth", "peer", "name", "nobody")
+        network.run("ip", "address", "add", "203.0.113.1/24", "dev", "here")
+        for link in ("lo", "here", "nobody"):
+            network.run("ip", "link", "set", link, "up")
+        yield
+
+
+@pytest.mark.usefixtures("own_network")
 async def test_ping(probes: LinuxProbes) -> None:
     def settings(*addresses: str, need: str = "any") -> dict[str, object]:
         return {"addresses": addresses, "need": need}
