@@ -50,6 +50,7 @@ class Service:
     name: str
     argv: list[str]
     needs: list[Path]
+    real_time_priority: int = 0
     pid: int = 0
     started: float = 0.0
     not_before: float = 0.0
@@ -100,6 +101,7 @@ def _services(lab: plan.Plan, node: plan.Node) -> list[Service]:
             "etcd",
             ["etcd", "--config-file", str(configuration / "etcd.yaml")],
             [configuration / "etcd.yaml"],
+            real_time_priority=5,  # as its unit gives it
         ),
         Service(
             "enrolment",
@@ -253,6 +255,9 @@ def _become(service: Service, log: int, environ: dict[str, str]) -> NoReturn:
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
         os.dup2(log, 1)
         os.dup2(log, 2)
+        if service.real_time_priority:
+            with contextlib.suppress(OSError):  # where it is refused, slow is better than absent
+                os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(service.real_time_priority))
         os.execvpe(service.argv[0], service.argv, environ)  # noqa: S606
     except OSError as error:
         sys.stderr.write(f"{service.argv[0]}: {error}\n")
