@@ -12,7 +12,6 @@ from clusterctl.changes import Proposal
 from clusterctl.consent_rules import check_consent
 from clusterctl.growth_rules import Sides, check_growth, largest, room_of
 from clusterctl.mirrors import sides_of
-from clusterctl.version_rules import check_versions
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import ServerFacts
 from reconciler.decide.records.storage_facts import StorageFacts
@@ -47,7 +46,6 @@ def check_devices(proposal: Proposal, records: StoredRecords) -> tuple[SpecProbl
         if (before := proposal.old.resources.get(name)) is not None:
             found += check_growth(specs, specs.objects[ref], before, resource, facts, sides)
     found += _watchdogs(proposal, facts)
-    found += check_versions(proposal, records)
     found.sort(key=lambda p: (p.file, p.line, p.column, p.path, p.code, p.message))
     if errors := errors_of(found):
         raise SpecErrors(*errors)

@@ -194,7 +194,7 @@ def _blocking(server: ServerView, groups: Sequence[Attention]) -> Attention:
 
 def _held_by(view: GroupView, records: StoredRecords) -> str:
     """Return the group's owner if that is lost and nothing proves it stopped, else ""."""
-    owned = None if pause_for(records) else records.groups.get(view.name)
+    owned = None if pause_for(records, f"group/{view.name}") else records.groups.get(view.name)
     if owned is None or owner_lives(owned, records) or has_stopped(owned, records):
         return ""
     return "" if server_view(owned.owner or "", records).heard_by else owned.owner or ""

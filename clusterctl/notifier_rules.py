@@ -7,10 +7,6 @@ import fnmatch
 from collections.abc import Collection, Iterator
 
 from clusterctl.bootstrap.layout import CLIENT_PORT, PEER_PORT
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
-from clusterctl.views.maintenance import older_agents
-from clusterctl.views.stored import StoredRecords
 from reconciler.events import CATALOGUE
 from specs.errors import SpecProblem, nearest, suggestion
 from specs.notifier import time_zone_problem
@@ -33,15 +29,6 @@ def check_notifiers(specs: SpecSet) -> Iterator[SpecProblem]:
                 yield from _known(item, (*at, "servers"), route.servers, "Server", specs.servers)
             yield from _known(item, (*at, "events"), route.events, "event", CATALOGUE)
             yield from _known(item, (*at, "exceptEvents"), route.except_events, "event", CATALOGUE)
-
-
-def refuse_beside_older_agents(specs: SpecSet, records: StoredRecords) -> None:
-    """Raise `Failure` (5) if an agent would refuse the whole revision for a kind that it lacks."""
-    has_jobs = any(resource.spec.type == "job" for resource in specs.resources.values())
-    if (specs.notifiers or specs.listeners or has_jobs) and (older := older_agents(records)):
-        what = "jobs" if has_jobs else "Notifiers and Listeners"
-        text = f"refused: the agent of {', '.join(older)} is too old for {what}"
-        raise Failure(f"{text}; upgrade it first", ExitCode.REFUSED, "clusterctl version --all")
 
 
 def _known(

@@ -1,23 +1,57 @@
-"""Refuses resource types that a running agent cannot read. Called by `device_rules`.
+"""Refuses kinds, types and fields that a running agent cannot read.
 
-Such an agent keeps its previous specs, and would start a group without its new mount or files.
+Such an agent refuses the whole revision and keeps its previous specs, so it would start a group
+without what was added. Agents whose session names no features know at most what is listed here.
 """
 
-from collections.abc import Iterator
-
 from clusterctl.changes import Proposal
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
+from clusterctl.views.maintenance import older_agents
 from clusterctl.views.stored import StoredRecords
-from reconciler.decide.records.type_features import NEEDED_BY
-from specs.errors import SpecProblem
-from specs.spec_set import ObjectRef
+from specs.spec_set import ObjectRef, SpecSet
+
+_OLDER_KINDS = frozenset({"Cluster", "Server", "ServerGroup", "Group", "Resource", "Monitor"})
+_OLDER_TYPES = frozenset(
+    {"application", "floating-ip", "hybrid-disk", "mirror-disk", "ocf", "script", "shared-disk"}
+    | {"address", "custom", "disk", "disk-tur", "http", "hybrid", "mirror", "mirror-connect"}
+    | {"ping", "process", "service", "virtual-machine"}
+)
+_NEWER_FIELDS = {
+    "virtual-machine": {"domain"},
+    "http": {"on_result", "grace_period", "addresses", "need", "user", "password", "login_retry"}
+    | {"expiry_warning", "headers", "body", "token", "expect_headers", "reject_body"},
+}
 
 
-def check_versions(proposal: Proposal, records: StoredRecords) -> Iterator[SpecProblem]:
-    """Yield an error for each changed resource whose type some agent does not know."""
-    for name, resource in proposal.new.resources.items():
-        ref, feature = ObjectRef("Resource", name), NEEDED_BY.get(resource.spec.type)
-        if feature is None or str(ref) not in proposal.texts:
-            continue
-        if older := sorted(n for n, one in records.sessions.items() if feature not in one.features):
-            text = f"the agent on {', '.join(older)} is too old for this type; upgrade it first"
-            yield proposal.new.objects[ref].problem(("spec", "type"), text, "E0360")
+def refuse_beside_older_agents(proposal: Proposal, records: StoredRecords) -> None:
+    """Raise `Failure` (5) for the first changed object that some agent could not read."""
+    if not (older := older_agents(records)):
+        return
+    # Types in use may be somebody's own, which are installed on the older servers, too.
+    known = _OLDER_TYPES.union(
+        (one.spec.type for one in proposal.old.resources.values()),
+        (one.spec.type for one in proposal.old.monitors.values()),
+    )
+    for ref in map(ObjectRef.parse, proposal.texts):
+        if what := _newer_part(proposal.new, ref, known):
+            item = proposal.new.objects[ref]
+            text = f"the agent of {', '.join(older)} is too old for {what}; upgrade it first"
+            where = f"{item.source}:{item.line}"
+            raise Failure(f"refused: {where}: {text}", ExitCode.REFUSED, "clusterctl agent status")
+
+
+def _newer_part(specs: SpecSet, ref: ObjectRef, known_types: frozenset[str]) -> str:
+    """Name what older agents do not know of this object, or return ""."""
+    if ref.kind not in _OLDER_KINDS:
+        return f"kind {ref.kind}"
+    if ref.kind == "Group":
+        return "mode: ask" if specs.groups[ref.name].spec.failover.mode == "ask" else ""
+    if ref.kind not in ("Resource", "Monitor"):
+        return ""
+    is_resource = ref.kind == "Resource"
+    spec = specs.resources[ref.name].spec if is_resource else specs.monitors[ref.name].spec
+    if spec.type not in known_types:
+        return f"type {spec.type}"
+    used = spec.model_fields_set & _NEWER_FIELDS.get(spec.type, set())
+    return f"field {type(spec).model_fields[min(used)].alias}" if used else ""

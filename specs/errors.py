@@ -122,7 +122,6 @@ CODES: dict[str, str] = {
     "E0316": "a mirror that cannot grow now",
     "E0317": "an address or interface that cannot work",
     "E0318": "a fence device that would end another server",
-    "E0360": "a type that the agent of some server is too old for",
     "E0401": "timings that contradict each other",
     "E0402": "no network carries heartbeats",
     "E0403": "a heartbeat path that cannot work",

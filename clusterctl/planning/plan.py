@@ -21,9 +21,9 @@ from clusterctl.device_rules import check_devices
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.fence_rules import check_fences
-from clusterctl.notifier_rules import refuse_beside_older_agents
 from clusterctl.readiness_rules import check_readiness
 from clusterctl.render.table import clean
+from clusterctl.version_rules import refuse_beside_older_agents
 from clusterctl.views.maintenance import older_agents
 from clusterctl.views.preview import Impact
 from clusterctl.views.stored import StoredRecords
@@ -86,7 +86,7 @@ class Plan:
     def refusal(self) -> Failure | None:
         """Return why the plan cannot be applied as the cluster is now."""
         try:
-            refuse_beside_older_agents(self.proposal.new, self.records)
+            refuse_beside_older_agents(self.proposal, self.records)
             refuse_newer_forms(self.proposal, self.records)
         except Failure as refusal:
             return refusal

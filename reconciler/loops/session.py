@@ -8,7 +8,6 @@ import asyncio
 from dataclasses import replace
 
 from reconciler.decide.records import OLDEST_SCHEMA, SCHEMA, Answer, Session, maintenance
-from reconciler.decide.records.type_features import SERVICES
 from reconciler.decide.servers.membership import named_in_slot, proven_off
 from reconciler.decide.servers.store_life import doubt, generation, left_from_before
 from reconciler.decide.snapshot import KnownStore, OwnSession, Snapshot, Stored
@@ -82,7 +81,7 @@ class SessionLoop:
         record = Session(
             schema=OLDEST_SCHEMA,
             reads_schema=SCHEMA,
-            features=(maintenance.FEATURE, SERVICES),
+            features=(maintenance.FEATURE,),
             nonce=incarnation,
             server=state.me,
             boot_id=state.boot_id,

@@ -49,7 +49,7 @@ def test_the_type_is_refused_while_an_agent_cannot_read_it(cluster: FakeCluster)
     added = json.dumps(resource("config-sync", paths=[{"path": "/etc/shop"}]).to_json())
     file = cluster.file("all.yaml", f"{SPECS}---\n{added}\n")
     cluster.put(KEYS.session("n2"), Session(server="n2", boot_id="b", incarnation="i", lease=1))
-    assert "the agent on n2 is too old" in cluster.run("apply", "-f", file).err
+    assert "the agent of n2 is too old" in cluster.run("apply", "-f", file).err
     cluster.remove(KEYS.session("n2"))
     assert cluster.run("apply", "-f", file).code == 0
     assert cluster.run("config", "forget", "one").code == 5

@@ -1,0 +1,24 @@
+"""During a rolling upgrade nothing is applied that would leave an older agent without specs."""
+
+import pytest
+
+from tests.clusterctl.conftest import FakeCluster
+
+WEB = "target: group/web"
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec", "what"),
+    [
+        ("Group", "failover: {mode: ask}", "mode: ask"),
+        ("Monitor", f"type: tcp, {WEB}, port: 80", "type tcp"),
+        ("Monitor", f"type: http, {WEB}, url: 'http://[::1]/', rejectBody: x", "field rejectBody"),
+    ],
+)
+def test_it_is_refused_with_its_place(
+    cluster: FakeCluster, kind: str, spec: str, what: str
+) -> None:
+    text = f"apiVersion: clusterctl/v1\nkind: {kind}\nmetadata: {{name: new}}\nspec: {{{spec}}}\n"
+    result = cluster.online().run("apply", "-f", cluster.file("new.yaml", text))
+    assert result.code == 5, result.err
+    assert f"new.yaml:1: the agent of n1, n2, n3 is too old for {what};" in result.err
