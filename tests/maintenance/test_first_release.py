@@ -13,6 +13,7 @@ cluster = test_rolling_upgrade.cluster
 @pytest.mark.skipif(SOURCE.is_relative_to("/tmp"), reason="servers of a lab have their own /tmp")
 def test_an_old_agent_refuses_a_pause_and_is_named_during_one(cluster: UpgradedCluster) -> None:
     cluster.apply_group()
+    cluster.wait_group()
     cluster.beats_on(cluster.owner())
     for server in ("n1", "n2", "n3"):
         refused = cluster.ctl("pause", check=False)
