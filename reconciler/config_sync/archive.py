@@ -83,6 +83,7 @@ class ConfigArchive:
         self._key = keys.config_head(resource)
         self._revision = 0
         self._digests: dict[str, frozenset[str]] = {}
+        self._last = ("", Manifest())
         self.head = Head()
 
     async def refresh(self) -> None:
@@ -98,7 +99,10 @@ class ConfigArchive:
         await self._store.commit(Transaction(impossible, (Delete(self._blob("none")),)))
 
     async def manifest(self, version: Version) -> Manifest:
-        found = _parsed(await self._content(version.manifest), Manifest, f"v{version.number}")
+        name, found = self._last
+        if name != version.manifest:
+            found = _parsed(await self._content(version.manifest), Manifest, f"v{version.number}")
+            self._last = (version.manifest, found)
         self._digests[version.manifest] = found.digests | {version.manifest}
         return found
 
@@ -143,6 +147,7 @@ class ConfigArchive:
         needed = needed.union(*(self._digests[old.manifest] for old in versions[:-1]))
         loose = _sorted({*self.head.loose, *stored} - needed)
         await self._commit(guards, last, versions=versions, loose=loose)
+        self._last = (name, new)
         return version
 
     async def sweep(self) -> None:

@@ -18,6 +18,8 @@ STAGED_PREFIX = ".clusterctl-staged-"
 NEVER = (f"{STAGED_PREFIX}*", "*~", ".*.sw?", ".#*", "*.dpkg-new", "*.dpkg-tmp")
 """Names of files that only exist while another one is written."""
 
+Stamp = tuple[str, int, int, int]
+"""Path, inode, size and time of the last change of a file."""
 Format = Literal["ini", "yaml", "json"]
 
 
@@ -88,7 +90,7 @@ class Manifest(Record):
 class Scan:
     """What a server has now. `contents` are by digest. `skipped` says for each path that cannot be
     published why; `is_unfinished` means that one of them is still being written. `directories` are
-    those to watch, with their inodes."""
+    those to watch, with their inodes. What is `settled` need not be read again."""
 
     selections: tuple[Selection, ...]
     entries: tuple[Entry, ...] = ()
@@ -96,6 +98,7 @@ class Scan:
     skipped: Mapping[str, str] = field(default_factory=dict)
     is_unfinished: bool = False
     directories: Mapping[str, int] = field(default_factory=dict)
+    settled: Mapping[Stamp, tuple[Entry, ...]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,7 +161,7 @@ def differences(
     """Return (old, new) for everything that differs, a directory before what is in it."""
     before, after = ({entry.where: entry for entry in entries} for entries in (old, new))
     pairs = ((before.get(where), after.get(where)) for where in sorted({*before, *after}))
-    return [(one, other) for one, other in pairs if one != other]
+    return [(one, other) for one, other in pairs if one is not other and one != other]
 
 
 def _is_covered(entry: Entry, selections: Iterable[Selection]) -> bool:

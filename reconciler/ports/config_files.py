@@ -10,8 +10,8 @@ from reconciler.ports.driver import Permit
 class ConfigFiles(Protocol):
     """`scan` and `restore` end in bounded time, and raise `HostError`."""
 
-    async def scan(self, selections: tuple[Selection, ...]) -> Scan:
-        """Read everything that is selected. Change nothing."""
+    async def scan(self, selections: tuple[Selection, ...], last: Scan | None = None) -> Scan:
+        """Return all that is selected, reading only what changed since `last`. Change nothing."""
         ...
 
     async def restore(

@@ -14,7 +14,7 @@ from reconciler.resources._claimed import note_problem
 
 FAILURES = (StoreError, ArchiveError, HostError)
 RESCAN_S = 60.0
-"""The kernel reports no write through a memory map, or through a hard link elsewhere."""
+"""The kernel reports no write through a hard link elsewhere, or by another machine."""
 FIRST_RETRY_S, LONGEST_RETRY_S = 0.05, 2.0
 REPORTED_AFTER_S = 1.0
 """An editor that saves a file may leave it missing or open for a moment."""
@@ -46,6 +46,7 @@ class Synchroniser:
         self._wake = asyncio.Event()
         self._watched: Mapping[str, int] | None = None
         self._end_watch: Callable[[], None] = lambda: None
+        self._last: Scan | None = None
         self._paid_until = float("-inf")
 
     async def restore(self, permit: Permit) -> None:
@@ -118,7 +119,7 @@ class Synchroniser:
             await self._archive.refresh()
             if self._archive.head.pending:
                 await self.restore(permit)
-            scan = await self._files.scan(self._selections)
+            scan = self._last = await self._files.scan(self._selections, self._last)
             if scan.directories != self._watched:
                 self._end_watch()
                 self._end_watch = self._files.watch(scan, self._wake.set)

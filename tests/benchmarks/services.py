@@ -70,6 +70,7 @@ async def files(servers: Servers) -> None:
         await until(lambda number=number: has(number), 0.01)
         times.append(time.monotonic() - began)
     show(f"from a change of one of {FILES} files to the store", times)
+    await asyncio.sleep(1.0)
     used = time.process_time()
     await asyncio.sleep(IDLE_S)
     print(f"idle, with the store's client: {(time.process_time() - used) / IDLE_S:.2%} of a core")

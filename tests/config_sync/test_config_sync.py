@@ -234,6 +234,20 @@ async def test_limits_and_odd_files(servers: Servers) -> None:
         await servers.start()
 
 
+def test_only_what_has_changed_is_read_again(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(reading, "SETTLED_S", -60.0)
+    selections = (Selection(path=str(tmp_path)),)
+    for name in "ab":
+        (tmp_path / name).write_text(name)
+    first = reading.scan(selections)
+    (tmp_path / "b").write_text("new")
+    second = reading.scan(selections, first)
+    assert second == reading.scan(selections)
+    assert second.entries[1] is first.entries[1]
+
+
 def test_a_version_reaches_nothing_outside_the_spec() -> None:
     paths = ("/etc/a/../b", "/etc/ab", "/etc/a//b", "/etc", "/etc/a/x/y/z", "/etc/a/b")
     assert list(filter(Selection(path="/etc/a", exclude=("x/y",)).covers, paths)) == ["/etc/a/b"]

@@ -136,7 +136,7 @@ class MemoryDaemons(MayHang):
 class MemoryConfigFiles(MayHang):
     """A server without files. tests/config_sync has real ones."""
 
-    async def scan(self, selections: tuple[Selection, ...]) -> Scan:
+    async def scan(self, selections: tuple[Selection, ...], last: Scan | None = None) -> Scan:
         await self._answer()
         return Scan(selections)
 

@@ -27,8 +27,8 @@ class LinuxConfigFiles:
         self._threads = ThreadPoolExecutor(4, "config")
         self._writing: dict[str, threading.Lock] = {}
 
-    async def scan(self, selections: tuple[Selection, ...]) -> Scan:
-        return await self._in_thread(lambda: reading.scan(selections))
+    async def scan(self, selections: tuple[Selection, ...], last: Scan | None = None) -> Scan:
+        return await self._in_thread(lambda: reading.scan(selections, last))
 
     async def restore(
         self, resource: str, plan: RestorePlan, contents: Mapping[str, bytes], permit: Permit

@@ -22,6 +22,7 @@ from reconciler.config_sync.manifest import (
     Entry,
     Scan,
     Selection,
+    Stamp,
     digest_of,
 )
 from reconciler.config_sync.single_keys import read_keys
@@ -30,6 +31,8 @@ from specs.scalars import format_size
 
 WRITER_PATIENCE_S = 10.0
 """Some programs never close their file. It counts as complete after this time without a write."""
+SETTLED_S = 1.5
+"""Two changes within this time may leave a file with the same time stamp."""
 DEEPEST = 32
 LOCAL_XATTRS = ("security.selinux", "security.ima", "security.evm", "trusted.overlay.")
 
@@ -70,9 +73,9 @@ def read_content(descriptor: int, limit: int) -> bytes:
     return content
 
 
-def scan(selections: tuple[Selection, ...]) -> Scan:
+def scan(selections: tuple[Selection, ...], last: Scan | None = None) -> Scan:
     """Read everything. Raises `HostError` as soon as it is more than the limits allow."""
-    reader = _Reader()
+    reader = _Reader(last or Scan(selections))
     for selection in selections:
         reader.read(selection)
     return Scan(
@@ -82,13 +85,16 @@ def scan(selections: tuple[Selection, ...]) -> Scan:
         reader.skipped,
         reader.is_unfinished,
         reader.directories,
+        reader.settled,
     )
 
 
 class _Reader:
     """Collects one scan."""
 
-    def __init__(self) -> None:
+    def __init__(self, last: Scan) -> None:
+        self._last = last
+        self.settled: dict[Stamp, tuple[Entry, ...]] = {}
         self.entries: list[Entry] = []
         self.contents: dict[str, bytes] = {}
         self.skipped: dict[str, str] = {}
@@ -134,8 +140,22 @@ class _Reader:
             with opened(name, parent, os.O_DIRECTORY) as descriptor:
                 self._read_directory(selection, path, descriptor)
         elif stat.S_ISREG(found.st_mode):
-            with opened(name, parent) as descriptor:
+            self._read_if_changed(selection, path, parent, found)
+
+    def _read_if_changed(
+        self, selection: Selection, path: str, parent: int, found: os.stat_result
+    ) -> None:
+        stamp, first = (path, found.st_ino, found.st_size, found.st_ctime_ns), len(self.entries)
+        is_settled = time.time() - found.st_ctime > SETTLED_S
+        if stamp in self._last.settled:
+            for entry in self._last.settled[stamp]:
+                self.entries.append(entry)
+                self._keep(self._last.contents[entry.digest], entry.digest)
+        else:
+            with opened(path.rpartition("/")[2], parent) as descriptor:
                 self._read_file(selection, path, descriptor)
+        if is_settled:
+            self.settled[stamp] = tuple(self.entries[first:])
 
     def _read_directory(self, selection: Selection, path: str, descriptor: int) -> None:
         if selection.keys:
@@ -163,8 +183,8 @@ class _Reader:
             more = {"xattrs": read_xattrs(descriptor), **self._of(found)}
             self.entries.append(Entry(path=path, kind="file", digest=self._keep(content), **more))
 
-    def _keep(self, content: bytes) -> str:
-        digest = digest_of(content)
+    def _keep(self, content: bytes, known: str = "") -> str:
+        digest = known or digest_of(content)
         self.contents[digest] = content
         self._bytes += len(content)
         return digest
