@@ -6,10 +6,7 @@ A mistyped name in a route would otherwise show only as a notice that never come
 import fnmatch
 from collections.abc import Collection, Iterator
 
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
-from clusterctl.views.maintenance import older_agents
-from clusterctl.views.stored import StoredRecords
+from clusterctl.bootstrap.layout import CLIENT_PORT, PEER_PORT
 from reconciler.events import CATALOGUE
 from specs.errors import SpecProblem, nearest, suggestion
 from specs.notifier import time_zone_problem
@@ -34,15 +31,6 @@ def check_notifiers(specs: SpecSet) -> Iterator[SpecProblem]:
             yield from _known(item, (*at, "exceptEvents"), route.except_events, "event", CATALOGUE)
 
 
-def refuse_beside_older_agents(specs: SpecSet, records: StoredRecords) -> None:
-    """Raise `Failure` (5) if an agent would refuse the whole revision for a kind that it lacks."""
-    has_jobs = any(resource.spec.type == "job" for resource in specs.resources.values())
-    if (specs.notifiers or specs.listeners or has_jobs) and (older := older_agents(records)):
-        what = "jobs" if has_jobs else "Notifiers and Listeners"
-        text = f"refused: the agent of {', '.join(older)} is too old for {what}"
-        raise Failure(f"{text}; upgrade it first", ExitCode.REFUSED, "clusterctl version --all")
-
-
 def _known(
     item: LoadedObject, path: Path, given: tuple[str, ...], kind: str, known: Collection[str]
 ) -> Iterator[SpecProblem]:
@@ -60,6 +48,10 @@ def _listeners(specs: SpecSet) -> Iterator[SpecProblem]:
         if networks and spec.network is not None and spec.network not in networks:
             message = f"there is no network {spec.network!r}{suggestion(spec.network, networks)}"
             yield item.problem(("spec", "network"), message, "E0201")
+        if spec.port in (CLIENT_PORT, PEER_PORT):
+            # The Listener would take it at etcd's next restart, on one server after the other.
+            message = f"port {spec.port} belongs to the store: choose another, such as 7480"
+            yield item.problem(("spec", "port"), message, "E0309")
         if (first := taken.setdefault((spec.network, spec.port), name)) != name:
             message = f"listener/{first} already has port {spec.port} there"
             yield item.problem(("spec", "port"), message, "E0309")
