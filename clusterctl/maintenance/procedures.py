@@ -56,10 +56,6 @@ SILENT_S = 120.0
 """The coordinator halts a step that takes too long. This much later, nobody coordinates."""
 
 _CHECKS = (ProcedureStep.CHECK, ProcedureStep.QUORUM, ProcedureStep.VERIFY)
-_CANCEL = {
-    ProcedureKind.UPDATE: "update cancel",
-    ProcedureKind.CLUSTER_SHUTDOWN: "cluster shutdown --cancel",
-}
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,7 +129,7 @@ def _generation(records: StoredRecords) -> int:
 
 def _require_free(old: Procedure | None) -> None:
     if old is not None and old.is_open:
-        ways = f"{next_for(old)}, or clusterctl {_CANCEL.get(old.kind, 'server cancel')}"
+        ways = f"{next_for(old)}, or {old.cancel_command}"
         raise Failure(f"conflict: {clean(procedure_words(old))}", ExitCode.CONFLICT, ways)
 
 

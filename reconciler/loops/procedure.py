@@ -104,6 +104,8 @@ class ProcedureLoop:
             "DEBIAN_FRONTEND": "noninteractive",
             "CLUSTER_SERVER": state.me,
         }
+        if not self._may_begin(procedure):
+            raise HostError("the command was not started, because the cluster has changed")
         # A permit that ended right after the start would have the command killed.
         permit = Permit(procedure.attempt, lambda: True)
         await self._runners.start(_name(procedure), Workload(order.command, environment), permit)

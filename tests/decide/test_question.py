@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from reconciler.decide.records import Cause, OperationKind, Ownership, Phase, Proof, Wanted
+from reconciler.decide.records.maintenance import Pause
 from specs.group import FailoverSpec
 from tests.decide.build import KEYS, NOW, WALL, Scene, granted, verdict
 
@@ -102,3 +103,12 @@ def test_an_earlier_drain_is_no_consent_to_a_later_failover(mode: str) -> None:
 def test_a_deadline_without_a_question_is_refused() -> None:
     with pytest.raises(ValueError, match="mode: ask"):
         FailoverSpec.model_validate({"askFor": "1m"})
+
+
+def test_a_pause_does_not_use_up_the_time_for_an_answer() -> None:
+    scene = asked().put(
+        "pauses", "cluster", Pause(target="cluster", for_s=600, until_wall=WALL + 600)
+    )
+    assert settled(scene).asked_wall == 0.0
+    again = settled(scene.at(601))
+    assert (again.epoch, again.asked_wall) == (7, WALL + 601)

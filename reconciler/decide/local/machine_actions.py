@@ -11,6 +11,7 @@ from reconciler.decide.actions import ActOnMachine, Effect, ForgetMachineActions
 from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.records import CauseCode, OperationKind, OperationPhase, Wanted
 from reconciler.decide.records.maintenance import pause_words
+from reconciler.decide.servers.drain import in_procedure
 from reconciler.decide.servers.membership import Standing, session_proven, standing
 from reconciler.decide.servers.pause import pause_on
 from reconciler.decide.snapshot import Snapshot
@@ -50,7 +51,8 @@ def machine_obstacle(snapshot: Snapshot) -> str:
 def needed_here(snapshot: Snapshot) -> str:
     """Explain why the cluster cannot do without this server now; "" if it can."""
     others = [name for name in snapshot.specs.servers if name != snapshot.me]
-    online = sum(standing(snapshot, name) is Standing.ONLINE for name in others)
+    staying = (name for name in others if not in_procedure(snapshot, name))
+    online = sum(standing(snapshot, name) is Standing.ONLINE for name in staying)
     if online == 0:
         return "this is the last healthy server"
     if online * 2 <= len(others) + 1:

@@ -3,10 +3,12 @@
 Invariant: it does so only in the boot that was drained for it, while no group runs here.
 """
 
+from reconciler.decide.local.machine_actions import needed_here
 from reconciler.decide.records import Phase
 from reconciler.decide.records.maintenance import (
     CLUSTER,
     Procedure,
+    ProcedureKind,
     ProcedureState,
     ProcedureStep,
 )
@@ -35,6 +37,7 @@ def may_begin(snapshot: Snapshot, procedure: Procedure) -> bool:
     return (
         procedure.state is ProcedureState.RUNNING
         and procedure.generation == generation(snapshot)
+        and (procedure.kind is ProcedureKind.CLUSTER_SHUTDOWN or not needed_here(snapshot))
         and session_proven(snapshot)
         and is_leaving(snapshot, me)
         and not (runs or groups_on(snapshot, me))

@@ -29,7 +29,9 @@ from reconciler.decide.snapshot import Snapshot
 def plan_shutdown(progress: Progress) -> list[Write]:
     """Return the next step of the procedure."""
     procedure = progress.procedure
-    is_back = sum(map(progress.has_rebooted, procedure.boots)) * 2 > len(procedure.boots)
+    back = sum(map(progress.has_rebooted, procedure.boots))
+    # A server that was away during the shutdown may make the majority of the cold start.
+    is_back = back * 2 > len(procedure.boots) or 0 < back == len(progress.boots_of(procedure.boots))
     if is_back:  # also if it had halted, and somebody pulled the plugs
         return progress.end(ProcedureState.DONE)
     if procedure.state is ProcedureState.CANCELLING:

@@ -125,6 +125,8 @@ def _drain(progress: Progress) -> list[Write]:
         return _halt_and_begin_anew(progress, reason) if is_late else progress.wait(reason)
     if not ending:
         return progress.guarded(progress.drain(server, ending=True))
+    if doubt := next(doubts.about_quorum(snapshot, server), ""):
+        return progress.wait(doubt)  # a package manager may restart the store's member, too
     if procedure.kind is ProcedureKind.UPDATE:
         return progress.go(ProcedureStep.COMMAND, attempt=procedure.attempt + 1)
     return progress.go(ProcedureStep.QUORUM)
@@ -185,6 +187,12 @@ def _quorum(progress: Progress) -> list[Write]:
     snapshot, server = progress.snapshot, progress.procedure.server
     if doubt := next(doubts.about_quorum(snapshot, server), ""):
         return progress.wait(doubt)
+    if not progress.procedure.stop_groups:
+        # This server may have become the only one for a group, such as with its last copy.
+        own = (g for g in progress.procedure.homes if g in snapshot.specs.groups)
+        down = [g for g in own if server in snapshot.specs.servers_of(g) and not runs(snapshot, g)]
+        if doubt := next(doubts.about_groups(snapshot, down), ""):
+            return progress.wait(doubt, BEGIN_S)
     if not _members_are_fresh(snapshot):
         return []
     return [*progress.drain(server, ending=True), *progress.go(ProcedureStep.POWER)]
@@ -207,7 +215,7 @@ def _power(progress: Progress) -> list[Write]:
         return _wait_for_begin(progress)
     if procedure.reboot:
         return progress.wait(f"{server} is not back yet")
-    if standing(snapshot, server) not in (Standing.SILENT, Standing.OFFLINE):
+    if standing(snapshot, server) not in (Standing.SILENT, Standing.OFFLINE, Standing.FENCED):
         return progress.wait(f"{server} is still heard")
     until_boot = progress.drain(server, ending=True, this_boot=True)
     return [*until_boot, *progress.end(ProcedureState.DONE, done=(server,))]

@@ -13,9 +13,10 @@ from reconciler.decide.mirrors.hybrid import followed
 from reconciler.decide.ownership.placement import Placing, candidates, choose
 from reconciler.decide.ownership.readiness import lacking
 from reconciler.decide.ownership.relations import online_on
-from reconciler.decide.ownership.waits import runs
+from reconciler.decide.ownership.waits import runs, started_without
 from reconciler.decide.records import Candidate, OperationKind
 from reconciler.decide.records.maintenance import CLUSTER, WayBack
+from reconciler.decide.servers.drain import in_procedure
 from reconciler.decide.servers.membership import session_of
 from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.snapshot import Snapshot, Stored
@@ -47,12 +48,10 @@ def ways_back(snapshot: Snapshot, keys: Keys, homes: Mapping[str, str], who: str
 
 def end_of_drains(snapshot: Snapshot, keys: Keys) -> Iterator[list[Write]]:
     """End each drain whose time is over, unless its server is being shut down or updated."""
-    procedure = snapshot.procedures.get(CLUSTER)
-    busy = procedure.record.boots if procedure and procedure.record.is_open else {}
     for server, stored in sorted(snapshot.cordons.items()):
         cordon, session = stored.record, session_of(snapshot, server)
         ends = session is not None and session.record.boot_id == cordon.last_boot
-        if not 0 < cordon.until_wall <= snapshot.wall or ends or server in busy:
+        if not 0 < cordon.until_wall <= snapshot.wall or ends or in_procedure(snapshot, server):
             continue
         homes = dict.fromkeys(cordon.groups if cordon.move_back else (), server)
         event = Reason.of("drain_ended", server=server, groups=sorted(homes))
@@ -99,7 +98,8 @@ def _start(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Writ
     if snapshot.ownerships[way.group].record.operation != way.stopped_by:
         return [_end(keys, stored)]  # the stop was cancelled, or a person has asked for another
     to: str | None = way.server
-    if _why_not_home(snapshot, way):
+    # A request that has to wait for other groups names no server: that one may be gone by then.
+    if _why_not_home(snapshot, way) or started_without(snapshot, way.group):
         session, to = session_of(snapshot, way.server), None
         is_early = session is not None and snapshot.now < session.seen_at + HOME_FIRST_S
         if is_early or choose(_candidates(snapshot, way.group)) is None:

@@ -38,8 +38,9 @@ from reconciler.decide.records import (
     Requester,
     Wanted,
 )
+from reconciler.decide.records.maintenance import CLUSTER
 from reconciler.decide.servers.agent_hold import hold_step
-from reconciler.decide.servers.drain import drain_result, plan_cordon, plan_undrain
+from reconciler.decide.servers.drain import drain_result, in_procedure, plan_cordon, plan_undrain
 from reconciler.decide.servers.membership import unreadable
 from reconciler.decide.snapshot import Snapshot, Stored
 
@@ -350,6 +351,10 @@ def _drain_step(
     if server not in snapshot.specs.servers:
         return finish(snapshot, keys, stored, False, f"there is no server {server}"), []
     if operation.kind is OperationKind.UNDRAIN:
+        if in_procedure(snapshot, server):
+            procedure = snapshot.procedures[CLUSTER].record
+            busy = f"the {procedure.kind.value} still works on {server}; end it first"
+            return finish(snapshot, keys, stored, False, Advice(busy, procedure.cancel_command)), []
         end, text = plan_undrain(snapshot, keys, operation)
         return finish(snapshot, keys, stored, True, text), [end] if end else []
     if operation.phase is OperationPhase.PENDING:

@@ -22,6 +22,13 @@ def unless_paused(case: GroupCase, plan: GroupPlan) -> GroupPlan:
             return plan
         depends = (*write.depends, *still_unpaused(snapshot, case.keys, case.name))
         return replace(plan, ownership=replace(write, depends=depends))
+    if case.record is not None and case.record.asked_wall:
+        # Nobody can answer during a pause, so the question is asked anew after it.
+        unasked = case.record.model_copy(update={"asked_wall": 0.0})
+        stored = snapshot.ownerships[case.name]
+        return GroupPlan(
+            Write(case.keys.group(case.name), unasked, stored.mod_revision), plan.verdict
+        )
     if write is not None and (allowed := _allowed(case, write)) is not None:
         return replace(plan, ownership=allowed)
     is_running, owner = runs(snapshot, case.name), case.owner or ""

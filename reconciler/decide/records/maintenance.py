@@ -157,6 +157,12 @@ class Procedure(Record):
         return self.state not in ended
 
     @property
+    def cancel_command(self) -> str:
+        if self.kind is ProcedureKind.CLUSTER_SHUTDOWN:
+            return "clusterctl cluster shutdown --cancel"
+        return f"clusterctl {'update' if self.kind is ProcedureKind.UPDATE else 'server'} cancel"
+
+    @property
     def remaining(self) -> tuple[str, ...]:
         return tuple(server for server in self.servers if server not in self.done)
 

@@ -134,3 +134,9 @@ def awaits_update(snapshot: Snapshot, server: str) -> bool:
     if stored is None or stored.record.kind is not ProcedureKind.UPDATE:
         return False
     return stored.record.is_open and server in stored.record.remaining
+
+
+def in_procedure(snapshot: Snapshot, server: str) -> bool:
+    """Return whether an update, a reboot or a shutdown is working on this server."""
+    stored = snapshot.procedures.get(CLUSTER)
+    return stored is not None and stored.record.is_open and server in stored.record.boots
