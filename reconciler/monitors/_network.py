@@ -152,8 +152,9 @@ def password_field() -> Any:
 
 def login_retry_field() -> float:
     return monitor_field(
-        "Pause after a refused login, so that the account is not locked. Touching the password "
-        "file ends it. Meanwhile the probes go on without the account.",
+        "Pause after a refused login, so that the account is not locked. Each further refusal "
+        "doubles it, and touching the password file ends it. Meanwhile the probes go on without "
+        "the account.",
         default=3600.0,
     )
 

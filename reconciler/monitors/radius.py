@@ -12,8 +12,8 @@ from specs.scalars import Port
 class Radius(Login):
     """Sends Status-Server to a RADIUS server, or logs a user in with PAP.
 
-    A server ignores unknown clients and wrong secrets, which looks like a hang. So try a new
-    monitor with `onResult: {timeout: warn}` first.
+    A server ignores unknown clients and wrong secrets, which looks like a hang. So silence is
+    `misconfigured` until the server has answered this secret once since the agent started.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -34,4 +34,5 @@ class Radius(Login):
     )
 
     def settings(self, site: Site) -> dict[str, Any]:
-        return {**super().settings(site), "port": self.port, "secret": secret_setting(self.secret)}
+        own = {"port": self.port, "secret": secret_setting(self.secret), "keeps_time": True}
+        return {**super().settings(site), **own}

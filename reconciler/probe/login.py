@@ -5,6 +5,7 @@ so that a service that dies meanwhile is still noticed. All monitors of one acco
 """
 
 import asyncio
+import base64
 import os
 import stat
 import time
@@ -13,12 +14,15 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache, partial
 
+from reconciler.probe import turns
 from reconciler.probe.answer import Answer, unknown
-from reconciler.probe.result import Finding, Result, Settings, found
+from reconciler.probe.result import Finding, Result, Settings, found, timed_out
 
 SECRET_LIMIT = 8192
 _SECRETS = ("password", "secret")
-_ACCOUNT = ("client", "address", "port", "socket", "url", "source", "database", "user")
+_ACCOUNT = ("client", "address", "port", "socket", "url", "source", "user")
+_SERVER_WIDE_LOGINS = ("mysql", "sqlserver")
+_SHORTEST_PART = 6
 _ALIVE = (Result.OK, Result.EXPIRING, Result.DENIED)
 _UNPROVEN = (None, Result.DOWN, Result.STARTING, Result.STOPPING, Result.TLS, Result.DENIED)
 
@@ -31,6 +35,11 @@ class _Account:
     first_try: asyncio.Event | None = None
     refusal: str = ""
     refused_at: float = float("-inf")
+    refusals: int = 0
+
+    def is_refused(self, retry_s: float) -> bool:
+        """Double the pause each time: Oracle locks at the tenth refusal, however far apart."""
+        return time.monotonic() - self.refused_at < retry_s * 2.0 ** (self.refusals - 1)
 
 
 @lru_cache(maxsize=4096)
@@ -39,10 +48,11 @@ def _account(*_identity: object) -> _Account:
 
 
 def guarded(check: Check) -> Check:
-    """Make a probe of a check, which may raise `Finding`.
+    """Make a probe of a check, which may raise `Finding`. No wait is taken from its time.
 
     Settings: user, login_retry (seconds); password and secret, each {"file": …} or {"text": …};
-    login_file, for a command that reads its login itself.
+    login_file, for a command that reads its login itself; keeps_time, for a check that ends in
+    time by itself, because only it knows what silence means.
     """
     return partial(_probe, check)
 
@@ -53,30 +63,24 @@ async def _probe(check: Check, settings: Settings, timeout_s: float) -> Answer:
     except Finding as finding:
         return finding.answer
     settings = {**settings, **{key: text for key, (text, _) in secrets.items()}}
+    probe = partial(_answer, check, settings, timeout_s)
     if secrets or any(map(settings.get, ("user", "source", "login_file"))):
         version = _version(settings.get("login_file"))
-        account = _account(*map(settings.get, _ACCOUNT), *secrets.values(), version)
-        answer = await _with_login(account, check, settings, timeout_s)
-    else:
-        answer = await _answer(check, settings, timeout_s)
-    reason, output = str(answer["reason"]), str(answer["output"])
-    for text, _ in secrets.values():
-        reason, output = reason.replace(text, "***"), output.replace(text, "***")
-    if not reason.isprintable():
-        reason = "".join(letter if letter.isprintable() else " " for letter in reason)
-    return {**answer, "reason": reason.strip(), "output": output}
+        database = settings.get("client") not in _SERVER_WIDE_LOGINS and settings.get("database")
+        account = _account(*map(settings.get, _ACCOUNT), database, *secrets.values(), version)
+        wait_until = time.monotonic() + turns.WAIT_S
+        probe = partial(_with_login, account, check, settings, timeout_s, wait_until)
+    return await turns.in_turn(settings, probe)
 
 
 async def _with_login(
-    account: _Account, check: Check, settings: Settings, timeout_s: float
+    account: _Account, check: Check, settings: Settings, timeout_s: float, wait_until: float
 ) -> Answer:
-    if account.first_try is not None:
-        began = time.monotonic()
-        with suppress(TimeoutError):
-            async with asyncio.timeout(timeout_s / 3):
+    with suppress(TimeoutError):
+        async with asyncio.timeout(min(timeout_s / 3, wait_until - time.monotonic())):
+            while account.first_try is not None:
                 await account.first_try.wait()
-        timeout_s -= time.monotonic() - began
-    is_refused = time.monotonic() - account.refused_at < settings["login_retry"]
+    is_refused = account.is_refused(settings["login_retry"])
     if is_refused or account.first_try is not None:
         answer = await _answer(check, {**settings, "anonymous": True}, timeout_s)
         if answer.get("result") not in _ALIVE:
@@ -92,21 +96,47 @@ async def _with_login(
             account.first_try = None
             trying.set()
     account.is_proven = answer.get("result") not in _UNPROVEN
+    if answer["healthy"] and not account.is_refused(settings["login_retry"]):
+        account.refusals = 0
     if answer.get("result") != Result.DENIED:
         return answer
+    if not account.is_refused(settings["login_retry"]):
+        account.refusals += 1
     account.refused_at = time.monotonic()
     account.refusal = (
         f"{str(answer['reason'])[:380]}; the login is tried again when its password file is "
-        "touched, or after loginRetry"
+        "touched, or after loginRetry, doubled each time"
     )
     return found(Result.DENIED, account.refusal)
 
 
 async def _answer(check: Check, settings: Settings, timeout_s: float) -> Answer:
     try:
-        return await check(settings, timeout_s)
+        async with asyncio.timeout(None if settings.get("keeps_time") else timeout_s):
+            answer = await check(settings, timeout_s)
     except Finding as finding:
-        return finding.answer
+        answer = finding.answer
+    except TimeoutError:
+        return timed_out(timeout_s)
+    reason, output = str(answer["reason"]), str(answer["output"])
+    for secret in filter(None, map(settings.get, _SECRETS)):
+        basic = base64.b64encode(f"{settings.get('user')}:{secret}".encode()).decode()
+        for form in (basic, secret):
+            reason, output = _without(form, reason), _without(form, output)
+    if not reason.isprintable():
+        reason = "".join(letter if letter.isprintable() else " " for letter in reason)
+    return {**answer, "reason": reason.strip(), "output": output}
+
+
+def _without(secret: str, text: str) -> str:
+    """Hide a secret, also where the text was cut in the middle of it."""
+    text = text.replace(secret, "***")
+    for size in range(min(len(secret), len(text)), _SHORTEST_PART - 1, -1):
+        if text.endswith(secret[:size]):
+            text = text[:-size] + "***"
+        if text.startswith(secret[-size:]):
+            text = "***" + text[size:]
+    return text
 
 
 def _version(path: str | None) -> tuple[str | None, float]:

@@ -57,14 +57,14 @@ def _of_states(states: list[tuple[str, str]], names: list[str]) -> Verdict:
 
 
 def _tuxedo(output: str, names: list[str]) -> Verdict | None:
-    """Read the table of tmadmin's `printserver`, which cuts names after 14 characters."""
+    """Read the table of tmadmin's `printserver`."""
     if "No bulletin board exists" in output:
         return Result.DOWN, "the application is not booted: no bulletin board exists"
-    if "Prog Name" not in output:
+    if "Prog Name" not in output and "a.out Name" not in output:
         return None
     rows = [words for words in map(str.split, output.splitlines()) if len(words) > 3]
     for name in names:
-        copies = [" ".join(row[3:]) for row in rows if row[0] in (name, name[:14], f"{name[:13]}+")]
+        copies = [" ".join(row[3:]) for row in rows if _is_program(row[0], name)]
         gone = [row for row in copies if re.search(r"\( ?(DEAD|CLEANING|RESTARTING)", row)]
         if len(gone) < len(copies):
             continue
@@ -72,6 +72,11 @@ def _tuxedo(output: str, names: list[str]) -> Verdict | None:
             return Result.STARTING, f"server {name} is restarting"
         return Result.DOWN, f"server {name} does not run"
     return Result.OK, f"running: {', '.join(names)}"
+
+
+def _is_program(shown: str, name: str) -> bool:
+    """Compare with a name that tmadmin may have cut. Its columns have no fixed width."""
+    return shown in (name, name[:14]) or (shown.endswith("+") and name.startswith(shown[:-1]))
 
 
 def _websphere(output: str, names: list[str]) -> Verdict | None:

@@ -1,6 +1,7 @@
 """The codes for what the probe of a service finds. The monitor decides what follows from each."""
 
 import errno
+import socket
 from collections.abc import Mapping
 from enum import StrEnum
 from typing import Any
@@ -39,6 +40,10 @@ def found(result: Result, reason: str, output: str = "") -> Answer:
     return {**bad(reason, output), "healthy": healthy, "result": result.value}
 
 
+def timed_out(timeout_s: float) -> Answer:
+    return found(Result.TIMEOUT, f"no answer within {timeout_s:g} s")
+
+
 class Finding(Exception):
     """Ends a probe with this result."""
 
@@ -56,8 +61,10 @@ def peer_of(settings: Settings) -> str:
 
 
 def no_connection(settings: Settings, error: OSError) -> Finding:
-    """Explain a failed connection. A probe without descriptors says nothing about the service."""
+    """Explain a failed connection. A lack of descriptors or of DNS is not the service's failure."""
     is_ours = error.errno in (errno.EMFILE, errno.ENFILE)
+    # The name in a URL is part of what its monitor checks.
+    is_ours |= isinstance(error, socket.gaierror) and "url" not in settings
     why = "connection refused" if isinstance(error, ConnectionRefusedError) else error.strerror
     reason = f"no connection to {peer_of(settings)}: {why or error}"
     return Finding(Result.MISCONFIGURED if is_ours else Result.DOWN, reason)

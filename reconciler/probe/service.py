@@ -29,35 +29,38 @@ from reconciler.probe import (
 from reconciler.probe.answer import Answer, unknown
 from reconciler.probe.login import guarded
 from reconciler.probe.protocols import clamav, ldap, mail, nfs, radius, tcp
-from reconciler.probe.result import Result, found
+from reconciler.probe.result import timed_out
 
 CONTROL = 3
 LINE_LIMIT = 256 * 1024
 
 Probe = Callable[[Mapping[str, Any], float], Awaitable[Answer]]
+_OF_SERVICES: Mapping[str, Probe] = {
+    "clamav": clamav.check,
+    "client": workers.check,
+    "http": http.probe,
+    "imap": mail.imap,
+    "ldap": ldap.check,
+    "middleware": middleware.by_command,
+    "nfs": nfs.check,
+    "pop3": mail.pop3,
+    "radius": radius.check,
+    "smtp": mail.smtp,
+    "tcp": tcp.check,
+    "weblogic": middleware.weblogic,
+}
 PROBES: Mapping[str, Probe] = {
-    "clamav": guarded(clamav.check),
-    "client": guarded(workers.check),
+    **{name: guarded(check) for name, check in _OF_SERVICES.items()},
     "command": command.probe,
     "disk": disk.probe,
     "health": health.probe,
-    "http": guarded(http.probe),
-    "imap": guarded(mail.imap),
     "inventory": inventory.probe,
-    "ldap": guarded(ldap.check),
     "link": link.probe,
-    "middleware": guarded(middleware.by_command),
-    "nfs": guarded(nfs.check),
     "ping": ping.probe,
-    "pop3": guarded(mail.pop3),
     "process": processes.probe,
     "process-exit": processes.until_exit,
     "process-name": processes.by_name,
-    "radius": guarded(radius.check),
-    "smtp": guarded(mail.smtp),
-    "tcp": guarded(tcp.check),
     "userspace": userspace.probe,
-    "weblogic": guarded(middleware.weblogic),
 }
 
 
@@ -118,10 +121,11 @@ async def run(name: str, settings: Mapping[str, Any], timeout_s: float) -> Answe
     if probe is None:
         return unknown(f"there is no probe {name!r}")
     try:
-        async with asyncio.timeout(timeout_s):
+        # `guarded` starts the time itself, once the probe has its turn.
+        async with asyncio.timeout(None if name in _OF_SERVICES else timeout_s):
             return await probe(settings, timeout_s)
     except TimeoutError:
-        return found(Result.TIMEOUT, f"no answer within {timeout_s:g} s")
+        return timed_out(timeout_s)
     except Exception as error:  # noqa: BLE001 - a fault of one probe must not end the others
         return unknown(f"{type(error).__name__}: {error}")
 

@@ -66,6 +66,18 @@ async def test_a_wrong_password_is_tried_once_until_its_file_is_touched_or_time_
         later = SimpleNamespace(monotonic=lambda: time.monotonic() + 3601)
         monkeypatch.setattr("reconciler.probe.login.time", later)
         assert await tries() == 3
+        later.monotonic = lambda: time.monotonic() + 2 * 3601
+        assert await tries() == 3, "the second pause is twice as long"
+        later.monotonic = lambda: time.monotonic() + 3 * 3601
+        assert await tries() == 4
+
+
+async def test_an_echoed_secret_is_hidden_also_if_encoded_or_cut(watch: Watch) -> None:
+    body = b"Basic dTpsb25nLXMzY3JldA==".ljust(190) + b"long-s3cret"
+    async with server(says(answer_of("200 OK", body))) as port:
+        login = {"user": "u", "password": watch.secret("long-s3cret")}
+        sample = await watch.sees(http(port) | login, "ok", "none")
+    assert sample.output.split() == ["Basic", "***", "***"]
 
 
 async def test_a_secret_that_cannot_be_used_restarts_nothing(watch: Watch, tmp_path: Path) -> None:

@@ -35,6 +35,7 @@ OUTPUTS = {
         TELLER + "(  IDLE )": "ok",
         TELLER + "(  DEAD )": "down",
         TELLER + "(RESTARTING)": "starting",
+        TELLER.replace("teller", "tell+").replace("Prog", "a.out") + "(  IDLE )": "ok",
         SERVERS: "down",
         "No bulletin board exists. Entering boot mode.": "down",
     },

@@ -30,6 +30,7 @@ ERRORS = {
     "busy": ("ORA-00018", "SQL1040N"),
     "locked": ("ORA-30006", "SQL0911N"),
     "denied": ("ORA-01017", "SQL30082N"),
+    "misconfigured": ("ORA-00604: recursive SQL\nORA-20001", "SQL1336N"),
     "error": ("ORA-00600", "SQL0902C"),
 }
 
@@ -81,6 +82,9 @@ async def test_levels_lag_and_errors(
         check = runpy.run_module(f"reconciler.probe.clients.{product}")["check"]
         assert await result(level="read") == "misconfigured"
         assert (await result(maxLag="65s"), await result(maxLag="64s")) == ("ok", "lagging")
+        for view in ("v$dataguard_stats", "MON_GET_HADR"):
+            monkeypatch.setitem(VIEWS, view, "1")
+        assert await result(maxLag="65s") == "misconfigured"
         tables.execute(
             "CREATE TRIGGER t BEFORE UPDATE ON clusterctl_monitor BEGIN SELECT RAISE(IGNORE); END"
         )
@@ -88,6 +92,8 @@ async def test_levels_lag_and_errors(
         for wanted, codes in ERRORS.items():
             connection.error = f"{codes[product == 'db2']}: words of the server"
             assert await result() == wanted
+        connection.error = "ORA-00604: recursive SQL\nORA-01653: SYS.AUD$ SQL0289N"
+        assert await result() == "full"
 
 
 def test_a_password_adds_no_attribute() -> None:

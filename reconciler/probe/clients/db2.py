@@ -12,16 +12,16 @@ from reconciler.probe.result import Finding, Result
 
 class Db2(Database):
     results: ClassVar = {
-        Result.DOWN: "SQL1032N SQL1336N",
+        Result.DOWN: "SQL1032N",
         Result.TIMEOUT: "SQL0952N",
         Result.STARTING: "SQL1015N SQL1117N SQL1119N",
         Result.STOPPING: "SQL1224N",
         Result.READ_ONLY: "SQL1773N SQL1776N",
         Result.FULL: "SQL0289N SQL0964C SQL0968C",
-        Result.BUSY: "SQL1035N SQL1040N SQL1226N SQL20157N",
+        Result.BUSY: "SQL1035N SQL1040N SQL1116N SQL1226N SQL20157N",
         Result.LOCKED: "SQL0911N SQL0913N",
         Result.DENIED: "SQL1060N SQL30082N",
-        Result.MISCONFIGURED: "SQL1013N SQL1109N SQL1598N SQL30061N",
+        Result.MISCONFIGURED: "SQL1013N SQL1109N SQL1336N SQL1598N SQL30061N",
     }
     no_table = "SQL0204N"
     sessions = (

@@ -18,11 +18,12 @@ class Mysql(Database):
         Result.STOPPING: "1053 1927",
         Result.READ_ONLY: "1036 1290 1792 1836",
         Result.FULL: "1021 1114 3675",
-        Result.BUSY: "1040 1203 1226",
+        Result.BUSY: "1040 1135 1203 1226 3032",
         Result.LOCKED: "1205 1213",
         Result.DENIED: "1045 1129 1130 1698 1820 1862 3118 3159 3955 4150 4151",
         Result.TLS: "2026",
-        Result.MISCONFIGURED: "1044 1046 1049 1054 1064 1142 1143 1146 1227 2059",
+        Result.MISCONFIGURED: "1044 1046 1049 1054 1064 1136 1142 1143 1146 1184 1227 1251 "
+        "1356 1364 1406 1524 1644 1665 2059 2061",
     }
     no_table = "1146"
     sessions = (
@@ -77,6 +78,8 @@ class Mysql(Database):
         return float(max(lags, default=0))
 
     def describe(self, error: Exception) -> tuple[str, str, Result]:
+        if isinstance(error, RuntimeError) and "package is required" in str(error):
+            return "", str(error), Result.MISCONFIGURED  # for this user's way to log in
         if not isinstance(error, pymysql.MySQLError) or len(error.args) != 2:
             return "", f"no valid answer: {error!r}", Result.BAD_ANSWER
         code, text = map(str, error.args)

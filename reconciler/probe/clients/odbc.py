@@ -27,15 +27,22 @@ SQL_SERVER_ERRORS: Mapping[Result, str] = {
     Result.FULL: "1101 1105 9002",
     Result.BUSY: "924 10928 17142 17809 18461",
     Result.LOCKED: "1205 1222",
-    Result.DENIED: "18452 18456 18470 18486 18487 18488",
+    Result.DENIED: "17892 18452 18456 18470 18486 18487 18488",
+    Result.MISCONFIGURED: "4060 4064",
 }
 _SQLITE_ERRORS = {Result.LOCKED: "5 6", Result.READ_ONLY: "8", Result.FULL: "13"}
-_STATES = {Result.TIMEOUT: "HYT00 HYT01", Result.MISCONFIGURED: "01000 IM002 IM003 IM004 IM012"}
+_STATES = {Result.TIMEOUT: "HYT00 HYT01", Result.MISCONFIGURED: "01000 HYC00"}
 _BY_TEXT = {
-    # The drivers of PostgreSQL and SQLite give these the code of any other failure.
+    # The drivers of PostgreSQL, MySQL, Oracle and SQLite give these the code of any other failure.
     "authentication failed": "28000",
     "no password supplied": "28000",
     "pg_hba.conf": "28000",
+    'FATAL:  role "': "28000",
+    "Access denied for user": "28000",
+    "ORA-28000": "28000",
+    "ORA-28001": "28000",
+    "permission denied for database": "42501",
+    "Too many connections": "53300",
     "system is shutting down": "57P01",
     "the database system is": "57P03",
     'FATAL:  database "': "3D000",
@@ -57,6 +64,7 @@ class Odbc(Database):
         product, wait_ms = self.product(), round(self.lock_wait_s * 1000)
         if product == "PostgreSQL":
             self.run(f"SET lock_timeout = {wait_ms}")
+            self.run("SET synchronous_commit = local")  # or a missing standby looks like a hang
         elif product == "SQLite":
             self.close()  # its driver waits by itself, and takes the limit only when it connects
             self._log_in(None, None, Timeout=wait_ms)

@@ -6,7 +6,7 @@ from typing import ClassVar
 import oracledb
 
 from reconciler.probe import tls
-from reconciler.probe.clients.sql import Database, Rows
+from reconciler.probe.clients.sql import Database, Rows, look_up
 from reconciler.probe.result import Finding, Result
 
 
@@ -17,15 +17,15 @@ class Oracle(Database):
         Result.TIMEOUT: "DPY-4024",
         Result.STARTING: "ORA-01033 ORA-01109 ORA-01219 ORA-01507 ORA-12528",
         Result.STOPPING: "ORA-01089 ORA-01090 ORA-01092",
-        Result.READ_ONLY: "ORA-00372 ORA-01647 ORA-16000",
-        Result.FULL: "ORA-00257 ORA-01536 ORA-01653 ORA-01654 ORA-01658 ORA-30036",
+        Result.READ_ONLY: "ORA-00372 ORA-01647 ORA-16000 ORA-16224",
+        Result.FULL: "ORA-00257 ORA-01536 ORA-01652 ORA-01653 ORA-01654 ORA-01658 ORA-01683 "
+        "ORA-01688 ORA-01691 ORA-01692 ORA-30036",
         Result.BUSY: "ORA-00018 ORA-00020 ORA-01035 ORA-02391 ORA-12516 ORA-12519 ORA-12520 "
-        "ORA-12526",
+        "ORA-12518 ORA-12526 ORA-12527",
         Result.LOCKED: "ORA-00054 ORA-00060 ORA-30006",
-        Result.DENIED: "ORA-01017 ORA-01045 ORA-28000 ORA-28001 ORA-28009",
-        Result.TLS: "DPY-6002 DPY-6006",
-        Result.MISCONFIGURED: "ORA-00903 ORA-00904 ORA-00942 ORA-01031 ORA-01950 DPY-3001 "
-        "DPY-3010 DPY-3015 DPY-4001",
+        Result.DENIED: "ORA-01017 ORA-01045 ORA-12506 ORA-28000 ORA-28001 ORA-28009 ORA-28040",
+        Result.TLS: "DPY-6002 DPY-6006 DPY-6009",
+        Result.MISCONFIGURED: "ORA-00903 ORA-00904 ORA-00942 ORA-01031 ORA-01950 DPY-4001",
     }
     no_table = "ORA-00942"
     sessions = (
@@ -88,8 +88,14 @@ class Oracle(Database):
         if "[SSL: " in text:
             return "", text, Result.TLS
         # The driver's own codes wrap the cause, from the outside in.
-        codes = re.findall(r"ORA-\d{5}", text)[:1] or re.findall(r"DPY-\d{4}", text)[-1:]
-        return (codes[0], text, Result.ERROR) if codes else ("", repr(error), Result.BAD_ANSWER)
+        codes = re.findall(r"ORA-\d{5}", text) or re.findall(r"DPY-\d{4}", text)[-1:]
+        if not codes:
+            return "", repr(error), Result.BAD_ANSWER
+        # So do the server's, as when a login cannot be audited in a full table space.
+        code = next((one for one in codes if look_up(one, self.results)), codes[0])
+        # A trigger's own error, or something that the driver does not take.
+        is_setup = any(one.startswith(("ORA-20", "DPY-2", "DPY-3")) for one in codes)
+        return code, text, Result.MISCONFIGURED if is_setup else Result.ERROR
 
 
 check = Oracle.check

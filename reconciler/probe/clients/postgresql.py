@@ -19,7 +19,16 @@ SELECT CASE
   WHEN pg_last_wal_receive_lsn() <= pg_last_wal_replay_lsn() THEN 0
   ELSE extract(epoch FROM now()
     - coalesce(pg_last_xact_replay_timestamp(), pg_postmaster_start_time()))
-END"""
+END, NOT pg_is_in_recovery() AND EXISTS (SELECT FROM pg_stat_replication WHERE state IS NULL)"""
+_POOLER_REFUSALS = {
+    # PgBouncer gives them all the code of a broken connection.
+    "authentication failed": Result.DENIED,
+    "no such user": Result.DENIED,
+    "login rejected": Result.DENIED,
+    "SSL required": Result.DENIED,
+    "no more connections allowed": Result.BUSY,
+    "no such database": Result.MISCONFIGURED,
+}
 
 
 class Postgresql(Database):
@@ -79,7 +88,10 @@ class Postgresql(Database):
         return bool(self.connection.run("SHOW transaction_read_only") == [["on"]])
 
     def lag_s(self) -> float:
-        ((lag,),) = self.run(_LAG)
+        ((lag, is_hidden),) = self.run(_LAG)
+        if is_hidden:
+            reason = f"the lag is hidden; next: GRANT pg_monitor TO {self.settings['user']}"
+            raise Finding(Result.MISCONFIGURED, reason)
         if lag is None:
             raise Finding(Result.LAGGING, "this replica receives nothing from its primary")
         return float(lag)
@@ -96,8 +108,9 @@ class Postgresql(Database):
         state, text = cause.args[0].get("C", ""), cause.args[0].get("M", "")
         if state == "57P03" and "shutting down" in text:  # starting has the same code
             return state, text, Result.STOPPING
-        if state == "08P01" and "authentication failed" in text:  # PgBouncer has only this code
-            return state, text, Result.DENIED
+        for words, result in _POOLER_REFUSALS.items():
+            if state == "08P01" and words in text:
+                return state, text, result
         return state, text, look_up(state, POSTGRESQL_STATES) or by_state(state)
 
 

@@ -6,6 +6,7 @@ Statements are put together from `table` and `row`, which the spec's model limit
 # ruff: noqa: S608
 
 import os
+import socket
 import ssl
 from abc import ABC, abstractmethod
 from collections.abc import Mapping, Sequence
@@ -15,7 +16,7 @@ from typing import Any, ClassVar
 from reconciler.probe import tls
 from reconciler.probe.answer import Answer
 from reconciler.probe.clients.attempt import Attempt
-from reconciler.probe.result import Finding, Result, found
+from reconciler.probe.result import Finding, Result, found, no_connection
 
 Rows = Sequence[Sequence[Any]]
 ROW_LIMIT = 20
@@ -25,7 +26,7 @@ STANDARD_STATES: Mapping[Result, str] = {
     Result.READ_ONLY: "25006",
     Result.DENIED: "28",
     Result.LOCKED: "40",
-    Result.MISCONFIGURED: "22 23 3D 3F 42",
+    Result.MISCONFIGURED: "0A 21 22 23 3D 3F 42 44 IM",
 }
 POSTGRESQL_STATES: Mapping[Result, str] = {
     Result.FULL: "53100",
@@ -34,6 +35,7 @@ POSTGRESQL_STATES: Mapping[Result, str] = {
     Result.TIMEOUT: "57014",
     Result.STOPPING: "57P01 57P02",
     Result.STARTING: "57P03",
+    Result.MISCONFIGURED: "55000 P0001",
 }
 
 
@@ -144,10 +146,21 @@ def _examine(database: Database) -> str:
         database.run(f"SELECT COUNT(*) FROM {table}")
     if limit_s := settings.get("max_lag"):
         attempt.stage = "asking for the replication lag"
-        if (lag_s := database.lag_s()) > limit_s:
+        if (lag_s := _lag_s(database)) > limit_s:
             reason = f"replication is {lag_s:.0f} s behind; maxLag is {limit_s:g} s"
             raise Finding(Result.LAGGING, reason)
     return reason
+
+
+def _lag_s(database: Database) -> float:
+    """Ask for the lag. The database has just served, so a query that fails is not its failure."""
+    try:
+        return database.lag_s()
+    except Exception as error:
+        finding = _finding(database, error)
+        if finding.result in (Result.ERROR, Result.BAD_ANSWER):
+            raise Finding(Result.MISCONFIGURED, str(finding)) from None
+        raise
 
 
 def _write(database: Database, table: str, row: str) -> None:
@@ -184,6 +197,8 @@ def _finding(database: Database, error: Exception) -> Finding:
     for cause in (error, error.__context__):
         if isinstance(cause, ssl.SSLError):
             return tls.failure(database.settings, cause)
+        if isinstance(cause, socket.gaierror):
+            return no_connection(database.settings, cause)
     code, text, otherwise = database.describe(error)
     reason = f"while {database.attempt.stage}: {text}" + (f" ({code})" if code not in text else "")
     return Finding(look_up(code, database.results) or otherwise, reason)

@@ -18,7 +18,8 @@ class SqlServer(Odbc):
     def attributes(self) -> dict[str, object]:
         settings = self.settings
         driver, is_secure = self._driver(), settings.get("tls") == "required"
-        common = {"DRIVER": driver, "APP": "clusterctl-monitor"}
+        # A login to a recovering database, also by default, fails as if its password were wrong.
+        common = {"DRIVER": driver, "DATABASE": "master", "APP": "clusterctl-monitor"}
         if "tds" not in driver.lower():
             return {
                 **common,
@@ -55,7 +56,6 @@ class SqlServer(Odbc):
         return "Microsoft SQL Server"
 
     def is_read_only(self) -> bool:
-        # A login that names a recovering database fails as if its password were wrong.
         name = self.settings["database"]
         text = name.replace("'", "''")
         rows = self.run(
@@ -70,10 +70,13 @@ class SqlServer(Odbc):
         return bool(int(is_read_only))
 
     def lag_s(self) -> float:
-        ((lag,),) = self.run(
-            "SELECT MAX(secondary_lag_seconds) FROM sys.dm_hadr_database_replica_states "
-            "WHERE database_id = DB_ID()"
+        # The lag may read 0 while data movement is suspended. State 0 is NOT SYNCHRONIZING.
+        ((lag, state),) = self.run(
+            "SELECT MAX(secondary_lag_seconds), MIN(synchronization_state) "
+            "FROM sys.dm_hadr_database_replica_states WHERE database_id = DB_ID()"
         )
+        if state is not None and int(state) == 0:
+            raise Finding(Result.LAGGING, "a replica is not synchronizing")
         return float(lag or 0)
 
 

@@ -14,6 +14,7 @@ _RESULTS = {
     13: (Result.DENIED, "TLS required"),
     32: (Result.UNEXPECTED, "no such entry"),
     34: (Result.MISCONFIGURED, "not a distinguished name"),
+    48: (Result.DENIED, "inappropriate authentication"),
     49: (Result.DENIED, "invalid credentials"),
     50: (Result.MISCONFIGURED, "insufficient access rights"),
     51: (Result.BUSY, "busy"),

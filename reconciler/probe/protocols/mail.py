@@ -74,6 +74,8 @@ async def _smtp(
         return lines
     if last[0] == "4" and result is Result.DENIED:
         result = Result.BUSY  # the password was not judged
+    if result is Result.ERROR and last[5:8] == ".7.":  # RFC 3463: a policy, such as a rate limit
+        result = Result.BUSY if last[0] == "4" else Result.DENIED
     if last.startswith("421 4.3."):  # RFC 3463: the mail system itself, not the client's rate
         result = Result.STOPPING if last.startswith("421 4.3.2") else Result.ERROR
     else:

@@ -16,20 +16,36 @@ _REQUEST, _REJECT, _STATUS = 1, 3, 12
 _USER, _PASSWORD, _NAS_IDENTIFIER, _MESSAGE_AUTHENTICATOR = 1, 2, 32, 80
 _NOBODY = "clusterctl-no-login"
 
+_answered: set[tuple[str, bytes, int]] = set()
+"""Each server, secret and kind of request that has had an answer. Only then is silence a hang."""
+
 
 async def check(settings: Settings, timeout_s: float) -> Answer:
     secret, peer = settings["secret"].encode(), peer_of(settings)
     request = _request(settings, secret)
     try:
-        reply = await _exchange(settings, request, timeout_s * 0.9)
+        async with asyncio.timeout(timeout_s):
+            reply = await _exchange(settings, request, timeout_s)
+    except TimeoutError:
+        reply = None
     except OSError as error:
         raise no_connection(settings, error) from None
+    question = (peer, secret, request[0])
+    if reply is None and question in _answered:
+        return found(Result.TIMEOUT, f"no answer from {peer}")
     if reply is None:
-        return found(Result.TIMEOUT, f"no answer from {peer}; a wrong secret looks the same")
+        reason = (
+            f"{peer} has never answered: check the secret, that this server is among its clients, "
+            "and that it takes Status-Server if no user is set"
+        )
+        return found(Result.MISCONFIGURED, reason)
+    if len(reply) < 20 or reply[1] != request[1]:
+        return found(Result.BAD_ANSWER, f"{peer} does not answer in RADIUS")
     reply = reply[: int.from_bytes(reply[2:4])]
     signature = _md5(reply[:4] + request[4:20] + reply[20:] + secret)
     if not hmac.compare_digest(signature, reply[4:20]):
-        return found(Result.BAD_ANSWER, f"the answer of {peer} is not signed with the secret")
+        return found(Result.DENIED, f"{peer} signs its answers with another secret")
+    _answered.add(question)
     if not settings.get("user"):
         return found(Result.OK, "the server answers")
     if reply[0] == _REJECT:

@@ -59,6 +59,22 @@ async def test_postgresql(box: Box, watch: Watch, way: str) -> None:
     await levels_work(watch, spec)
     wrong = await refused(watch, spec)
     assert box.log.count('authentication failed for user "monitor"') <= (2 if way == "odbc" else 1)
+    for change, undo, *outcome in (
+        ("ALTER ROLE monitor NOLOGIN", "ALTER ROLE monitor LOGIN", "denied", "warn"),
+        (
+            "REVOKE CONNECT ON DATABASE shop FROM public, monitor",
+            "GRANT CONNECT ON DATABASE shop TO public",
+            *("misconfigured", "unknown"),
+        ),
+        (
+            "ALTER SYSTEM SET synchronous_standby_names = gone",
+            "ALTER SYSTEM RESET ALL",
+            *("ok", "none"),
+        ),
+    ):
+        box.run(f"{PSQL} -c '{change}' -c 'SELECT pg_reload_conf()' -c CHECKPOINT")
+        await watch.sees(spec | account(watch), *outcome)
+        box.run(f"{PSQL} -c '{undo}' -c 'SELECT pg_reload_conf()'")
     with box.full():
         await watch.sees(spec, "full", "warn", table="needs_room")
     for change, result in (
@@ -98,8 +114,18 @@ async def test_postgresql_with_tls_socket_and_replica(box: Box, watch: Watch) ->
     assert "behind" in (await watch.comes_to(replica, "lagging", "warn")).reason
     box.run(f"{PSQL} -p 5433 -c 'SELECT pg_wal_replay_resume()'")
     await watch.comes_to(replica, "ok", "none")
+    box.run(f"{PSQL} -c 'REVOKE pg_monitor FROM monitor'")
+    assert "GRANT pg_monitor" in (await watch.sees(spec, "misconfigured", "unknown")).reason
     box.run(f"{AS_POSTGRES} pg_ctl -D pg/d stop")
     await watch.comes_to(replica, "lagging", "warn")
+
+
+async def test_500_monitors_do_not_overload_one_database(box: Box, watch: Watch) -> None:
+    servers.postgresql(box)
+    spec = {"type": "postgresql", "database": "shop", "timeout": "10s", **account(watch)}
+    await watch.comes_to(spec, "ok", "none")
+    samples = await asyncio.gather(*(watch.sample(spec, f"m{number}") for number in range(500)))
+    assert {one.result for one in samples if not one.reason.startswith("not probed")} == {"ok"}
 
 
 async def test_mariadb(box: Box, watch: Watch) -> None:
@@ -110,7 +136,14 @@ async def test_mariadb(box: Box, watch: Watch) -> None:
     await tls_works(box, watch, spec)
     await watch.sees(spec, "ok", "none", socket=str(box.srv / "my/3306.sock"), maxLag="1s")
     wrong = await refused(watch, spec)
+    await watch.sees(wrong, "denied", "warn", database="other")
     assert box.log.count("Access denied for user 'monitor'") == 1
+    user = f"ed IDENTIFIED VIA ed25519 USING PASSWORD('{PASSWORD}')"
+    box.run(f"{MARIADB} -e \"INSTALL SONAME 'auth_ed25519'; CREATE USER {user}\"")
+    await watch.sees(spec, "misconfigured", "unknown", user="ed")
+    box.run(f"{MARIADB} -e 'CREATE TABLE shop.wide (clusterctl_probe text, a text)'")
+    box.run(f"{MARIADB} -e 'ALTER TABLE shop.wide ADD clusterctl_token text'")
+    await watch.sees(spec, "misconfigured", "unknown", table="wide")
     box.run(f"{MARIADB} -e 'SET GLOBAL read_only = 1'")
     await watch.sees(spec, "read-only", "warn")
     box.run(f"{MARIADB} -e 'SET GLOBAL read_only = 0, GLOBAL max_connections = 10'")

@@ -112,7 +112,7 @@ async def test_freeradius(box: Box, watch: Watch) -> None:
     wrong = spec | account(watch, "wrong")
     for _ in range(2):
         await watch.sees(wrong, "denied", "warn")
-    await watch.sees(spec, "timeout", "restart", secret=watch.secret("other"), timeout="1s")
+    await watch.sees(spec, "misconfigured", "unknown", secret=watch.secret("other"), timeout="1s")
     await hangs_and_dies(box, watch, spec, wrong)
 
 

@@ -49,8 +49,11 @@ class TdsServer:
 
     def __init__(self, tables: sqlite3.Connection) -> None:
         self.tables, self.state, self.login_error, self.write_error = tables, "ONLINE", 0, 0
+        self.replica, self.login, self.is_hung = (42, 1), b"", False
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        if self.is_hung:
+            await reader.read()
         while True:
             kind, size = struct.unpack("!BxH4x", await reader.readexactly(8))
             reply = self._reply(kind, await reader.readexactly(size - 8))
@@ -60,6 +63,7 @@ class TdsServer:
         if kind == _PRELOGIN:
             return b"\x01\x00\x06\x00\x01\xff\x02"  # no encryption
         if kind == _LOGIN:
+            self.login = data
             name = "Microsoft SQL Server".encode("utf-16-le")
             welcome = _token(0xAD, b"\x01\x74\0\0\x04\x14" + name + b"\x10\0\0\0") + _done()
             return _error(self.login_error) if self.login_error else welcome
@@ -69,7 +73,7 @@ class TdsServer:
         if "sys.databases" in statement:
             return _table(2, [(self.state, 0)])
         if "secondary_lag_seconds" in statement:
-            return _table(1, [(42,)])
+            return _table(2, [self.replica])
         if "clusterctl_" not in statement:
             return _done()
         if self.write_error:
@@ -102,15 +106,23 @@ async def test_freetds(box: Box, watch: Watch, way: str) -> None:
                 await watch.sees(spec, result, "warn")
             if way == "sqlserver":
                 await watch.sees(spec, "lagging", "warn", level="connect", maxLag="30s")
+                played.replica = (0, 0)
+                await watch.sees(spec, "lagging", "warn", level="connect", maxLag="30s")
+                assert "master".encode("utf-16-le") in played.login
                 await watch.sees(spec, "misconfigured", "unknown", driver="None such")
                 played.state = "RECOVERING"
                 await watch.sees(spec, "starting", "wait")
             for played.login_error, *outcome in (
                 (6005, "stopping", "wait"),
                 (17809, "busy", "warn"),
+                (4064, "misconfigured", "unknown"),
                 (18456, "denied", "warn"),
             ):
                 await watch.sees(spec, *outcome)
+            played.login_error = 17892
+            await watch.sees(spec, "denied", "warn", user="other")
+            played.is_hung = True
+            await watch.comes_to(spec, "timeout", "restart", timeout="2s")
         await watch.sees(spec, "down", "restart")
 
 

@@ -1,0 +1,69 @@
+"""A healthy service that turns the probe away is not restarted."""
+
+import asyncio
+import socket
+
+import pytest
+
+from reconciler.probe.clients.attempt import Attempt
+from reconciler.probe.result import no_connection
+from tests.monitors.watch import Serve, Watch, server
+
+
+def sends(data: bytes) -> Serve:
+    async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        writer.write(data)
+        writer.write_eof()
+        await reader.read()
+
+    return serve
+
+
+@pytest.mark.parametrize(
+    ("kind", "data", "result"),
+    [
+        ("smtp", b"220 a\r\n250 a\r\n450 4.7.1 Error: too much mail\r\n", "busy"),
+        ("smtp", b"554 5.7.1 Client host rejected\r\n", "denied"),
+        ("ldap", bytes.fromhex("300c 020103 6507 0a0130 0400 0400"), "denied"),
+    ],
+)
+async def test_policies(watch: Watch, kind: str, data: bytes, result: str) -> None:
+    async with server(sends(data)) as port:
+        await watch.sees({"type": kind, "port": port}, result, "warn")
+
+
+@pytest.mark.long
+async def test_a_full_pgbouncer(watch: Watch) -> None:
+    pytest.importorskip("pg8000")
+    fields = b"SFATAL\0C08P01\0Mno more connections allowed (max_client_conn)\0\0"
+    async with server(sends(b"E" + (len(fields) + 4).to_bytes(4) + fields)) as port:
+        spec = {"type": "postgresql", "port": port, "database": "shop", "user": "u"}
+        await watch.sees(spec, "busy", "warn")
+
+
+async def test_a_wrong_radius_secret(watch: Watch) -> None:
+    with socket.socket(type=socket.SOCK_DGRAM | socket.SOCK_NONBLOCK) as played:
+        played.bind(("127.0.0.1", 0))
+        spec = {"type": "radius", "port": played.getsockname()[1], "secret": watch.secret("wrong")}
+        answered = asyncio.create_task(watch.sees(spec, "denied", "warn"))
+        request, peer = await asyncio.get_running_loop().sock_recvfrom(played, 4096)
+        played.sendto(bytes([3, request[1], 0, 20]) + bytes(16), peer)
+        await answered
+        await watch.sees(spec, "misconfigured", "unknown", timeout="100ms")
+
+
+def test_a_name_that_does_not_resolve() -> None:
+    place, error = {"address": "db.test", "port": 1}, socket.gaierror(socket.EAI_AGAIN, "later")
+    assert no_connection(place, error).result == "misconfigured"
+    assert no_connection(place | {"url": "http://db.test/"}, error).result == "down"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("state", "words", "result"),
+    [("HY000", "Access denied for user 'u'", "denied"), ("08004", "Too many connections", "busy")],
+)
+def test_mysql_through_odbc(state: str, words: str, result: str) -> None:
+    error = pytest.importorskip("pyodbc").Error(state, f"[MySQL][ODBC 8.0(a) Driver]{words}")
+    odbc = pytest.importorskip("reconciler.probe.clients.odbc")
+    assert odbc.Odbc(Attempt({}, 1)).describe(error)[2] == result
