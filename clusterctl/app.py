@@ -210,6 +210,10 @@ def main() -> None:
     """Run the `clusterctl` script."""
     gc.set_threshold(_OBJECTS_BETWEEN_COLLECTIONS)
     status = run(sys.argv[1:])
+    try:
+        sys.stdout.flush()
+    except OSError:  # `run` has reported it; the interpreter would fail on it again at its exit
+        os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
     gc.freeze()  # spares the collections at the exit
     sys.exit(status)
 

@@ -110,9 +110,11 @@ async def _ended(
     connection: Connection, batches: AsyncIterator[WatchBatch], operation_id: str
 ) -> Operation:
     key = connection.keys.operation(operation_id)
+    was_stale = False
     async for batch in batches:
-        if batch.stale_reason:
+        if batch.stale_reason and not was_stale:
             click.echo(f"waiting for the store: {batch.stale_reason}", err=True)
+        was_stale = bool(batch.stale_reason)
         for changed, value in batch.changes:
             if changed != key:
                 continue
