@@ -15,6 +15,8 @@ from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass, field
 from typing import Protocol
 
+PAGE_KEYS = 500
+
 
 class StoreError(Exception):
     """Base of everything a store raises."""
@@ -178,8 +180,13 @@ class Store(Protocol):
         """Read one key, linearizably."""
         ...
 
-    async def list(self, prefix: str, *, timeout_s: float = 5.0) -> Listing:
-        """Read all keys under a prefix at one revision, linearizably and in pages."""
+    async def list(
+        self, prefix: str, *, timeout_s: float = 5.0, page_keys: int = PAGE_KEYS
+    ) -> Listing:
+        """Read all keys under a prefix at one revision, linearizably and in pages.
+
+        A page of `page_keys` values must fit into 64MiB.
+        """
         ...
 
     async def commit(self, transaction: Transaction, *, timeout_s: float = 2.0) -> CommitResult:
@@ -204,8 +211,11 @@ class Store(Protocol):
         """End a lease and delete all its keys. It may be gone already."""
         ...
 
-    def watch(self, prefix: str) -> AsyncIterator[WatchBatch]:
-        """Yield the whole prefix as one batch, then its changes, for ever (see `WatchBatch`)."""
+    def watch(self, prefix: str, *, start: str = "") -> AsyncIterator[WatchBatch]:
+        """Yield the whole prefix as one batch, then its changes, for ever (see `WatchBatch`).
+
+        With `start`, a key under the prefix, all keys that sort before it are left out.
+        """
         ...
 
     async def members(self, *, timeout_s: float = 1.0) -> tuple[MemberHealth, ...]:

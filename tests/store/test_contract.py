@@ -1,6 +1,7 @@
 """The promises of the store port, kept by the in-memory twin and by real etcd alike."""
 
 import asyncio
+from contextlib import aclosing
 
 import pytest
 
@@ -274,3 +275,15 @@ async def test_members_answer_and_one_leads(rig: Rig) -> None:
     members = await rig.store.members()
     assert all(member.reachable for member in members)
     assert [member.is_leader for member in members].count(True) == 1
+
+
+async def test_a_watch_leaves_out_the_keys_before_its_start(rig: Rig) -> None:
+    def everything(value: bytes) -> Transaction:
+        return Transaction((), tuple(Put(rig.root + name, value) for name in "abc"))
+
+    async with aclosing(rig.store.watch(rig.root, start=rig.root + "b")) as batches:
+        for value in (b"listed", b"streamed"):
+            await rig.store.commit(everything(value))
+            while not (changes := (await anext(batches)).changes):
+                pass
+            assert [key for key, _ in changes] == [rig.root + "b", rig.root + "c"]

@@ -48,7 +48,7 @@ class Member:
     def wire(self) -> "Member":
         return self
 
-    def watch(self, prefix: str, start: int) -> DeafStream:
+    def watch(self, prefix: str, start: int, start_key: str) -> DeafStream:
         return self.stream
 
 

@@ -17,6 +17,7 @@ from reconciler.adapters.etcd.wire import Page, Wire, prefix_end
 from reconciler.adapters.transaction_rules import check_transaction, guard_value, may_still_hold
 from reconciler.ports.clock import Clock
 from reconciler.ports.store import (
+    PAGE_KEYS,
     CommitResult,
     Compacted,
     Indeterminate,
@@ -30,7 +31,6 @@ from reconciler.ports.store import (
     WatchBatch,
 )
 
-_PAGE_KEYS = 500
 _LISTING_TRIES = 3
 
 
@@ -73,21 +73,28 @@ class EtcdStore:
         page = await self._calls.in_turn(f"get {key}", send, timeout_s)
         return page.items[0] if page.items else None
 
-    async def list(self, prefix: str, *, timeout_s: float = 5.0) -> Listing:
+    async def list(
+        self, prefix: str, *, timeout_s: float = 5.0, page_keys: int = PAGE_KEYS
+    ) -> Listing:
+        return await self._list(prefix, "", timeout_s, page_keys)
+
+    async def _list(
+        self, prefix: str, start: str, timeout_s: float = 5.0, page_keys: int = PAGE_KEYS
+    ) -> Listing:
         deadline = asyncio.get_running_loop().time() + timeout_s
         for _ in range(_LISTING_TRIES - 1):
             try:
-                return await self._list_once(prefix, deadline)
+                return await self._list_once(prefix, start, page_keys, deadline)
             except Compacted:
                 continue  # a compaction removed the revision: start again at the present
-        return await self._list_once(prefix, deadline)
+        return await self._list_once(prefix, start, page_keys, deadline)
 
-    async def _list_once(self, prefix: str, deadline: float) -> Listing:
+    async def _list_once(self, prefix: str, first: str, page_keys: int, deadline: float) -> Listing:
         loop = asyncio.get_running_loop()
-        start, end, revision = prefix.encode(), prefix_end(prefix), 0
+        start, end, revision = (first or prefix).encode(), prefix_end(prefix), 0
         items: builtins.list[KeyValue] = []
         while True:
-            send = partial(self._page, start=start, end=end, limit=_PAGE_KEYS, revision=revision)
+            send = partial(self._page, start=start, end=end, limit=page_keys, revision=revision)
             page = await self._calls.in_turn(f"list {prefix}", send, deadline - loop.time())
             revision = revision or page.header.revision
             items.extend(page.items)
@@ -185,9 +192,10 @@ class EtcdStore:
         except LeaseLost:
             return  # the lease is gone, as wanted
 
-    def watch(self, prefix: str) -> AsyncIterator[WatchBatch]:
+    def watch(self, prefix: str, *, start: str = "") -> AsyncIterator[WatchBatch]:
+        read = partial(self._list, start=start)
         return Watch(
-            prefix, self._endpoints, self._watermark, self.list, self._timing.watch
+            prefix, self._endpoints, self._watermark, read, self._timing.watch, start=start
         ).batches()
 
     async def members(self, *, timeout_s: float = 1.0) -> tuple[MemberHealth, ...]:

@@ -69,8 +69,11 @@ class Watch:
         watermark: Watermark,
         read_prefix: Callable[[str], Awaitable[Listing]],
         timing: WatchTiming,
+        *,
+        start: str = "",
     ) -> None:
         self._prefix = prefix
+        self._start = start
         self._endpoints = endpoints
         self._watermark = watermark
         self._read_prefix = read_prefix
@@ -138,7 +141,7 @@ class Watch:
         begin = self._revision if self._begin_at_known else self._revision + 1
         self._begin_at_known = False
         try:
-            stream = endpoint.wire().watch(self._prefix, begin)
+            stream = endpoint.wire().watch(self._prefix, begin, self._start)
             reader: asyncio.Task[WatchAnswer] | None = None
             ahead = False  # only the confirmation has arrived, and the watch begins in the future
             try:

@@ -255,11 +255,11 @@ class Wire:
                 )
                 await _unary(self._maintenance.Alarm, off, timeout_s)
 
-    def watch(self, prefix: str, start_revision: int) -> "WatchStream":
+    def watch(self, prefix: str, start_revision: int, start_key: str = "") -> "WatchStream":
         call = self._watch.Watch(metadata=_NEEDS_LEADER)
         request = rpc.WatchRequest(
             create_request=rpc.WatchCreateRequest(
-                key=prefix.encode(),
+                key=(start_key or prefix).encode(),
                 range_end=prefix_end(prefix),
                 start_revision=start_revision,
                 progress_notify=True,

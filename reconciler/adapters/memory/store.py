@@ -57,7 +57,13 @@ class MemoryStore:
     async def get(self, key: str, *, timeout_s: float = 2.0) -> KeyValue | None:
         return await self._read("get", key, lambda: self._state.get(key), timeout_s)
 
-    async def list(self, prefix: str, *, timeout_s: float = 5.0) -> Listing:
+    async def list(
+        self,
+        prefix: str,
+        *,
+        timeout_s: float = 5.0,
+        page_keys: int = 0,  # noqa: ARG002 - memory needs no pages
+    ) -> Listing:
         return await self._read("list", prefix, lambda: self._state.list(prefix), timeout_s)
 
     async def commit(self, transaction: Transaction, *, timeout_s: float = 2.0) -> CommitResult:
@@ -112,8 +118,10 @@ class MemoryStore:
             "revoke", "", lambda: self._state.revoke(lease), timeout_s, repeat=True
         )
 
-    def watch(self, prefix: str) -> AsyncIterator[WatchBatch]:
-        return watch_state(self._state, self._clock, self._faults, prefix, self._watch_timing)
+    def watch(self, prefix: str, *, start: str = "") -> AsyncIterator[WatchBatch]:
+        return watch_state(
+            self._state, self._clock, self._faults, prefix, self._watch_timing, start=start
+        )
 
     async def members(self, *, timeout_s: float = 1.0) -> tuple[MemberHealth, ...]:  # noqa: ARG002
         leader = self._state.leader or self._servers[0]

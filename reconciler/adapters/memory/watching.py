@@ -27,7 +27,13 @@ class WatchTiming:
 
 
 async def watch_state(
-    state: MemoryState, clock: Clock, faults: Faults, prefix: str, timing: WatchTiming
+    state: MemoryState,
+    clock: Clock,
+    faults: Faults,
+    prefix: str,
+    timing: WatchTiming,
+    *,
+    start: str = "",
 ) -> AsyncIterator[WatchBatch]:
     """Yield the whole prefix, then its changes, and stale batches while `faults` cuts the watch."""
     watcher = state.subscribe(prefix)
@@ -48,6 +54,8 @@ async def watch_state(
                 await clock.sleep(timing.retry_s)
                 continue
             seen, changes, listed = _advance(state, watcher, seen, known)
+            if start:
+                changes = tuple(change for change in changes if change[0] >= start)
             # The delay comes after the read, so that the batch is old when it arrives.
             delay = faults.watch_delay_s(prefix)
             if delay > 0:
