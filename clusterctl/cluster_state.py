@@ -166,7 +166,8 @@ async def follow(
     prefixes = (keys.run, keys.status, keys.head)
     items: dict[str, bytes] = {}
     stored = specs = None
-    batches = connection.store.watch(keys.root)
+    # One watch keeps the changes in order. It leaves out config/ and events/, which may be large.
+    batches = connection.store.watch(keys.root, start=min(prefixes))
     try:
         async for batch in batches:
             if batch.stale_reason:

@@ -28,6 +28,8 @@ from reconciler.ports.store import KeyValue, Store
 
 FORMAT = 1
 SIZE_LIMIT = 2 * 1024**3
+PAGE_KEYS = 32
+"""A synchronised file may have 1MiB, and a page must fit into one answer of the store."""
 SECRETS = ("pki/ca.key", "pki/ca.crt", "cluster.key")
 NEXT = "take another backup file: this one cannot be trusted"
 
@@ -81,7 +83,7 @@ def belongs(keys: Keys, key: str) -> bool:
 
 async def collect(store: Store, keys: Keys) -> tuple[int, tuple[KeyValue, ...]]:
     """Return (revision, all keys that belong in a backup). Raises `StoreError`."""
-    listing = await store.list(keys.root, timeout_s=30.0)
+    listing = await store.list(keys.root, timeout_s=120.0, page_keys=PAGE_KEYS)
     return listing.revision, tuple(item for item in listing.items if belongs(keys, item.key))
 
 

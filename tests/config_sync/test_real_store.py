@@ -2,13 +2,18 @@
 
 import random
 import shutil
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, aclosing
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from clusterctl.bootstrap.backup import collect
 from clusterctl.bootstrap.etcd_member import admit_agent, secure
 from clusterctl.bootstrap.leaving import open_admin
+from clusterctl.cluster_state import follow
+from clusterctl.connection import Connection
+from reconciler.ports.store import Put, Transaction
 from tests.config_sync.servers import KEYS, Servers
 from tests.integration.etcd_cluster import OWN_RELEASE, EtcdCluster
 from tests.services.bed import lacks
@@ -40,3 +45,20 @@ async def test_an_older_server_is_allowed_and_restores_the_largest_set(tmp_path:
         shutil.rmtree(servers.folder)
         await servers.start()
         assert {path: path.read_bytes() for path in servers.folder.iterdir()} == files
+
+
+async def test_more_files_than_one_answer_holds_stop_no_backup_or_watch(tmp_path: Path) -> None:
+    OWN_RELEASE.require()
+    async with AsyncExitStack() as stack:
+        cluster = EtcdCluster.start(tmp_path, 1)
+        stack.callback(cluster.stop)
+        await cluster.ready()
+        store = cluster.store()
+        stack.push_async_callback(store.close)
+        for number in range(70):
+            blob = Put(KEYS.config_blob("one", str(number)), bytes(2**20))
+            await store.commit(Transaction((), (blob,)), timeout_s=30.0)
+        assert len((await collect(store, KEYS))[1]) == 70
+        connection = Connection(store, KEYS, Mock(), Mock())
+        async with aclosing(follow(connection, on_silence=pytest.fail)) as states:
+            assert (await anext(states)).revision == 0
