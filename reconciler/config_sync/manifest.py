@@ -2,7 +2,7 @@
 
 import hashlib
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
 from typing import Literal
 
@@ -119,6 +119,29 @@ def is_within(path: str, others: Iterable[str]) -> bool:
     return any(path == other or path.startswith(f"{other}/") for other in others)
 
 
+def skip_emptied(scan: Scan, previous: Manifest) -> Scan:
+    """Skip each listed folder that has lost all its files: an unmounted disk looks like that."""
+    emptied = {
+        one.path: "it has no files any more; if that is meant, put one there, such as .keep"
+        for one in _empty_folders(scan)
+        if any(entry.digest and one.covers(*entry.where) for entry in previous.entries)
+    }
+    if not emptied:
+        return scan
+    entries = tuple(entry for entry in scan.entries if not is_within(entry.path, emptied))
+    return replace(scan, entries=entries, skipped={**emptied, **scan.skipped})
+
+
+def _empty_folders(scan: Scan) -> list[Selection]:
+    folders = {entry.path for entry in scan.entries if entry.kind == "directory"}
+    files = [entry.path for entry in scan.entries if entry.digest]
+    return [
+        one
+        for one in scan.selections
+        if one.path in folders and not any(path.startswith(f"{one.path}/") for path in files)
+    ]
+
+
 def next_manifest(scan: Scan, previous: Manifest) -> Manifest:
     """Return the version to publish. What had to be skipped stays as it was published before."""
     kept = [
@@ -126,10 +149,12 @@ def next_manifest(scan: Scan, previous: Manifest) -> Manifest:
         for entry in previous.entries
         if is_within(entry.path, scan.skipped) and _is_covered(entry, scan.selections)
     ]
+    # A first server that has only the bare folder must not delete the files of the others.
+    unknown = {*scan.skipped, *(one.path for one in _empty_folders(scan))}
     return Manifest(
         selections=scan.selections,
         entries=tuple(sorted((*scan.entries, *kept), key=lambda entry: entry.where)),
-        unknown=tuple(sorted(set(scan.skipped) - {entry.path for entry in kept})),
+        unknown=tuple(sorted(unknown - {entry.path for entry in kept})),
     )
 
 

@@ -5,7 +5,13 @@ from collections.abc import AsyncGenerator, Callable, Mapping
 from contextlib import suppress
 
 from reconciler.config_sync.archive import ArchiveError, ConfigArchive, Overtaken, Publisher
-from reconciler.config_sync.manifest import Scan, Selection, next_manifest, plan_restore
+from reconciler.config_sync.manifest import (
+    Scan,
+    Selection,
+    next_manifest,
+    plan_restore,
+    skip_emptied,
+)
 from reconciler.plugin import Place
 from reconciler.ports.driver import Permit, PermitExpired
 from reconciler.ports.host import HostError
@@ -131,6 +137,7 @@ class Synchroniser:
     async def _publish(self, scan: Scan) -> str:
         archive, place = self._archive, self._place
         previous = await archive.newest()
+        scan = skip_emptied(scan, previous)
         new = next_manifest(scan, previous)
         if (new.entries, new.selections) != (previous.entries, previous.selections):
             made = await archive.publish(

@@ -97,6 +97,32 @@ async def test_a_first_server_without_the_folder_deletes_nothing(servers: Server
     assert await servers.published() == servers.files() == {"a": "1"}
 
 
+async def test_a_first_server_with_an_empty_folder_deletes_nothing(servers: Servers) -> None:
+    (servers.folder / "conf.d").mkdir()
+    await servers.start()
+    servers.write(a="1")
+    await servers.start()
+    assert await servers.published() == servers.files() == {"a": "1"}
+
+
+async def test_a_folder_whose_disk_is_gone_deletes_nothing(servers: Servers) -> None:
+    servers.write(a="1", b="2")
+    driver = await servers.start()
+    servers.folder.rename(servers.folder.with_name("unmounted"))
+    servers.folder.mkdir(0o700)
+    await driver.deactivate(1)
+    assert "no files any more" in told(driver, "config_not_published")[0]["reason"]
+    assert len((await servers.archive()).head.versions) == 1
+
+    driver = await servers.start()
+    assert servers.files() == {"a": "1", "b": "2"}
+    for name in "ab":
+        (servers.folder / name).unlink()
+    servers.write(**{".keep": ""})
+    await driver.deactivate(2)
+    assert await servers.published() == {".keep": ""}
+
+
 async def test_changes_are_published_and_a_chosen_version_is_written(servers: Servers) -> None:
     servers.write(a="1")
     await servers.start(watching=True)
