@@ -26,13 +26,15 @@ class NameServers:
 @dataclass(frozen=True, slots=True)
 class HostName:
     """A name with its addresses, and with `reverse` their PTR records. `owner` is written into a
-    TXT record beside each; records without it are never changed."""
+    TXT record beside each; records without it are never changed. A correction also leaves those
+    of a later epoch alone. A start does not, since another group counts its epochs anew."""
 
     name: str
     addresses: tuple[str, ...]
     ttl: int
     reverse: bool
     owner: str
+    is_correction: bool = False
 
 
 class Names(Protocol):

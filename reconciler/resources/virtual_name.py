@@ -242,7 +242,7 @@ class VirtualName(Claimed):
         difference = await names.difference(self._servers, wanted)
         if not is_owed and (not difference or self.drift_policy == "report"):
             return difference
-        await names.publish(self._servers, wanted, permit)
+        await names.publish(self._servers, replace(wanted, is_correction=not is_owed), permit)
         if (claim := claim_of(place)) is not None:  # the server may have got another address
             place.host.claims.put(place.name, replace(claim, held=" ".join(wanted.addresses)))
         if difference:

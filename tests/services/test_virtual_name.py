@@ -105,3 +105,22 @@ async def test_a_new_name_replaces_the_old_one_without_a_restart(bed: Bed) -> No
     assert await old.adapt(new, permit())
     await bed.driver(new).activate(permit())
     assert (dig(bed, NAME), dig(bed, "store.example.org")) == ([], ["10.77.2.100"])
+
+
+async def test_a_previous_owner_does_not_take_the_name_back(bed: Bed) -> None:
+    await bind(bed)
+    old, new = (bed.driver(dns_name(bed, addresses=[a], checkEvery="1s")) for a in (HERE, THERE))
+    await old.activate(permit(1))
+    await bed.host.names.publish(new.spec._servers, new.spec._wanted(new.place), permit(2))
+    await until(lambda: told(old, "name_corrected") or told(old, "name_not_updated"))
+    assert dig(bed, NAME) == [THERE]
+
+
+async def test_the_mark_of_another_resource_keeps_the_name_taken(bed: Bed) -> None:
+    await bind(bed)
+    update = bed.file("update", f'server {THERE}\nadd {NAME} 5 TXT "clusterctl a/b 1"\nsend\n')
+    driver = bed.driver(dns_name(bed))
+    bed.there.run("nsupdate", "-k", f"{bed.directory}/dns.key", update)
+    with pytest.raises(ResourceError, match="somebody else, with a TXT record"):
+        await driver.activate(permit())
+    assert dig(bed, NAME) == []

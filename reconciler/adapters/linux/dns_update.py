@@ -123,6 +123,8 @@ class NameServer:
             before = await self._values(dns.name.from_text(wanted.name), ("A", "AAAA"))
         for records in _all_records(wanted):
             update, mark = await self._begin(records)
+            if wanted.is_correction and mark is not None and mark.epoch > permit.epoch:
+                raise HostError(f"{records} was taken over at the later epoch {mark.epoch}")
             _delete(update, records, mark)
             own = f'"clusterctl {wanted.owner} {permit.epoch}"'
             for kind, values in {**records.values, "TXT": frozenset([own])}.items():
@@ -153,6 +155,9 @@ class NameServer:
             if (found := _MARK.fullmatch(text)) and found[1] == records.owner:
                 update.present(records.name, "TXT", *texts)
                 return update, _Mark(text, int(found[2]))
+        # With two marks, each resource would take the other's addresses for its own.
+        if any(_MARK.fullmatch(text) for text in texts):
+            raise _taken(records, ', with a TXT record "clusterctl ..."')
         for kind in (*records.values, "CNAME"):
             update.absent(records.name, kind)
         return update, None
@@ -213,8 +218,10 @@ class NameServer:
         return reply
 
 
-def _taken(records: _Records) -> HostError:
-    return HostError(f"{records} has records of somebody else: delete them if they are not needed")
+def _taken(records: _Records, detail: str = "") -> HostError:
+    return HostError(
+        f"{records} has records of somebody else{detail}: delete them if they are not needed"
+    )
 
 
 def _delete(update: dns.update.UpdateMessage, records: _Records, mark: _Mark | None) -> None:
