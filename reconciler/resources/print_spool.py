@@ -53,6 +53,8 @@ PreserveJobFiles No
 DirtyCleanInterval 0
 ErrorPolicy retry-job
 JobRetryLimit 0
+# By default, a job is cancelled when its printer has been off for three hours.
+MaxJobTime 0
 DefaultAuthType Basic
 <Location />
   Order allow,deny

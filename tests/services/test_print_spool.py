@@ -77,3 +77,9 @@ async def test_a_cupsd_that_hangs_fails_the_monitor_and_is_stopped(bed: Bed) -> 
     assert (await sample(driver, "print-spool", timeout="1s")).healthy is False
     await driver.deactivate(1)
     assert (await driver.observe()).state is ResourceState.INACTIVE
+
+
+async def test_no_job_is_cancelled_for_waiting_on_its_printer(bed: Bed) -> None:
+    await spool(bed, "Laser").activate(permit())
+    assert "job-cancel-after=10800" not in admin(bed, "lpoptions", "-p", "Laser")
+    assert "\nMaxJobTime 0\n" in (bed.directory / "run-daemons/one/cupsd.conf").read_text()
