@@ -38,7 +38,10 @@ _SOURCES = {
     "cifs": (r"//(?:\[([^\]]+)\]|([^/\s]+))/.+", "//SERVER/SHARE", 445),
 }
 _REFUSED_OPTIONS = {
-    **dict.fromkeys(("pass", "password", "password2"), "everybody could read it: use `password`"),
+    **dict.fromkeys(
+        ("pass", "pass2", "passwd", "password", "password2"),
+        "everybody could read it: use `password`",
+    ),
     "bg": "the mount could appear after the group has left",
     **dict.fromkeys(("remount", "bind", "rbind", "move"), "it mounts nothing new"),
 }
@@ -110,6 +113,13 @@ class NasMount(Claimed):
     def _known_kind(cls, text: str) -> str:
         if text not in _SOURCES and not re.fullmatch(r"fuse\.[A-Za-z0-9][\w.-]*", text):
             raise ValueError(f"{text[:60]!r} is not nfs, cifs or fuse.PROGRAM")
+        return text
+
+    @field_validator("source")
+    @classmethod
+    def _no_password(cls, text: str) -> str:
+        if re.search(r"//[^/:@]*:[^/]*@", text):
+            raise ValueError("everybody could read a password here: use `password` or `secretEnv`")
         return text
 
     @field_validator("options")

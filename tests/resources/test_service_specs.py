@@ -32,6 +32,8 @@ SOUND = {
         ("nas", {"source": "//a/b"}, "SERVER:/PATH"),
         ("nas", {"options": "ro,password=hidden"}, "everybody could read"),
         ("nas", {"options": "username=a%hidden"}, "everybody could read"),
+        ("nas", {"options": "pass2=hidden"}, "everybody could read"),
+        ("nas", {"fileSystem": "fuse.a", "source": "ftp://u:hidden@a/"}, "everybody could read"),
         ("nas", {"options": "bg"}, "after the group has left"),
         ("nas", {"mountPoint": "/a/.."}, "root directory"),
         ("cifs", {"shares": [{"name": "a", "path": "/a", "comment": "a\n[b]"}]}, "one line"),
