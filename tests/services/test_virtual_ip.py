@@ -7,6 +7,7 @@ import pytest
 
 from reconciler.binding import BoundDriver
 from reconciler.ports.driver import ResourceError, ResourceState
+from reconciler.pulse.freezer import freeze, thaw
 from tests.resources.places import permit
 from tests.services.bed import Bed, lacks, needs, sample, told, until
 from tests.services.daemons import (
@@ -63,6 +64,33 @@ async def test_the_router_has_the_route_while_it_runs(
     assert (await sample(driver, "virtual-ip")).healthy is False
     await driver.deactivate(2)
     assert (await driver.observe()).state is ResourceState.INACTIVE
+
+
+@pytest.mark.parametrize(
+    ("daemon", "address"), [("bird", ADDRESS), ("bird", SIX), ("frr", ADDRESS)]
+)
+async def test_a_freeze_withdraws_the_route_and_a_thaw_brings_it_back(
+    bed: Bed, daemon: str, address: str
+) -> None:
+    bird(bed, "bgp", router=True)
+    if daemon == "bird":
+        bird(bed, "bgp")
+    else:
+        await frr(bed, "bgp")
+    driver = await ready(bed.driver(routed_address(bed, daemon, address=address)))
+    await driver.activate(permit(4))
+    await until(lambda: is_routed(bed, address))
+    before = await driver.observe()
+    entry = {"kind": "address", "address": driver.spec._route, "interface": "lo"}
+    assert freeze(entry) == ""
+    await until(lambda: not is_routed(bed, address))
+    assert (await driver.observe()).state is ResourceState.INACTIVE
+    assert thaw(entry) == ""
+    await until(lambda: is_routed(bed, address))
+    assert await driver.observe() == before
+    assert (await sample(driver, "virtual-ip")).healthy
+    await driver.deactivate(4)
+    await until(lambda: not is_routed(bed, address))
 
 
 async def test_a_start_that_nobody_would_reach_says_why_and_leaves_nothing(bed: Bed) -> None:
