@@ -26,19 +26,31 @@ def check_directories(specs: SpecSet) -> Iterator[SpecProblem]:
 
 
 def _nested(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield paths inside the folder of another resource, whose restore would undo their changes."""
+    """Yield paths inside the folder of another resource, whose restore would undo their changes:
+    synchronised paths, and mount points that are not excluded."""
     synced = {
         PurePosixPath(use.name): (name, use)
         for name, resource in specs.resources.items()
         if resource.spec.type == "config-sync" and resource.spec.group in specs.groups
         for use in resource.spec.uses()
     }
-    for path, (name, use) in synced.items():
+    points = [
+        (name, use)
+        for name, resource in specs.resources.items()
+        for use in resource.spec.uses()
+        if use.is_mount_point and resource.spec.group in specs.groups
+    ]
+    for name, use in (*synced.values(), *points):
+        path = PurePosixPath(use.name)
         for above in synced.keys() & path.parents:
             other = synced[above][0]
+            if use.is_mount_point and not specs.resources[other].spec.restores(str(path)):
+                continue
             one, two = (
                 specs.eligible_servers(specs.resources[n].spec.group) for n in (name, other)
             )
             if set(one) & set(two):
                 message = f"{path} lies inside {above}, which resource {other!r} synchronises"
+                if use.is_mount_point:
+                    message += f": add {path.relative_to(above)} to its exclude"
                 yield specs.objects[ObjectRef("Resource", name)].problem(use.path, message, "E0306")

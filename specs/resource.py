@@ -164,6 +164,10 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         this."""
         return ()
 
+    def restores(self, path: str) -> bool:  # noqa: ARG002
+        """Return whether its start replaces what is at this path with a stored version."""
+        return False
+
     def data_directories(self) -> tuple[Use, ...]:
         """Return directories that should be on a disk of the group. Types with any override
         this."""

@@ -156,6 +156,9 @@ class ConfigSync(Claimed):
             for n, one in enumerate(self.paths)
         )
 
+    def restores(self, path: str) -> bool:
+        return any(one.covers(path) for one in self._selections)
+
     async def readiness(self, place: Place) -> StartCheck:
         archive = archive_of(place)
         try:

@@ -1,11 +1,14 @@
 """Mistakes in specs of routes, names, mounts, shares, printers and synchronised files."""
 
+import json
+
 import pytest
 
 from reconciler.loops.readiness import mount_points
 from specs.directory_rules import check_directories
 from specs.errors import SpecErrors
 from specs.load import Source, load
+from tests.clusterctl.conftest import SPECS
 from tests.integration.lab_under_test import SOURCE
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import REGISTRY, driver_of
@@ -87,3 +90,12 @@ def test_two_resources_do_not_synchronise_one_file() -> None:
     server = "apiVersion: clusterctl/v1\nkind: Server\nmetadata: {name: n1}\n"
     server += "spec: {addresses: {private: 10.0.0.1}}\n"
     assert codes(f"{text}---\n{inner}---\n{server}") == ["E0306"]
+
+
+@pytest.mark.parametrize(("exclude", "expected"), [([], ["E0306"]), (["data"], [])])
+def test_a_restore_does_not_reach_into_a_disk(exclude: list[str], expected: list[str]) -> None:
+    added = (
+        resource("regsync", "settings", paths=[{"path": "/srv/a", "exclude": exclude}]),
+        resource("nas", "disk", **{**SOUND["nas"], "mountPoint": "/srv/a/data"}),
+    )
+    assert codes("\n---\n".join((SPECS, *(json.dumps(one.to_json()) for one in added)))) == expected
