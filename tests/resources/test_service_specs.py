@@ -8,7 +8,6 @@ from reconciler.loops.readiness import mount_points
 from specs.directory_rules import check_directories
 from specs.errors import SpecErrors
 from specs.load import Source, load
-from tests.clusterctl.conftest import SPECS
 from tests.integration.lab_under_test import SOURCE
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import REGISTRY, driver_of
@@ -74,6 +73,14 @@ def test_a_standby_does_not_lack_what_a_start_restores() -> None:
     assert mount_points([resource("regsync", paths=paths)]) == ("/etc/a",)
 
 
+SERVER = """\
+apiVersion: clusterctl/v1
+kind: Server
+metadata: {name: n1}
+spec: {addresses: {private: 10.0.0.1}}
+"""
+
+
 def codes(text: str) -> list[str]:
     return [found.code for found in check_directories(load([Source("a", text.encode())], REGISTRY))]
 
@@ -87,9 +94,7 @@ def test_state_beside_the_disk_is_a_warning() -> None:
 def test_two_resources_do_not_synchronise_one_file() -> None:
     text = (SOURCE / "examples/21-config-sync/kiosk.yaml").read_text()
     inner = text.split("---\n")[1].replace("-settings", "-inner").replace("/kiosk", "/kiosk/a")
-    server = "apiVersion: clusterctl/v1\nkind: Server\nmetadata: {name: n1}\n"
-    server += "spec: {addresses: {private: 10.0.0.1}}\n"
-    assert codes(f"{text}---\n{inner}---\n{server}") == ["E0306"]
+    assert codes(f"{text}---\n{inner}---\n{SERVER}") == ["E0306"]
 
 
 @pytest.mark.parametrize(("exclude", "expected"), [([], ["E0306"]), (["data"], [])])
@@ -98,4 +103,6 @@ def test_a_restore_does_not_reach_into_a_disk(exclude: list[str], expected: list
         resource("regsync", "settings", paths=[{"path": "/srv/a", "exclude": exclude}]),
         resource("nas", "disk", **{**SOUND["nas"], "mountPoint": "/srv/a/data"}),
     )
-    assert codes("\n---\n".join((SPECS, *(json.dumps(one.to_json()) for one in added)))) == expected
+    group = "{apiVersion: clusterctl/v1, kind: Group, metadata: {name: web}, spec: {}}"
+    texts = (SERVER, group, *(json.dumps(one.to_json()) for one in added))
+    assert codes("\n---\n".join(texts)) == expected
