@@ -1,5 +1,7 @@
 """Mistakes in specs of routes, names, mounts, shares, printers and synchronised files."""
 
+import json
+
 import pytest
 
 from reconciler.loops.readiness import mount_points
@@ -32,6 +34,8 @@ SOUND = {
         ("nas", {"source": "//a/b"}, "SERVER:/PATH"),
         ("nas", {"options": "ro,password=hidden"}, "everybody could read"),
         ("nas", {"options": "username=a%hidden"}, "everybody could read"),
+        ("nas", {"options": "pass2=hidden"}, "everybody could read"),
+        ("nas", {"fileSystem": "fuse.a", "source": "ftp://u:hidden@a/"}, "everybody could read"),
         ("nas", {"options": "bg"}, "after the group has left"),
         ("nas", {"mountPoint": "/a/.."}, "root directory"),
         ("cifs", {"shares": [{"name": "a", "path": "/a", "comment": "a\n[b]"}]}, "one line"),
@@ -69,6 +73,14 @@ def test_a_standby_does_not_lack_what_a_start_restores() -> None:
     assert mount_points([resource("regsync", paths=paths)]) == ("/etc/a",)
 
 
+SERVER = """\
+apiVersion: clusterctl/v1
+kind: Server
+metadata: {name: n1}
+spec: {addresses: {private: 10.0.0.1}}
+"""
+
+
 def codes(text: str) -> list[str]:
     return [found.code for found in check_directories(load([Source("a", text.encode())], REGISTRY))]
 
@@ -82,6 +94,15 @@ def test_state_beside_the_disk_is_a_warning() -> None:
 def test_two_resources_do_not_synchronise_one_file() -> None:
     text = (SOURCE / "examples/21-config-sync/kiosk.yaml").read_text()
     inner = text.split("---\n")[1].replace("-settings", "-inner").replace("/kiosk", "/kiosk/a")
-    server = "apiVersion: clusterctl/v1\nkind: Server\nmetadata: {name: n1}\n"
-    server += "spec: {addresses: {private: 10.0.0.1}}\n"
-    assert codes(f"{text}---\n{inner}---\n{server}") == ["E0306"]
+    assert codes(f"{text}---\n{inner}---\n{SERVER}") == ["E0306"]
+
+
+@pytest.mark.parametrize(("exclude", "expected"), [([], ["E0306"]), (["data"], [])])
+def test_a_restore_does_not_reach_into_a_disk(exclude: list[str], expected: list[str]) -> None:
+    added = (
+        resource("regsync", "settings", paths=[{"path": "/srv/a", "exclude": exclude}]),
+        resource("nas", "disk", **{**SOUND["nas"], "mountPoint": "/srv/a/data"}),
+    )
+    group = "{apiVersion: clusterctl/v1, kind: Group, metadata: {name: web}, spec: {}}"
+    texts = (SERVER, group, *(json.dumps(one.to_json()) for one in added))
+    assert codes("\n---\n".join(texts)) == expected
