@@ -133,7 +133,10 @@ class GroupStart:
         """
         if want.partial and rest.serves:
             return True
-        return not proven & set(missing) and bool(rest.serves & proven)
+        # What was online before these were added is of use without them, even a mere address.
+        are_added = self.was_online and self.came_up.keys().isdisjoint(missing)
+        serves = proven - rest.waits if are_added else proven & rest.serves
+        return not proven & set(missing) and bool(serves)
 
     async def _activate(
         self, resources: Mapping[str, Resource], epoch: int

@@ -124,6 +124,16 @@ async def test_a_new_resource_with_a_mistake_leaves_alone_what_serves() -> None:
         await until(lambda: not runner.status().reasons)
 
 
+async def test_a_new_resource_with_a_mistake_leaves_alone_what_it_builds_on() -> None:
+    group = Group("address")
+    async with running(group) as runner:
+        await until(lambda: runner.phase is Phase.ONLINE)
+        group.drivers["new"].broken = "no such program"
+        group.apply("new", dependsOn=["address"])
+        await until(lambda: bool(runner.status().retries or runner.failure))
+        assert (runner.phase, runner.failure, group.restarts()) == (Phase.ONLINE, "", 0)
+
+
 async def test_what_waits_for_a_mistake_is_known_not_to_run() -> None:
     """Otherwise, nobody could take the mistake back: a resource that may run cannot be deleted."""
     group = Group("site")
