@@ -2,7 +2,8 @@
 
 import pytest
 
-from tests.clusterctl.conftest import FakeCluster
+from reconciler.plugin import Registry, installed
+from tests.clusterctl.conftest import FakeCluster, TestPdu
 
 WEB = "target: group/web"
 
@@ -19,6 +20,8 @@ def test_it_is_refused_with_its_place(
     cluster: FakeCluster, kind: str, spec: str, what: str
 ) -> None:
     text = f"apiVersion: clusterctl/v1\nkind: {kind}\nmetadata: {{name: new}}\nspec: {{{spec}}}\n"
+    real = installed()
+    cluster.catalogue = Registry(real.resource_types(), real.monitor_types(), [TestPdu])
     result = cluster.online().run("apply", "-f", cluster.file("new.yaml", text))
     assert result.code == 5, result.err
     assert f"new.yaml:1: the agent of n1, n2, n3 is too old for {what};" in result.err
