@@ -79,4 +79,5 @@ def test_an_export_comes_back_with_its_data_after_a_power_loss(pair: Pair) -> No
         for agent in reversed(AGENTS):
             second.deactivate(agent.lower(), 2)
     assert pair.two.run("dmsetup", "ls") == "No devices found\n"
-    assert pair.two.attempt("pgrep", "-x", "nfsd").code == 1
+    # The kernel's idle threads stay: Debian's SysV script only sends them a signal.
+    assert pair.two.run("exportfs") == ""

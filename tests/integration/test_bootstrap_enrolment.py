@@ -152,7 +152,7 @@ async def test_an_agent_may_write_what_agents_write_and_no_specs(cluster: Cluste
     await cluster.enrolment.answer(N2.ask(await cluster.token()))
     assert cluster.admin.users == {"agent-n2": "agent-n2"}
     written = {each.prefix for each in cluster.admin.roles["agent-n2"] if each.write}
-    assert written == {KEYS.run, KEYS.events, f"{KEYS.status}n2/"}
+    assert written == {KEYS.run, KEYS.events, KEYS.config, f"{KEYS.status}n2/"}
 
 
 async def test_a_token_lets_one_server_in_once_and_the_same_server_again(cluster: Cluster) -> None:

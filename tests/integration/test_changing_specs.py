@@ -41,6 +41,7 @@ def installed() -> str:
 @pytest.fixture(scope="module")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabUnderTest]:
     with LabUnderTest.running(tmp_path_factory.mktemp("lab") / "d") as lab:
+        run("wait", "server/n1", "server/n2", "server/n3", "--for", "online", "--timeout", "60s")
         assert "group/web: starts" in run("plan", str(WEB), code=1)
         run("apply", str(WEB), "--wait")
         yield lab
