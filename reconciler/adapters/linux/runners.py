@@ -55,17 +55,22 @@ class LinuxRunners:
         Raises `HostError` if they cannot be read now.
         """
         try:
+            return tuple(n for n in self._places() if is_there(self._root / n / records.RECORD))
+        except OSError as error:
+            raise HostError(f"the records of runners are not readable: {error}") from error
+
+    def _places(self) -> list[str]:
+        try:
             # not `glob`, which hides an error as "nothing runs" since Python 3.13
-            places = sorted(self._root.iterdir())
-            return tuple(place.name for place in places if is_there(place / records.RECORD))
+            return sorted(os.listdir(self._root))  # noqa: PTH208 - asked each second
         except FileNotFoundError:
-            return ()
+            return []
         except OSError as error:  # out of descriptors
             raise HostError(f"the records of runners are not readable: {error}") from error
 
     def recorded(self) -> tuple[records.Record, ...]:
         """Return the record of every workload. One that exited may have left processes behind."""
-        found = (self._read(name) for name in self.names())
+        found = (self._read(name) for name in self._places())
         return tuple(r for r in found if r is not None)
 
     async def prepare(self) -> None:
@@ -302,12 +307,12 @@ class LinuxRunners:
     def _read(self, name: str) -> records.Record | None:
         """Return the record. It is read anew only after it was replaced: every second, somebody
         asks for all of them."""
-        directory = self._root / name
+        directory = f"{self._root}/{name}"
         try:
-            file = (directory / records.RECORD).stat()
+            file = os.stat(f"{directory}/{records.RECORD}")  # noqa: PTH116 - paths cost more
             version, known = (file.st_ino, file.st_mtime_ns), self._records.get(name)
             if known is None or known[0] != version:
-                known = self._records[name] = (version, records.read(str(directory)))
+                known = self._records[name] = (version, records.read(directory))
             return known[1]
         except (FileNotFoundError, NotADirectoryError):
             self._records.pop(name, None)
