@@ -84,7 +84,7 @@ class Synchroniser:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self._follow_store())
                 tasks.create_task(self._follow_files(permit))
-        except Exception:
+        except Exception:  # whatever it is, people must hear that publishing has ended
             self._report("changes are not published any more: restart the agent")
             raise
         finally:

@@ -185,7 +185,7 @@ def _create(database: Database, table: str, select: str) -> Rows:
     columns = "clusterctl_probe VARCHAR(140) NOT NULL PRIMARY KEY, clusterctl_token VARCHAR(32)"
     try:
         return database.run(f"CREATE TABLE {table} ({columns})")
-    except Exception:
+    except Exception:  # each driver has errors of its own; raised again below
         with suppress(Exception):  # another monitor may have been faster
             return database.run(select)
         raise
