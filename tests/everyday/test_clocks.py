@@ -28,9 +28,9 @@ def clock_of(cluster: EverydayCluster, offset_s: int, *servers: str) -> Iterator
             cluster.on(server, "rm", "-f", OFFSET)
 
 
-def apply_licensed(cluster: EverydayCluster, *servers: str) -> None:
+def apply_licensed(cluster: EverydayCluster, *servers: str, free: bool = False) -> None:
     """A group that runs only while the file SWITCH is there, which all servers see."""
-    cluster.on("n1", "rm", "-f", SWITCH)
+    cluster.on("n1", *(["touch"] if free else ["rm", "-f"]), SWITCH)
     ask = f"test -e {SWITCH}"
     run = f"{ask} || exit 1; while {ask}; do sleep 0.1; done"
     cluster.apply(
@@ -66,8 +66,7 @@ def test_servers_whose_clocks_differ_by_days_give_a_group_to_each_other(
     calm: EverydayCluster,
 ) -> None:
     with clock_of(calm, DAY_S, "n1"), clock_of(calm, -DAY_S, "n2"):
-        apply_licensed(calm, "n1", "n2")
-        calm.on("n1", "touch", SWITCH)
+        apply_licensed(calm, "n1", "n2", free=True)
         calm.wait_group(name="cad", on="n1")
         for server in ("n2", "n1"):
             calm.ctl("move", "group/cad", "--to", server)
