@@ -311,14 +311,14 @@ async def test_a_periodic_listing_repeats_nothing_that_is_known(
     timing = StoreTiming(watch=WatchTiming(progress_s=0.05, stale_after_s=1.0, relist_s=0.1))
     store = open_store(cluster, stores, timing=timing)
     listings = 0
-    listed = store.list
+    listed = store._list
 
-    async def counted(prefix: str, *, timeout_s: float = 5.0) -> object:
+    async def counted(prefix: str, start: str) -> object:
         nonlocal listings
         listings += 1
-        return await listed(prefix, timeout_s=timeout_s)
+        return await listed(prefix, start)
 
-    store.list = counted  # type: ignore[method-assign,assignment]
+    store._list = counted  # type: ignore[method-assign,assignment]
     watched = Watched(store, prefix)
     await store.commit(claim(prefix + "a", b"1"))
     await watched.until(lambda w: listings >= 4)
