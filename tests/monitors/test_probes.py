@@ -370,3 +370,16 @@ async def test_processes_are_found_by_their_command_line(probes: LinuxProbes) ->
 
 async def test_a_probe_that_does_not_exist_says_nothing(probes: LinuxProbes) -> None:
     assert (await probes.run("tea-leaves", {}, 1.0)).healthy is None
+
+
+async def test_a_new_probe_process_leaves_the_commands_of_another_alone(
+    probes: LinuxProbes, tmp_path: Path
+) -> None:
+    mark = tmp_path / "runs"
+    script = f"touch {mark}; while test -e {mark}; do sleep 0.02; done"
+    first = asyncio.create_task(run(probes, "sh", "-c", script))
+    await until(mark.exists)
+    with closing(LinuxProbes()) as others:
+        assert (await run(others, "true")).healthy
+    mark.unlink()
+    assert (await first).healthy

@@ -19,6 +19,7 @@ from reconciler import json_lines
 from reconciler.ports.probes import ProbesHung, ProbeUnavailable, Sample
 from reconciler.probe.command import CGROUP_PREFIX
 from reconciler.runner import cgroup
+from reconciler.runner.record import stat_fields
 
 ANSWER_MARGIN_S = 10.0
 """Extra time beyond the probe's own time-out, to kill the processes of a command, and for a slow
@@ -173,5 +174,17 @@ def _clear_away() -> None:
     if parent is None:
         return
     for place in Path(parent).glob(f"{CGROUP_PREFIX}*"):
-        cgroup.kill(str(place))
-        cgroup.remove(str(place))
+        if not _is_working_holder(place.name.removeprefix(CGROUP_PREFIX)):
+            cgroup.kill(str(place))
+            cgroup.remove(str(place))
+
+
+def _is_working_holder(pid: str) -> bool:
+    """Return whether this is a holder that ends its command itself. It may be that of another
+    probe process in the same cgroup."""
+    try:
+        fields = stat_fields(int(pid))
+        is_holder = b"reconciler.probe" in Path("/proc", pid, "cmdline").read_bytes()
+    except (OSError, ValueError):
+        return False
+    return is_holder and fields is not None and fields[0] in ("R", "S", "D")
