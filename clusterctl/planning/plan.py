@@ -33,6 +33,8 @@ from specs.errors import SpecProblem
 from specs.load import ObjectRef, SpecSet, TypeCatalogue
 from specs.yaml_text import newer_form
 
+_BYSTANDERS = ("Notifier", "Listener")
+
 
 @dataclass(frozen=True)
 class Request:
@@ -67,7 +69,21 @@ class Plan:
 
     @cached_property
     def effects(self) -> tuple[Impact, ...]:
-        return forecast(self.proposal, self.records, self.wall)
+        known = forecast(self.proposal, self.records, self.wall)
+        if not self.is_unforeseeable:
+            return known
+        # Groups outlive their agents, which act on the change when they come back.
+        return known + tuple(
+            Impact(name, f"may stop on {owned.owner} when the agents return", stops_on=owned.owner)
+            for name, owned in sorted(self.records.groups.items())
+            if owned.owner
+        )
+
+    @property
+    def is_unforeseeable(self) -> bool:
+        """Return whether groups may be affected, while no agent says where they could run."""
+        matters = any(one.ref.kind not in _BYSTANDERS for one in self.proposal.changes)
+        return matters and bool(self.proposal.old.groups) and not self.records.sessions
 
     @cached_property
     def stops(self) -> tuple[ObjectRef, ...]:

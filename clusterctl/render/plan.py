@@ -37,7 +37,9 @@ def effect_lines(plan: Plan, estimates: Mapping[Impact, Estimate]) -> Iterator[s
             f" ({_about(estimates.get(effect))})" if effect.stops_on and effect.starts_on else ""
         )
         yield clean(f"effect: group/{effect.group}: {effect.text}{outage}")
-    if plan.proposal.changes and not plan.effects and not plan.stops:
+    if plan.is_unforeseeable:
+        yield "effect: not known, because no agent has a session; see clusterctl status"
+    elif plan.proposal.changes and not plan.effects and not plan.stops:
         yield "effect: nothing that runs is interrupted"
 
 

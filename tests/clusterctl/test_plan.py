@@ -239,3 +239,16 @@ def test_the_progress_names_a_silent_store_once(cluster: FakeCluster) -> None:
     at_a_terminal(cluster)
     unasked = cluster.run("apply", cluster.file("a.yaml", RESTART), "--yes")
     assert (unasked.code, "r3 is applied" in unasked.err) == (0, True)
+
+
+def test_without_agents_a_plan_does_not_promise_that_nothing_stops(cluster: FakeCluster) -> None:
+    cluster.online()
+    for name in ("n1", "n2", "n3"):
+        cluster.remove(KEYS.session(name))
+    file = cluster.file("moved.yaml", SPECS.replace("[n1, n2]", "[n2, n3]"))
+    assert "group/web: may stop on n1" in cluster.run("plan", "-f", file).out
+    assert json.loads(cluster.run("plan", "-f", file, "-o", "json").out)["interrupts"]
+    cluster.remove(KEYS.group("web"))
+    said = cluster.run("plan", "-f", file).out
+    assert "not known, because no agent has a session" in said
+    assert "nothing that runs" not in said
