@@ -107,6 +107,7 @@ def propose(
     source: str,
     prune: bool = False,
     force: bool = False,
+    remove: Collection[ObjectRef] = (),
 ) -> Proposal:
     """Return the result of laying `given` over the stored specs.
 
@@ -130,7 +131,7 @@ def propose(
     removed = frozenset(
         ref
         for ref in old.objects
-        if prune and ref not in given.objects and kept[str(ref)].source == source
+        if ref in remove or (prune and ref not in given.objects and kept[str(ref)].source == source)
     )
     new = old.merged(given, removed)
     if old.cluster and new.objects and not any(ref.kind == "Cluster" for ref in new.objects):

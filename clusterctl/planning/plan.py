@@ -46,6 +46,7 @@ class Request:
     force: bool = False
     stop: bool = False
     if_revision: int | None = None
+    remove: frozenset[ObjectRef] = frozenset()  # as `clusterctl delete`, in the same revision
 
 
 @dataclass(frozen=True)
@@ -148,6 +149,7 @@ async def make_plan(connection: Connection, request: Request, types: TypeCatalog
         source=request.source,
         prune=request.prune,
         force=request.force,
+        remove=request.remove,
     )
     records = await read_run(connection)
     doubts = await check_on_servers(connection, proposal, records, types)
