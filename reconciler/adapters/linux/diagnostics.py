@@ -11,6 +11,7 @@ from pathlib import Path
 from reconciler import json_lines
 from reconciler.config import AgentConfig
 from reconciler.decide.records.logs import LogBatch, LogQuery
+from reconciler.ports.host import HostError, Network
 from specs.resource import Resource
 
 _LONGEST_ANSWER = 2**20
@@ -19,10 +20,16 @@ _ROOT = Path(__file__).parents[3]
 
 
 async def answers(
-    config: AgentConfig, query: LogQuery, resources: Mapping[str, Resource]
+    config: AgentConfig,
+    query: LogQuery,
+    resources: Mapping[str, Resource],
+    network: Network | None = None,
 ) -> AsyncGenerator[bytes, None]:
     """Yield each `LogBatch` as it is stored. Raises `OSError` if no process can be started."""
-    request = query.model_dump() | {
+    if query.topic == "neighbours" and network is not None:
+        yield (await _neighbours(query, network)).to_bytes()
+        return
+    request = query.model_dump(mode="json") | {
         "run_directory": str(config.run_directory),
         "state_directory": str(config.state_directory),
         "units": _units(query, resources),
@@ -49,6 +56,18 @@ async def answers(
             with suppress(ProcessLookupError, TimeoutError):
                 os.killpg(process.pid, signal.SIGKILL)
                 await asyncio.wait_for(process.communicate(), _END_S)
+
+
+async def _neighbours(query: LogQuery, network: Network) -> LogBatch:
+    """Map each address in a network of this server to the MAC that answers for it, or to ""."""
+    found = {}
+    try:
+        for address in map(str, query.addresses):
+            if interface := await network.interface_for(address):
+                found[address] = await network.probe(address, interface) or ""
+    except HostError as error:
+        return LogBatch(note=str(error))
+    return LogBatch(choices={"neighbour": found})
 
 
 def _units(query: LogQuery, resources: Mapping[str, Resource]) -> dict[str, str]:

@@ -2,20 +2,22 @@
 
 from typing import Annotated
 
-from pydantic import BaseModel, Field
+from pydantic import BaseModel, Field, IPvAnyAddress
 
 from reconciler.decide.records.base import Record
 
 MOST_LINES = 10_000
+MOST_ADDRESSES = 16
 _FileName = Annotated[str, Field(pattern=r"^[a-zA-Z0-9][a-zA-Z0-9.-]*$")]
 
 
 class LogQuery(BaseModel, frozen=True, defer_build=True):
-    """Part of an `Inquiry`. `topic` is "logs", "usage", "events" or "decisions".
+    """Part of an `Inquiry`. `topic` is "logs", "usage", "events", "decisions" or "choices".
 
     Logs are those of `resources` (monitors too), and with `agent` those of the cluster's own
     programs: the last `lines` of them. With `follow`, batches come until the inquiry ends.
-    `decision` asks for one decision with its inputs, instead of the list.
+    `decision` asks for one decision with its inputs, instead of the list. With the topic
+    "neighbours" a server tells which of the `addresses` another machine answers for.
     """
 
     topic: str = "logs"
@@ -27,6 +29,7 @@ class LogQuery(BaseModel, frozen=True, defer_build=True):
     lines: int = Field(default=100, ge=0, le=MOST_LINES)
     follow: bool = False
     decision: _FileName | None = None
+    addresses: tuple[IPvAnyAddress, ...] = Field(default=(), max_length=MOST_ADDRESSES)
 
 
 class ResourceUsage(BaseModel, frozen=True, defer_build=True):
@@ -57,3 +60,4 @@ class LogBatch(Record, defer_build=True):
     lines: tuple[tuple[float, str, str], ...] = ()
     note: str = ""
     usage: ServerUsage | None = None
+    choices: dict[str, dict[str, str]] = Field(default_factory=dict)  # kind: value: remark
