@@ -71,6 +71,9 @@ class Basics:
         spec = {"group": self.name, "type": "floating-ip", "address": self.address}
         return Piece("Resource", self.named("address"), spec, "Clients connect to this address.")
 
+    def group_and_address(self) -> list[Piece]:
+        return [self.group(), self.floating_ip()] if self.address else [self.group()]
+
     def service(
         self,
         unit: str,
@@ -129,6 +132,13 @@ UNIT = Parsed("unit", _unit)
 Cook = Callable[..., Recipe]
 
 
+class RecipeCommand(ClusterCommand):
+    """The command of a recipe. The console asks for its `questions`, and calls `cook` itself."""
+
+    cook: Cook
+    questions: list[click.Parameter]
+
+
 def recipe(*, needs_address: bool = True) -> Callable[[Cook], click.Command]:
     """Make a function a command that prints the recipe which it returns.
 
@@ -177,6 +187,9 @@ def recipe(*, needs_address: bool = True) -> Callable[[Cook], click.Command]:
         ):
             command = option(command)
         own_name = cook.__module__.rpartition(".")[2]
-        return click.command(own_name, cls=ClusterCommand)(command)
+        asked = [one for one in reversed(vars(command)["__click_params__"]) if one.name != "output"]
+        made = click.command(own_name, cls=RecipeCommand)(command)
+        made.cook, made.questions = cook, asked
+        return made
 
     return command_of

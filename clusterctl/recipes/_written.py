@@ -16,7 +16,7 @@ from specs.document import API_VERSION
 _WIDTH = 96
 
 
-def as_yaml(recipe: Recipe, basics: Basics) -> str:
+def as_yaml(recipe: Recipe, basics: Basics, *, as_file: bool = True) -> str:
     """Return the text of a file: what to do first, then the objects."""
     lines = [*_comment(recipe.about), "#"]
     if recipe.steps:
@@ -25,14 +25,14 @@ def as_yaml(recipe: Recipe, basics: Basics) -> str:
         lines += _comment(step.text, "# - ", "#   ")
         lines += [f"#       {line}".rstrip() for line in step.lines]
     file = f"{basics.name}.yaml"
-    lines += [
+    then = [
         *(("#",) if recipe.steps else ()),
         f"# Then save this as {file}, adapt it, and on any server:",
         f"#       clusterctl diff -f {file}",
         f"#       clusterctl apply -f {file}",
         f"#       clusterctl wait group/{basics.name} --for online --timeout 2m",
-        "",
     ]
+    lines += [*then, ""] if as_file else [""]
     objects = "---\n".join("".join(f"{line}\n" for line in _object(p)) for p in recipe.pieces)
     return "".join(f"{line}\n" for line in lines) + objects
 

@@ -24,9 +24,7 @@ def command(basics: Basics, units: tuple[str, ...]) -> Recipe:
     """
     if not units and not basics.address:
         raise click.UsageError("say what the group runs: --service UNIT, --address ADDRESS or both")
-    pieces = [basics.group()]
-    if basics.address:
-        pieces.append(basics.floating_ip())
+    pieces = basics.group_and_address()
     pieces += [_service(basics, unit) for unit in dict.fromkeys(units)]
     runs = " and ".join(filter(None, [", ".join(units), basics.host]))
     return Recipe(

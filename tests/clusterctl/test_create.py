@@ -29,6 +29,10 @@ LINES: dict[str, Sequence[Sequence[str]]] = {
         (*AT, *TWO, "--release", "15", "--mirror", "/dev/vg0/db", "--size", "1024MiB"),
         (*AT, "--shared", "/dev/disk/by-id/wwn-0x6001405a3f1e22bd"),
     ),
+    "program": (("--command", "serve 'a b'", "--port", "80", *AT),),
+    "script": (("--start", "ctl open", "--stop", "ctl close"),),
+    "vm": (("--image", "/root/mail.qcow2", *TWO),),
+    "web": (AT,),
 }
 CASES = [(name, options) for name, lines in LINES.items() for options in lines]
 

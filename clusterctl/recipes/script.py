@@ -1,0 +1,29 @@
+"""Anything that one command starts and another one stops."""
+
+import click
+
+from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe
+
+
+@recipe(needs_address=False)
+@click.option("--start", required=True, metavar="LINE", help="Shell command that starts it.")
+@click.option("--stop", required=True, metavar="LINE", help="Shell command that stops it.")
+def command(basics: Basics, start: str, stop: str) -> Recipe:
+    """Print a group with a start script and a stop script.
+
+    \b
+    clusterctl create script queue --start '/opt/queue/ctl open' --stop '/opt/queue/ctl close'
+    """
+    spec = {
+        "group": basics.name,
+        "type": "script",
+        "start": {"text": f"#!/bin/sh\nset -e\n{start}\n"},
+        "stop": {"text": f"#!/bin/sh\nset -e\n{stop}\n"},
+    }
+    notes = {"stop": "It must also succeed if nothing runs: a failed stop resets the server."}
+    scripts = Piece("Resource", basics.named("scripts"), spec, "Both run as root.", notes)
+    return Recipe(
+        f"Group {basics.name}: your own scripts, on one server at a time.",
+        (Step("Install what the scripts call."),),
+        (*basics.group_and_address(), scripts),
+    )

@@ -1,0 +1,42 @@
+"""A web server as systemd runs it, behind an address that moves with it."""
+
+import click
+
+from clusterctl.recipes._recipe import UNIT, Basics, Piece, Recipe, Step, recipe
+
+
+@recipe()
+@click.option(
+    "--service", "unit", type=UNIT, default="nginx", show_default=True, help="Its unit of systemd."
+)
+@click.option(
+    "--port",
+    type=click.IntRange(1, 65535),
+    default=80,
+    show_default=True,
+    help="Port where it speaks HTTP; it is monitored.",
+)
+def command(basics: Basics, unit: str, port: int) -> Recipe:
+    """Print a group with a web server and its address.
+
+    \b
+    clusterctl create web shop --address 10.0.0.9/24 --service apache2
+    """
+    first = "Install the web server and its pages. Let only the cluster start it, not the boot:"
+    monitor = {
+        "type": "http",
+        "target": f"resource/{basics.named('server')}",
+        "url": f"http://{basics.url_host}:{port}/",
+        "interval": "5s",
+        "timeout": "3s",
+    }
+    return Recipe(
+        f"Group {basics.name}: {unit} at {basics.host}, on one server at a time.",
+        (Step(first, (f"systemctl disable --now {unit}",)),),
+        (
+            basics.group(),
+            basics.floating_ip(),
+            basics.service(unit, "server", "The web server, as systemd runs it."),
+            Piece("Monitor", basics.named("answers"), monitor, "Asks as a client does."),
+        ),
+    )
