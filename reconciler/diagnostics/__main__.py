@@ -4,12 +4,12 @@ output. It ends when its input is closed."""
 import json
 import select
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Any
 
-from reconciler.diagnostics import decisions, events
+from reconciler.diagnostics import choices, decisions, events
 from reconciler.diagnostics.journal import Journal
 from reconciler.diagnostics.log_file import Line, LogFile
 from reconciler.diagnostics.usage import Meter
@@ -89,9 +89,19 @@ def _events(query: dict[str, Any]) -> Iterator[dict[str, Any]]:
     yield {"lines": sent, "note": "" if sent == found else "only the newest; choose a shorter time"}
 
 
+def _choices(_query: dict[str, Any]) -> Iterator[dict[str, Any]]:
+    yield {"choices": choices.read()}
+
+
 def main() -> None:
     query = json.loads(sys.stdin.readline())
-    topics = {"logs": _logs, "usage": _usage, "decisions": _decisions, "events": _events}
+    topics: dict[str, Callable[[dict[str, Any]], Iterator[dict[str, Any]]]] = {
+        "logs": _logs,
+        "usage": _usage,
+        "decisions": _decisions,
+        "events": _events,
+        "choices": _choices,
+    }
     answer = topics[query["topic"]]
     with suppress(BrokenPipeError):
         for number, batch in enumerate(answer(query)):

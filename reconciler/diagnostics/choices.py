@@ -1,0 +1,51 @@
+"""Lists what a spec may name on this server: interfaces, units, agents and users."""
+
+import json
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+MOST_OF_A_KIND = 1000
+_IP_S = 3.0
+_UNITS = ("etc", "run", "usr/local/lib", "usr/lib", "lib")
+_FENCE_AGENTS = ("usr/sbin", "etc/clusterctl/fence-agents")
+
+
+def read(root: Path = Path("/")) -> dict[str, dict[str, str]]:
+    """Map each kind to its values, and each value to a remark, which may be empty."""
+    units = (path for top in _UNITS for path in root.glob(f"{top}/systemd/system/*.service"))
+    agents = _programs(root, "usr/lib/ocf/resource.d/*/[!.]*")
+    fences = (path for top in _FENCE_AGENTS for path in _programs(root, f"{top}/fence_*"))
+    found = {
+        "interface": dict(_interfaces()),
+        "unit": {path.name: "" for path in units},
+        "agent": {f"{path.parent.name}:{path.name}": "" for path in agents},
+        "fence-agent": {path.name: "" for path in fences},
+        "user": dict.fromkeys(_users(root), ""),
+    }
+    return {
+        kind: {one: values[one] for one in sorted(values)[:MOST_OF_A_KIND] if one.isprintable()}
+        for kind, values in found.items()
+    }
+
+
+def _programs(root: Path, pattern: str) -> Iterator[Path]:
+    return (path for path in root.glob(pattern) if path.is_file() and os.access(path, os.X_OK))
+
+
+def _interfaces() -> Iterator[tuple[str, str]]:
+    """Yield each interface with its addresses, separated by blanks."""
+    with suppress(OSError, ValueError, subprocess.SubprocessError):
+        for link in json.loads(subprocess.check_output(["ip", "-json", "address"], timeout=_IP_S)):
+            own = (one for one in link.get("addr_info", ()) if one.get("scope") == "global")
+            if link.get("link_type") != "loopback":
+                yield link["ifname"], " ".join(f"{one['local']}/{one['prefixlen']}" for one in own)
+
+
+def _users(root: Path) -> Iterator[str]:
+    """Yield the local users only: listing a directory service may take minutes."""
+    with suppress(OSError):
+        for line in (root / "etc/passwd").read_text(errors="replace").splitlines():
+            yield line.partition(":")[0]
