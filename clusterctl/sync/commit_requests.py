@@ -1,0 +1,110 @@
+"""Hands edits from a console to a syncer, which has the repository and git's credentials.
+
+A request lies in the store for as long as its sender waits, and the answer takes its place.
+"""
+
+import asyncio
+import secrets
+from collections.abc import Callable
+from contextlib import suppress
+
+from pydantic import Field, ValidationError
+
+from clusterctl.cluster_state import close
+from clusterctl.connection import Connection
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
+from clusterctl.planning.edits import Edit
+from clusterctl.sync.committing import NotCommitted, Repository
+from clusterctl.sync.git import GitError
+from clusterctl.views.stored import StoredRecords
+from reconciler.decide.records import Record
+from reconciler.ports.store import KeyValue, Put, StoreError, Transaction, Unchanged
+from specs.errors import SpecError
+from specs.load import TypeCatalogue
+
+PATIENCE_S = 45.0
+_ASK_EVERY_S = 0.1
+_LOOK = "clusterctl sync status"
+
+
+class CommitRequest(Record):
+    """With `edits` a request; with `commit` or `refusal` its answer."""
+
+    edits: dict[str, Edit] = Field(default_factory=dict)
+    author: str = Field(default="", pattern=r"^[^\x00]*$")
+    message: str = Field(default="", pattern=r"^[^\x00]*$")
+    commit: str = ""
+    refusal: str = ""
+
+
+def _prefix(connection: Connection, syncer: str) -> str:
+    # Below spec/, because only who may write specs may have them committed.
+    return f"{connection.keys.root}spec/commits/{syncer}/"
+
+
+def committing_syncer(records: StoredRecords) -> str:
+    """Return the elected syncer if it accepts commits, or ""."""
+    elected = records.sync_status.syncer if records.sync_status else ""
+    return elected if elected in records.syncers and records.syncers[elected].commits else ""
+
+
+async def request_commit(connection: Connection, syncer: str, request: CommitRequest) -> str:
+    """Return the commit. Raises `Failure`. To repeat a request makes no second commit."""
+    store, key = connection.store, _prefix(connection, syncer) + secrets.token_hex(8)
+    lease = (await store.grant(PATIENCE_S + 5)).lease
+    try:
+        await store.commit(Transaction((), (Put(key, request.to_bytes(), lease),)))
+        async with asyncio.timeout(PATIENCE_S):
+            while not (request.commit or request.refusal):
+                await connection.clock.sleep(_ASK_EVERY_S)
+                if found := await store.get(key):
+                    request = CommitRequest.from_bytes(found.value)
+    except TimeoutError:
+        text = f"the syncer has not answered within {PATIENCE_S:g} s; it may have made the commit"
+        raise Failure(text, ExitCode.TIMEOUT, _LOOK) from None
+    finally:
+        with suppress(StoreError):
+            await store.revoke(lease)
+    if request.refusal:
+        raise Failure(f"the commit has failed: {request.refusal}", ExitCode.CONFLICT, _LOOK)
+    return request.commit
+
+
+async def answer_requests(
+    connection: Connection,
+    syncer: str,
+    repository: Repository,
+    types: TypeCatalogue,
+    committed: Callable[[], None],
+) -> None:
+    """Answer the requests to this syncer one after the other, until cancelled."""
+    batches = connection.store.watch(_prefix(connection, syncer))
+    try:
+        async for batch in batches:
+            for key, _ in batch.changes:
+                with suppress(StoreError):  # the sender says that no answer came
+                    # Read again: its sender may have given up while it waited for its turn.
+                    item = await connection.store.get(key)
+                    if item and (answer := await _answer(item, repository, types)):
+                        committed()
+                        write = Put(key, answer.to_bytes(), item.lease)
+                        same = Unchanged(key, item.mod_revision)
+                        await connection.store.commit(Transaction((same,), (write,)))
+    finally:
+        await close(batches)
+
+
+async def _answer(
+    item: KeyValue, repository: Repository, types: TypeCatalogue
+) -> CommitRequest | None:
+    try:
+        request = CommitRequest.from_bytes(item.value)
+        if not request.edits:
+            return None
+        made = await repository.commit(request.edits, request.author, request.message, types)
+    except ValidationError:
+        return CommitRequest(refusal="the syncer cannot read the request; is it older?")
+    except (NotCommitted, GitError, SpecError, OSError, ValueError) as error:
+        return CommitRequest(refusal=str(error)[:1000].encode(errors="replace").decode())
+    return CommitRequest(commit=made)

@@ -1,0 +1,146 @@
+"""Makes a commit out of edits, in the repository that a syncer follows.
+
+The work is done in a clone. The repository itself only sees a push or a fast-forward, so it gets
+the whole commit or nothing, and git refuses to overwrite what somebody else did meanwhile.
+"""
+
+import asyncio
+import os
+import re
+import tempfile
+from dataclasses import dataclass
+from pathlib import Path
+
+from clusterctl.changes import short
+from clusterctl.planning.edits import Content, Edit, Edits, ended
+from clusterctl.sync.git import GitError, git
+from clusterctl.sync.origin import SpecReader, script_path
+from specs.load import ObjectRef, SpecSet, TypeCatalogue, load
+from specs.yaml_text import split
+
+
+class NotCommitted(Exception):
+    """The edits do not fit the files. The text says why."""
+
+
+@dataclass(frozen=True)
+class Repository:
+    """The directory `path` of a branch; without `url`, a directory in a checkout."""
+
+    path: Path
+    url: str = ""
+    branch: str | None = None
+
+    async def commit(self, edits: Edits, author: str, message: str, types: TypeCatalogue) -> str:
+        """Return the commit that has the edits. If the newest one has them, no other is made.
+
+        Raises `NotCommitted`, `GitError`, `SpecError` and `OSError`.
+        """
+        url, below = self.url, self.path
+        if not url:
+            url = (await git(self.path, "rev-parse", "--show-toplevel")).rstrip("\n")
+            below = self.path.resolve().relative_to(url)
+            if await git(self.path, "status", "--porcelain", "."):
+                raise NotCommitted(f"{self.path} has changes that are not committed")
+        with tempfile.TemporaryDirectory(prefix="clusterctl-commit-") as scratch:
+            clone = Path(scratch)
+            branch = (f"--branch={self.branch}",) if self.branch else ()
+            await git(clone, "clone", "--quiet", "--single-branch", *branch, "--", url, ".")
+            await asyncio.to_thread(_Folder(clone, below, types).edit, edits)
+            await git(clone, "add", "--all", "--force")
+            if await git(clone, "status", "--porcelain"):
+                who = ("-c", f"user.name={author}", "-c", f"user.email={await _mail(clone)}")
+                await git(clone, *who, "commit", "--quiet", f"--message={message}")
+                await self._publish(clone)
+            return (await git(clone, "rev-parse", "HEAD")).strip()
+
+    async def _publish(self, clone: Path) -> None:
+        if self.url:
+            await git(clone, "-c", "advice.pushUpdateRejected=false", "push", "origin", "HEAD")
+        else:
+            options = ("--quiet", "--ff-only", "--no-rebase", "--no-autostash")
+            await git(self.path, "pull", *options, str(clone), "HEAD")
+
+
+async def _mail(clone: Path) -> str:
+    try:
+        return (await git(clone, "config", "user.email")).strip()
+    except GitError:
+        return "clusterctl@localhost"
+
+
+class _Folder:
+    """The specs in a clone."""
+
+    def __init__(self, clone: Path, below: Path, types: TypeCatalogue) -> None:
+        self._clone, self._directory, self._types = clone.resolve(), clone / below, types
+
+    def edit(self, edits: Edits) -> None:
+        before = self._read()
+        sources = [edit.new.source(name) for name, edit in edits.items() if edit.new]
+        gone = [ObjectRef.parse(name) for name, edit in edits.items() if not edit.new]
+        wanted = before.merged(load(sources, self._types), gone)
+        for name, edit in sorted(edits.items()):
+            self._edit_one(ObjectRef.parse(name), edit, before, wanted)
+        after = self._read()
+        for ref in sorted({*after.objects, *wanted.objects}):
+            one, other = after.objects.get(ref), wanted.objects.get(ref)
+            if not one or not other or one.model != other.model:
+                raise NotCommitted(f"{short(ref)} would change too; does it share a script?")
+
+    def _read(self) -> SpecSet:
+        reading = SpecReader(self._directory, self._types).read()
+        if reading.specs is None:
+            raise NotCommitted(f"the files are not valid: {reading.errors[0]}")
+        return reading.specs
+
+    def _edit_one(self, ref: ObjectRef, edit: Edit, before: SpecSet, wanted: SpecSet) -> None:
+        item = before.objects.get(ref)
+        if edit.conflicts_with(Content.of(item)):
+            raise NotCommitted(f"the files have another version of {short(ref)} than the cluster")
+        if Content.of(item) == edit.new:
+            return
+        name = item.source if item else _file_for(ref, before, wanted)
+        path, new = self._inside(name), ended(edit.new.text) if edit.new else ""
+        text = path.read_bytes().decode(errors="surrogateescape") if path.exists() else ""
+        if item is None:
+            text = f"{ended(text)}---\n{new}" if text else new
+        elif text.count(item.text) == 1:
+            text = _spliced(text, item.text, new)
+        else:
+            raise NotCommitted(f"{name}:{item.line}: only YAML documents in UTF-8 can be changed")
+        path.write_bytes(text.encode(errors="surrogateescape"))
+        if not any(split(text)):
+            path.unlink()
+        for script, content in edit.new.files.items() if edit.new else ():
+            target = self._inside(script_path(name, script))
+            is_own = item is not None and script in item.files
+            if not is_own and target.exists() and target.read_bytes() != content.encode():
+                raise NotCommitted(f"the repository has another file {script} already")
+            target.parent.mkdir(parents=True, exist_ok=True)
+            target.write_bytes(content.encode())
+
+    def _inside(self, name: str) -> Path:
+        path = Path(os.path.realpath(self._directory / name))
+        if not path.is_relative_to(self._clone) or ".git" in path.relative_to(self._clone).parts:
+            raise NotCommitted(f"{name} leads out of the repository")
+        return path
+
+
+def _spliced(text: str, old: str, new: str) -> str:
+    head, _, tail = text.partition(old)
+    if new:
+        return head + new + tail
+    if head:
+        return re.sub(r"(?m)^---\r?\n\Z", "", head) + tail
+    return re.sub(r"\A---\r?\n", "", tail)
+
+
+def _file_for(ref: ObjectRef, before: SpecSet, wanted: SpecSet) -> str:
+    """Return the file for a new object: that of its group, if it has one."""
+    if ref.kind == "Monitor" and "/" in (target := wanted.monitors[ref.name].spec.target):
+        ref = ObjectRef.parse(target.capitalize())
+    if ref.kind == "Resource" and ref.name in wanted.resources:
+        ref = ObjectRef("Group", wanted.resources[ref.name].spec.group)
+    home = before.objects.get(ref)
+    return home.source if home and home.source.endswith((".yaml", ".yml")) else f"{ref.name}.yaml"
