@@ -19,6 +19,7 @@ from clusterctl.operations import DEFAULT_WAIT_S, who
 from clusterctl.render.table import clean, table
 from clusterctl.sync import control
 from clusterctl.sync.branch import Branch, checked_url
+from clusterctl.sync.committing import Repository
 from clusterctl.sync.folder import Folder
 from clusterctl.sync.origin import Origin
 from clusterctl.sync.plan import Policy
@@ -92,6 +93,7 @@ def duration_option(*names: str, least_s: float, most_s: float, **more: Any) -> 
     help="The share of the objects that one change may remove without a yes.",
 )
 @click.option("--confirm-stops", is_flag=True, help="Ask before anything that runs is restarted.")
+@click.option("--accept-commits", is_flag=True, help="Let editors of the console commit there.")
 @click.option("--revert", is_flag=True, help="Undo changes by hand without asking.")
 @click.option("--source", default=Policy.source, show_default=True, help="Who owns the objects.")
 @click.option("--once", is_flag=True, help="Apply once and end, as in a pipeline.")
@@ -105,6 +107,7 @@ def follow(
     branch: str | None,
     path: str,
     settle_s: float,
+    accept_commits: bool,
     **options: Any,
 ) -> ExitCode:
     """Apply what is saved in DIR, or committed to a branch, whenever it is whole and valid.
@@ -121,11 +124,12 @@ def follow(
         if url and folder is None:
             scratch = stack.enter_context(tempfile.TemporaryDirectory(prefix="clusterctl-sync-"))
             origin = _branch(cli, url, branch, Path(path), Path(scratch))
+            repository = Repository(Path(path), checked_url(url), branch)
         elif folder is not None and not (url or branch or path):
-            origin = _folder(cli, folder, settle_s)
+            origin, repository = _folder(cli, folder, settle_s), Repository(folder)
         else:
             raise click.UsageError("give either DIR, or --git URL [--branch NAME] [--path DIR]")
-        return asyncio.run(_follow(cli, origin, policy))
+        return asyncio.run(_follow(cli, origin, policy, repository if accept_commits else None))
 
 
 def _branch(cli: CliContext, url: str, branch: str | None, path: Path, scratch: Path) -> Branch:
@@ -147,11 +151,15 @@ def _folder(cli: CliContext, folder: Path, settle_s: float) -> Folder:
     return Folder(folder, cli.types(), cli.clock, settle_s)
 
 
-async def _follow(cli: CliContext, origin: Origin, policy: Policy) -> ExitCode:
+async def _follow(
+    cli: CliContext, origin: Origin, policy: Policy, commits_to: Repository | None
+) -> ExitCode:
     from clusterctl.sync.syncer import SyncLoop
 
     async with connected(cli) as connection:
-        loop = SyncLoop(connection, origin, policy, cli.types(), lambda line: _echo(cli, line))
+        loop = SyncLoop(
+            connection, origin, policy, cli.types(), lambda line: _echo(cli, line), commits_to
+        )
         running = asyncio.create_task(loop.run())
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, running.cancel)
         try:

@@ -22,6 +22,8 @@ from clusterctl.operations import who
 from clusterctl.planning.apply import stop_first
 from clusterctl.planning.plan import Plan as ApplyPlan
 from clusterctl.planning.plan import Request, check_on_servers
+from clusterctl.sync.commit_requests import answer_requests
+from clusterctl.sync.committing import Repository
 from clusterctl.sync.control import SyncRecords, commit, put, read_sync, synced_specs
 from clusterctl.sync.origin import Origin, Reading, Stalled
 from clusterctl.sync.plan import Plan, Policy, Situation, make_plan, may_lead, with_stops
@@ -51,9 +53,10 @@ class SyncLoop:
         policy: Policy,
         types: TypeCatalogue,
         say: Callable[[str], None],
+        commits_to: Repository | None = None,
     ) -> None:
         self._connection, self._origin, self._policy = connection, origin, policy
-        self._types, self._say = types, say
+        self._types, self._say, self._commits_to = types, say, commits_to
         self._store, self._keys, self._clock = connection.store, connection.keys, connection.clock
         self._id, self._host = secrets.token_hex(8), socket.gethostname()
         self._lease = 0
@@ -71,6 +74,9 @@ class SyncLoop:
                     renewing.cancel()
                     return status
                 tasks.create_task(self._origin.watch(self._wake.set))
+                if self._commits_to is not None:
+                    own = (self._connection, self._id, self._commits_to, self._types)
+                    tasks.create_task(answer_requests(*own, self._wake.set))
                 for prefix in (self._keys.sync, self._keys.head):
                     tasks.create_task(self._watch(prefix))
                 while True:
@@ -164,6 +170,7 @@ class SyncLoop:
             host=self._host,
             origin=self._origin.name,
             readable=readable,
+            commits=self._commits_to is not None and not self._policy.once,
             digest=reading.digest if reading.files else "",
             commit=reading.commit,
         )

@@ -53,6 +53,7 @@ class Syncer(Record, defer_build=True):
     host: str
     origin: str
     readable: bool | None = None  # None until it has tried
+    commits: bool = False  # it accepts commits from the console
     digest: str = ""
     commit: Commit | None = None
 
