@@ -4,7 +4,7 @@ import asyncio
 import functools
 import json
 import sys
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 import click
 
@@ -12,6 +12,7 @@ from clusterctl.cluster_state import read_cluster_state, read_run
 from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
+from clusterctl.fence_devices import check_level, device_of
 from clusterctl.global_options import ClusterCommand, output_option
 from clusterctl.objects import Ref
 from clusterctl.operations import (
@@ -29,10 +30,6 @@ from clusterctl.views.server import ServerView, server_view
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import OperationKind
 from reconciler.decide.servers.store_life import any_boot
-
-if TYPE_CHECKING:
-    from reconciler.ports.power import FenceDevice
-
 
 DRILL_WAIT_S = 1200.0
 """A large server takes many minutes to boot."""
@@ -111,7 +108,7 @@ async def _switch_on(cli: CliContext, server: str, levels: tuple[dict[str, Any],
     said = []
     for level in levels:
         try:
-            await _device(cli, level).power_on()
+            await device_of(cli.types(), cli.clock, level).power_on()
         except (FenceError, OSError) as error:
             said.append(f"{level.get('type')}: {clean(' '.join(str(error).split()))}")
             continue
@@ -225,45 +222,8 @@ async def _test(cli: CliContext, names: list[str]) -> list[dict[str, Any]]:
             text = "no fence device in its spec"
             results.append({"server": name, "type": "-", "ok": False, "detail": text})
         for number, level in enumerate(levels):
-            results.append(await _test_level(cli, name, number, dict(level)))
+            results.append(await check_level(cli.types(), cli.clock, name, number, dict(level)))
     return results
-
-
-async def _test_level(
-    cli: CliContext, server: str, number: int, level: dict[str, Any]
-) -> dict[str, Any]:
-    from reconciler.ports.power import FenceError
-
-    shown: dict[str, Any] = {"server": server, "level": number, "type": str(level.get("type"))}
-    try:
-        result = await _device(cli, level).self_test()
-    except (FenceError, OSError) as error:
-        return {**shown, "ok": False, "detail": " ".join(str(error).split())}
-    return {
-        **shown,
-        "ok": result.ok,
-        "detail": result.detail,
-        "guid": result.guid,
-        "power": str(result.power) if result.power else None,
-        "durationMs": result.duration_ms,
-    }
-
-
-def _device(cli: CliContext, level: dict[str, Any]) -> "FenceDevice":
-    """Return the device of a fence level. Raises `FenceError` if its type is not installed here."""
-    from pydantic import ValidationError
-
-    from reconciler.plugin import FenceType
-    from reconciler.ports.power import FenceError
-
-    model = cli.types().fence_model(str(level.get("type")))
-    try:
-        made = model.model_validate(level) if model else None
-    except ValidationError as error:
-        raise FenceError(str(error)) from None
-    if not isinstance(made, FenceType):
-        raise FenceError("this type is not installed here")
-    return made.device(cli.clock)
 
 
 @command.command(cls=ClusterCommand)
