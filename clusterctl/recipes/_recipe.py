@@ -1,6 +1,7 @@
 """Defines what a recipe returns, and the options that every recipe has."""
 
 import functools
+import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, cast
@@ -137,6 +138,10 @@ class RecipeCommand(ClusterCommand):
 
     cook: Cook
     questions: list[click.Parameter]
+
+    @property
+    def about(self) -> str:
+        return (sys.modules[self.cook.__module__].__doc__ or "").partition("\n\n")[0]
 
 
 def recipe(*, needs_address: bool = True) -> Callable[[Cook], click.Command]:

@@ -39,8 +39,8 @@ class CommitRequest(Record):
 
 
 def _prefix(connection: Connection, syncer: str) -> str:
-    # Below spec/, because only who may write specs may have them committed.
-    return f"{connection.keys.root}spec/commits/{syncer}/"
+    # Agents may write neither specs nor below access/, so they cannot have specs committed.
+    return connection.keys.access("commits", f"{syncer}/")
 
 
 def committing_syncer(records: StoredRecords) -> str:

@@ -1,0 +1,80 @@
+"""Keeps the changes that a person has saved but not applied, and their place in the wizard.
+
+Each account has one draft. It lies in the store, so it outlasts sessions and servers.
+"""
+
+import secrets
+from collections.abc import Callable, Mapping
+from typing import Any, Self
+
+from pydantic import Field, ValidationError
+
+from clusterctl.access.vault import Kept, digest
+from clusterctl.api.visit import Visit
+from clusterctl.changes import on_newest
+from clusterctl.connection import Connection
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
+from clusterctl.planning.edits import Content, Edit, Edits
+from reconciler.decide.records import Record
+from reconciler.ports.store import KeyValue, Put, Transaction, Unchanged
+from reconciler.spec_revisions import Conflict, StoredSet, digest_of
+
+LARGEST_BYTES = 2**20
+
+
+class Draft(Kept):
+    """`group` is the group of the wizard, and `unprotected` the failed checks that were accepted
+    there."""
+
+    edits: dict[str, Edit] = Field(default_factory=dict)
+    step: int = 1
+    group: str = ""
+    unprotected: tuple[str, ...] = ()
+
+    def but(self, **changes: Any) -> Self:
+        return self.model_copy(update=changes)
+
+    def with_edits(self, edits: Edits) -> Self:
+        """Add edits. An object that was edited before keeps what it was made from."""
+        found = dict(self.edits)
+        for name, edit in edits.items():
+            found[name] = Edit(old=found.get(name, edit).old, new=edit.new)
+        return self.but(edits={name: one for name, one in found.items() if one.old != one.new})
+
+    def without(self, edits: Edits) -> Self:
+        """Drop these edits, unless another window has changed them since."""
+        return self.but(edits={n: one for n, one in self.edits.items() if edits.get(n) != one})
+
+    def pending(self, stored: StoredSet) -> dict[str, Edit]:
+        """Return the edits whose result the cluster does not have."""
+        edits = sorted(self.edits.items())
+        return {name: one for name, one in edits if one.new != Content.of(stored.objects.get(name))}
+
+    def contents(self, stored: StoredSet) -> Mapping[str, Content]:
+        """Return all objects as they would be after an apply."""
+        found = {name: Content.of(item) for name, item in stored.objects.items()}
+        found |= {name: edit.new for name, edit in self.edits.items()}
+        return {name: one for name, one in sorted(found.items()) if one is not None}
+
+
+def _key(visit: Visit) -> str:
+    return visit.site.vault.key("drafts", digest(visit.caller.name))
+
+
+async def read_draft(visit: Visit, *, or_old: bool) -> Draft:
+    return await visit.site.vault.get(_key(visit), Draft, or_old=or_old) or Draft()
+
+
+async def change_draft(visit: Visit, change: Callable[[Draft], Draft]) -> None:
+    """Change the caller's newest draft. Raises `Failure` (2) if it would become too large."""
+
+    def changed(old: Draft | None) -> Draft | None:
+        new = change(old or Draft())
+        if len(new.to_bytes()) > LARGEST_BYTES:
+            text = "a draft holds at most 1 MiB; apply a part of it first"
+            raise Failure(text, ExitCode.USAGE, "clusterctl apply -f PATH")
+        return None if new == Draft() else new
+
+    visit.site.changes.take(visit.caller.name)
+    await visit.site.vault.change(_key(visit), Draft, changed)

@@ -1,0 +1,125 @@
+"""The pages in Chromium, on a cluster in memory."""
+
+import asyncio
+from typing import Any
+
+import pytest
+
+from clusterctl.access.accounts import NewUser
+from clusterctl.access.roles import Role
+from clusterctl.api.site import Site
+from tests.api.given import PASSWORD, accounts_of, login_url, served
+from tests.clusterctl.conftest import KEYS, FakeCluster
+from tests.configure.conftest import WEB, apply, revision, text_of
+from tests.configure.test_pages import MARKUP
+from tests.console.chromium import Chromium, findings, screenshot
+from tests.diagnostics.test_screens import agent
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(400)]
+
+
+def field(page: Any, name: str, number: int = 0) -> Any:
+    return page.locator(f'[id="{name}:{number}"]')
+
+
+async def settled(page: Any) -> None:
+    await page.locator("form[aria-busy]").wait_for(state="detached")
+    await page.wait_for_load_state()
+
+
+async def press(page: Any, name: str) -> None:
+    button, link = (page.get_by_role(role, name=name, exact=True) for role in ("button", "link"))
+    await button.or_(link).first.click()
+    await settled(page)
+
+
+async def sees(page: Any, text: str) -> None:
+    await page.get_by_text(text).first.wait_for()
+
+
+async def log_in(page: Any) -> None:
+    await page.locator("[name=name]").fill("alice")
+    await page.locator("[name=password]").fill(PASSWORD)
+    await press(page, "Log in")
+    await page.locator("#editor").wait_for()
+    await page.wait_for_load_state()
+
+
+@pytest.fixture(autouse=True)
+async def agents(site: Site, cluster: FakeCluster, beside: Any) -> None:
+    for name in ("n1", "n2", "n3"):
+        beside(agent(cluster, name))
+
+
+async def test_nothing_typed_is_lost(chromium: Chromium, site: Site, cluster: FakeCluster) -> None:
+    await accounts_of(site).add_user(NewUser(name="alice", role=Role.ADMIN, password=PASSWORD))
+    before, let_through = await text_of(site), asyncio.Event()
+
+    async def slowly(route: Any) -> None:
+        await let_through.wait()
+        await route.continue_()
+
+    async with served(site) as url:
+        page = await chromium.open(url + WEB)
+        await log_in(page)
+        await page.locator("#text").fill(f"{before}  activationRetries: 1 # {MARKUP}\n")
+        retries = field(page, "spec.activationRetries")
+        await retries.fill("2")
+        await page.route(url + WEB, slowly)
+        async with page.expect_request(url + WEB):
+            await retries.blur()
+        await field(page, "spec.servers", 2).fill("n3")
+        let_through.set()
+        await settled(page)
+        assert await field(page, "spec.servers", 2).input_value() == "n3"
+
+        await page.context.set_offline(True)
+        await press(page, "Save and review")
+        await sees(page, "The server has not confirmed this")
+        for key in cluster.records(KEYS.access("sessions", "")):
+            cluster.remove(key)
+        await page.context.set_offline(False)
+        await press(page, "Save and review")
+        await press(page, "Log in and go on")
+        await log_in(page)
+        await sees(page, "What you had typed here is back")
+        await press(page, "Save and review")
+        await page.get_by_role("button", name="Apply").dblclick()
+        await sees(page, "This revision is in force")
+        assert await page.evaluate("sessionStorage.length") == 0
+    wanted = f"{before.replace('n2', 'n2, n3')}  activationRetries: 2 # {MARKUP}\n"
+    assert (await text_of(site), await revision(site)) == (wanted, 2)
+
+
+async def test_axe_finds_nothing(chromium: Chromium, site: Site) -> None:
+    found = []
+
+    async def look(name: str) -> None:
+        found.extend(await findings(page))
+        await screenshot(page, f"configure-{name}")
+
+    async with served(site) as url:
+        page = await chromium.open(await login_url(site, url))
+        await page.wait_for_url(f"{url}/")
+        await page.goto(url + WEB)
+        await field(page, "spec.servers", 1).fill("n33")
+        await page.keyboard.press("Enter")
+        await sees(page, "did you mean 'n3'?")
+        await look("editor")
+        await field(page, "spec.servers", 1).fill("n3")
+        await apply(site, await text_of(site) + "  activationRetries: 2\n")
+        await press(page, "Save and review")
+        await look("conflict")
+        await press(page, "Keep both changes")
+        await look("review")
+        for name, path in {
+            "objects": "",
+            "new": "/new?topic=resource/script",
+            "paste": "/paste",
+            "history": "/history",
+            "revision": "/history/2",
+            "rollback": "/history/1/rollback",
+        }.items():
+            await page.goto(f"{url}/configure{path}")
+            await look(name)
+    assert found == []
