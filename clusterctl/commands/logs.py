@@ -87,7 +87,7 @@ async def _remote(
                 await require(connection, wanted)
         everywhere = [ref] if ref.kind == "Server" else cluster.refs("Server")
         servers = set(only) or {server.name for server in everywhere}
-        async with asking(connection, servers, _about(query, ref, cluster)) as answers:
+        async with asking(connection, servers, query_about(query, ref, cluster)) as answers:
             logs = await answers.first()
             show(replace(logs, lines=logs.lines[max(0, len(logs.lines) - query.lines) :]))
             while query.follow:
@@ -100,7 +100,7 @@ async def _remote(
         click.echo(f"no output of {ref.short} was found", err=True)
 
 
-def _about(query: LogQuery, ref: Ref, cluster: ClusterState | None) -> LogQuery:
+def query_about(query: LogQuery, ref: Ref, cluster: ClusterState | None) -> LogQuery:
     if ref.kind in ("Server", "Cluster"):
         return query.model_copy(update={"agent": True})
     names = {ref.name}
@@ -122,7 +122,7 @@ async def _local(name: str, query: LogQuery, show: Callable[[Logs], None]) -> No
     if ref.kind == "Group":
         raise click.UsageError("only the store knows a group's resources: name resource/NAME")
     config, found = load_config(DEFAULT_CONFIG), False
-    async with aclosing(answers(config, _about(query, ref, None), {})) as batches:
+    async with aclosing(answers(config, query_about(query, ref, None), {})) as batches:
         async for data in batches:
             batch = LogBatch.from_bytes(data)
             lines = [LogLine(at, config.server, source, text) for at, source, text in batch.lines]

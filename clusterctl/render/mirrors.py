@@ -5,7 +5,7 @@ from clusterctl.render.style import Style
 from clusterctl.render.table import age, clean, table
 from clusterctl.views.mirror import IDLE, MirrorState, MirrorView, SideView
 
-_TONE = {
+TONE_OF_MIRROR = {
     MirrorState.IN_SYNC: "ok",
     MirrorState.COPYING: "running",
     MirrorState.ALONE: "warning",
@@ -37,7 +37,7 @@ def _row(view: MirrorView, now_wall: float, style: Style) -> tuple[str, ...]:
 
 
 def mark(view: MirrorView, style: Style) -> str:
-    return style.mark(_TONE[view.state], view.state.value)
+    return style.mark(TONE_OF_MIRROR[view.state], view.state.value)
 
 
 def behind(side: SideView, now_wall: float) -> str:
