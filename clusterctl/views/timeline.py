@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from clusterctl.views.liveness import fence_reason
 from reconciler.decide.records import EventRecord, Ownership
+from reconciler.events import CATALOGUE
 
 BEFORE_S = 60.0
 """How long before a decision to look for its causes."""
@@ -86,6 +87,18 @@ class Step:
         return cls(event.at_wall, event.server, event.name, words)
 
 
+def sentence_of(event: EventRecord) -> str:
+    """Return the event as a sentence: that of the stories, or else its meaning."""
+    if is_told(event) or event.name not in CATALOGUE:
+        return Step.of(event).text
+    return CATALOGUE[event.name].meaning
+
+
+def is_told(event: EventRecord) -> bool:
+    """Return whether `sentence_of` has the event's fields in it."""
+    return event.name in _TEXTS and event.name != "group_judged"
+
+
 def chain_of_group(
     group: str,
     ownership: Ownership | None,
@@ -122,7 +135,7 @@ def chain_of_group(
 
 def _is_of_group(event: EventRecord, group: str) -> bool:
     fields = event.fields
-    if event.name not in _TEXTS or event.name == "group_judged":
+    if not is_told(event):
         return False
     groups = fields.get("groups")
     return (

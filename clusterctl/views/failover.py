@@ -1,0 +1,106 @@
+"""Finds past failovers and moves in the events, and divides each into phases. Pure.
+
+The clocks of different servers are not corrected against each other.
+"""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+from itertools import pairwise, takewhile
+
+from clusterctl.views.timeline import MOST_STEPS, Step, chain_of_group
+from reconciler.decide.records import EventRecord, Ownership
+
+
+class Stage(StrEnum):
+    DETECT = "detect"
+    FENCE = "fence"
+    STOP = "stop"
+    DECIDE = "decide"
+    START = "start"
+
+
+_BEGINS = {
+    "operation_started": Stage.DECIDE,
+    "fence_requested": Stage.FENCE,
+    "fence_confirmed": Stage.DECIDE,
+    "fence_confirmed_by_person": Stage.DECIDE,
+    "group_release_requested": Stage.STOP,
+    "group_released": Stage.DECIDE,
+    "group_granted": Stage.START,
+}
+_SUSPICIONS = ("server_suspected", "server_silent", "server_challenged")
+
+
+@dataclass(frozen=True, slots=True)
+class Span:
+    """A stage on a server, in seconds since the first step."""
+
+    stage: Stage
+    server: str
+    begin_s: float
+    end_s: float
+
+
+@dataclass(frozen=True, slots=True)
+class Failover:
+    """A group's way from one server to another. `grant` is the event of the decision."""
+
+    grant: EventRecord
+    group: str
+    source: str
+    target: str
+    steps: tuple[Step, ...]
+
+    @property
+    def came_online(self) -> bool:
+        return self.steps[-1].event == "group_online"
+
+    @property
+    def seconds(self) -> float:
+        return self.steps[-1].at_wall - self.steps[0].at_wall
+
+    def spans(self) -> Iterator[Span]:
+        """Yield the stages in order, without gaps."""
+        places = {Stage.DECIDE: self.grant.server, Stage.START: self.target}
+        marks = [(Stage.DETECT, 0.0)]
+        for step in self.steps:
+            stage = _BEGINS.get(step.event)
+            if stage is not None and marks[-1][0] not in (stage, Stage.START):
+                marks.append((stage, step.at_wall - self.steps[0].at_wall))
+        for (stage, begin), (_, end) in pairwise([*marks, (Stage.START, self.seconds)]):
+            if end > begin:
+                yield Span(stage, places.get(stage, self.source), begin, end)
+
+
+def changes_of_owner(events: Sequence[EventRecord], group: str = "") -> Iterator[EventRecord]:
+    """Yield the grants that gave this group, or any, to another server; the newest first."""
+    for event in reversed(events):
+        fields = event.fields
+        is_wanted = event.name == "group_granted" and group in ("", fields.get("group"))
+        if is_wanted and fields.get("previous_owner") not in (None, "", fields.get("server")):
+            yield event
+
+
+def failover_of(grant: EventRecord, events: Sequence[EventRecord]) -> Failover:
+    """Return the story around one result of `changes_of_owner`."""
+    group, source, target = (str(grant.fields[k]) for k in ("group", "previous_owner", "server"))
+    owned = Ownership(group=group, epoch=1, owner=target, previous_owner=source)
+    own = _between_other_grants(grant, events)
+    # A suspicion that had passed before the decision did not lead to it.
+    heard = (e for e in own if e.name == "server_heard" and e.fields.get("server") == source)
+    cleared = max((e.at_wall for e in heard if e.at_wall < grant.at_wall), default=0.0)
+    own = [e for e in own if e.name not in _SUSPICIONS or e.at_wall > cleared]
+    steps = chain_of_group(group, owned, grant.at_wall, False, own)
+    if len(steps) == MOST_STEPS:  # the many resources of a group have pushed out the beginning
+        own = [e for e in own if e.name not in ("resource_started", "resource_stopped")]
+        steps = chain_of_group(group, owned, grant.at_wall, False, own)
+    return Failover(grant, group, source, target, steps or (Step.of(grant),))
+
+
+def _between_other_grants(grant: EventRecord, events: Sequence[EventRecord]) -> list[EventRecord]:
+    def goes_on(event: EventRecord) -> bool:
+        return event.name != grant.name or event.fields.get("group") != grant.fields["group"]
+
+    at = next(index for index, event in enumerate(events) if event.id == grant.id)
+    return [*takewhile(goes_on, reversed(events[:at])), grant, *takewhile(goes_on, events[at + 1 :])]
