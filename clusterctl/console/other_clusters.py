@@ -1,0 +1,147 @@
+"""Asks other clusters for their status: only while somebody looks, and once for all who do."""
+
+import asyncio
+import ssl
+from dataclasses import dataclass
+from typing import Literal
+
+from pydantic import BaseModel, Field, ValidationError
+
+from reconciler.ports.clock import Clock
+from reconciler.secret_source import SecretUnavailable, read_secret
+from specs.fleet import FleetCluster
+
+ASK_EVERY_S = 2.0
+ANSWER_S = 4.0
+HEAD_START_S = 0.5
+FRESH_S = 10.0
+MOST_BYTES = 8 * 2**20
+
+
+class _Object(BaseModel):
+    state: str = ""
+    phase: str = ""
+
+
+class _Problem(BaseModel):
+    severity: str
+    object: str
+    text: str
+    next: str = ""
+
+
+class Status(BaseModel):
+    """What is used of `status -o json`, which may come from another version."""
+
+    cluster: str
+    state: Literal["ok", "degraded", "critical", "unknown"]
+    revision: int
+    servers: list[_Object]
+    groups: list[_Object]
+    attention: list[_Problem]
+    stale_since: str | None = Field(default=None, alias="staleSince")
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """What is known of a cluster. Without a status and without errors it is still being asked."""
+
+    name: str
+    url: str
+    status: Status | None = None
+    errors: tuple[str, ...] = ()
+    answered_wall: float = 0.0
+
+    @property
+    def state(self) -> str:
+        if self.status is None:
+            return "lost" if self.errors else "unknown"
+        return "blocked" if self.status.stale_since else self.status.state
+
+
+class _NoStatus(Exception):
+    """Why a server gave no status. The text never has the token in it."""
+
+
+class OtherCluster:
+    def __init__(self, spec: FleetCluster, clock: Clock) -> None:
+        self._spec, self._clock = spec, clock
+        self._report, self._reported_at = Report(spec.name, spec.urls[0]), float("-inf")
+        self._tls: ssl.SSLContext | None = None
+        self.asking: asyncio.Task[None] | None = None
+
+    def report(self) -> Report:
+        """Return what is known at once, and ask again if that is due. Old news count as none."""
+        age_s = self._clock.now() - self._reported_at
+        if age_s > ASK_EVERY_S and (self.asking is None or self.asking.done()):
+            self.asking = asyncio.create_task(self._refresh())
+        return self._report if age_s < FRESH_S else Report(self._spec.name, self._report.url)
+
+    async def _refresh(self) -> None:
+        """Ask the server that answered last, and the others if it gives no live status soon."""
+        last, name = self._report, self._spec.name
+        urls = sorted(self._spec.urls, key=lambda url: url != last.url)
+        tries = [asyncio.create_task(self._ask(u, n * HEAD_START_S)) for n, u in enumerate(urls)]
+        found, errors = None, set()
+        for coming in asyncio.as_completed(tries):
+            try:
+                url, status = await coming
+            except _NoStatus as error:
+                errors.add(str(error))
+                continue
+            found = Report(name, url, status, (), self._clock.wall())
+            if not status.stale_since:
+                break
+        for task in tries:
+            task.cancel()
+        await asyncio.gather(*tries, return_exceptions=True)
+        lost = Report(name, last.url, None, tuple(sorted(errors)), last.answered_wall)
+        self._report, self._reported_at = found or lost, self._clock.now()
+
+    async def _ask(self, url: str, after_s: float) -> tuple[str, Status]:
+        import httpx2
+
+        await self._clock.sleep(after_s)
+        try:
+            async with asyncio.timeout(ANSWER_S):
+                status = Status.model_validate_json(await self._fetch(url))
+        except SecretUnavailable as error:
+            raise _NoStatus(str(error)) from None
+        except httpx2.ConnectError as error:
+            self._tls = None if "CERTIFICATE" in str(error) else self._tls  # read the CA anew
+            raise _NoStatus(f"cannot connect to {url}: {error}") from None
+        except TimeoutError:
+            raise _NoStatus(f"{url}: no answer within {ANSWER_S:g} s") from None
+        except (httpx2.HTTPError, httpx2.InvalidURL, ValidationError, OSError):
+            raise _NoStatus(f"{url} did not answer with the status of a cluster") from None
+        if status.cluster != self._spec.name:
+            raise _NoStatus(f"{url} belongs to cluster {status.cluster[:80]}")
+        return url, status
+
+    async def _fetch(self, url: str) -> bytearray:
+        import httpx2
+
+        token, body = read_secret(self._spec.token_from).strip(), bytearray()
+        if not (token.isascii() and token.isprintable()):
+            raise _NoStatus("the token must be one line of ASCII")
+        headers = {"Authorization": f"Bearer {token}", "Accept-Encoding": "identity"}
+        verify = url.startswith("https:") and await self._trusted()
+        client = httpx2.AsyncClient(verify=verify, trust_env=False)
+        async with client, client.stream("GET", f"{url}/api/v1/status", headers=headers) as answer:
+            if answer.status_code in (401, 403):
+                raise _NoStatus("the token is refused; make a new one with clusterctl token create")
+            if not answer.is_success:
+                raise _NoStatus(f"{url} answered {answer.status_code}")
+            async for part in answer.aiter_raw():
+                body += part
+                if len(body) > MOST_BYTES:
+                    raise _NoStatus(f"the answer of {url} is larger than {MOST_BYTES} bytes")
+        return body
+
+    async def _trusted(self) -> ssl.SSLContext:
+        file = self._spec.ca_file
+        try:
+            self._tls = self._tls or await asyncio.to_thread(ssl.create_default_context, cafile=file)
+        except OSError as error:
+            raise _NoStatus(f"cannot use {file} as a CA: {error.strerror}") from None
+        return self._tls

@@ -1,0 +1,66 @@
+"""This cluster and those in the Listener's `fleet`, the worst first."""
+
+import asyncio
+from functools import lru_cache
+
+from starlette.requests import Request
+from starlette.responses import RedirectResponse, Response
+from starlette.routing import Route
+
+from clusterctl.access.roles import Role
+from clusterctl.api.visit import Visit, visit_of
+from clusterctl.console.frame.moment import Moment, missing
+from clusterctl.console.frame.render import local_path, render
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
+from clusterctl.api.live import View
+from clusterctl.console.frame.live import Query, Values, stream, wants_stream
+from clusterctl.console.frame.templates import block
+from clusterctl.console.other_clusters import OtherCluster, Report, Status
+from clusterctl.language import current_language
+from clusterctl.views.group import iso
+from reconciler.ports.clock import Clock
+from specs.fleet import FleetCluster
+
+FIRST_ANSWERS_S = 0.25
+WORST_FIRST = ("lost", "blocked", "critical", "degraded", "unknown", "ok")
+TEMPLATE = "pages/fleet.html"
+
+
+@lru_cache(maxsize=8)
+def _clusters(fleet: tuple[FleetCluster, ...], clock: Clock) -> list[OtherCluster]:
+    return [OtherCluster(spec, clock) for spec in fleet]
+
+
+def _values(name: str, view: View, others: list[OtherCluster], query: Query) -> Values:
+    def own() -> Report:
+        status = {**view.health.to_json(name), "staleSince": iso(view.stale_since)}
+        return Report(name, "", Status.model_validate(status))
+
+    reports = [view.memo(Report, own), *(other.report() for other in others)]
+    reports.sort(key=lambda report: (WORST_FIRST.index(report.state), report.name))
+    named = (one for one in reports if query.get("q", "").strip().lower() in one.name.lower())
+    shown = [one for one in named if one.state != "ok" or not query.get("troubled")]
+    return {"reports": reports, "shown": shown, "query": query}
+
+
+async def _show(request: Request) -> Response:
+    visit, query = visit_of(request), request.query_params
+    visit.require(Role.VIEWER)
+    name, clock = visit.connection.settings.cluster, visit.connection.clock
+    # All clusters may then have the same list.
+    others = _clusters(tuple(one for one in visit.listener.fleet if one.name != name), clock)
+
+    def content(view: View) -> str:
+        key = (TEMPLATE, visit.listener_name, current_language(), str(query), int(clock.now()))
+        return view.memo(key, lambda: block(TEMPLATE, "live", _values(name, view, others, query)))
+
+    if wants_stream(request):
+        return stream(request, content)
+    if awaited := [one.asking for one in others if one.report().state == "unknown" and one.asking]:
+        await asyncio.wait(awaited, timeout=FIRST_ANSWERS_S)
+    values = _values(name, await visit.view(), others, query)
+    return render(request, TEMPLATE, is_live=True, **values)
+
+
+ROUTES = [Route("/fleet", _show)]

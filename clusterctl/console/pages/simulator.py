@@ -1,0 +1,48 @@
+"""What `clusterctl simulate` says of the faults that are ticked. Nothing is changed."""
+
+import asyncio
+from concurrent.futures import ThreadPoolExecutor
+
+from starlette.requests import Request
+from starlette.responses import RedirectResponse, Response
+from starlette.routing import Route
+
+from clusterctl.access.roles import Role
+from clusterctl.api.visit import Visit, visit_of
+from clusterctl.console.frame.moment import Moment, missing
+from clusterctl.console.frame.render import local_path, render
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
+from clusterctl.forecast.outcome import simulate
+from clusterctl.forecast.scenario import Subject, history_of, parse_faults
+from reconciler.decide.effective_specs import specs_of
+
+PATIENCE_S = 20.0
+_FAULTS = ("kill", "cut", "no_fence")
+# One at a time, and not in the threads of plans and logins: viewers must not hold up operators.
+_WORKER = ThreadPoolExecutor(1, "simulator")
+
+
+async def _show(request: Request) -> Response:
+    visit = visit_of(request)
+    visit.require(Role.VIEWER)
+    now = Moment.of(await visit.view(), visit.types)
+    state, specs = now.state, specs_of(now.specs, now.state.revision)
+    if specs is None:
+        raise Failure("no specs have been applied yet", ExitCode.USAGE, "clusterctl apply -f PATH")
+    chosen = {name: request.query_params.getlist(name) for name in _FAULTS}
+    members = {member.server: member.reachable for member in now.members}
+    history = history_of(now.events, state.records)
+    subject = Subject(specs, members, state.wall, state.records, history, has_new_specs=False)
+    work = _WORKER.submit(simulate, subject, parse_faults(specs, **chosen))
+    try:
+        outcome = await asyncio.wait_for(asyncio.wrap_future(work), PATIENCE_S)
+    except TimeoutError:
+        text = f"the simulation has not ended within {PATIENCE_S:g} s"
+        raise Failure(text, ExitCode.TIMEOUT, "clusterctl simulate") from None
+    cluster = specs.cluster.spec
+    paths = [one.name for one in cluster.networks] + [one.name for one in cluster.heartbeat_paths]
+    return render(request, "pages/simulator.html", now=now, paths=paths, chosen=chosen, outcome=outcome)
+
+
+ROUTES = [Route("/simulator", _show)]

@@ -1,0 +1,131 @@
+// Keeps the page as new as the cluster, and says so when it cannot. The server sends the parts
+// that changed as HTML, and a beat each second. All texts are in frame/base.html.
+
+const SILENCE_MS = 3000;
+const RETRY_MS = 1000;
+const LEAVE_AFTER_MS = 1500; // lets a server that only hesitated answer first
+const UNITS = [["day", 86400], ["hour", 3600], ["minute", 60], ["second", 1]];
+
+const page = document.body.dataset;
+const relative = new Intl.RelativeTimeFormat(document.documentElement.lang, { style: "short" });
+const byId = (id) => document.getElementById(id);
+const ask = (address) => fetch(address, { signal: AbortSignal.timeout(SILENCE_MS) });
+
+let stream, timer, isSearching;
+let wall = Number(page.wall); // the server's clock: the browser's may be wrong
+
+function connect() {
+  disconnect();
+  let leastDelay = Infinity;
+  stream = new EventSource(page.stream);
+  timer = setTimeout(lose, SILENCE_MS);
+  stream.onerror = () => {
+    if (stream.readyState === EventSource.CLOSED) checkSession(); // the server refused it
+    lose();
+  };
+  stream.addEventListener("parts", (event) => show(JSON.parse(event.data)));
+  stream.addEventListener("ended", end);
+  stream.addEventListener("beat", (event) => {
+    const beat = JSON.parse(event.data);
+    // On a slow line beats keep coming, but each is older than the one before.
+    const delay = performance.now() - beat.ms;
+    leastDelay = Math.min(leastDelay, delay);
+    if (delay - leastDelay > SILENCE_MS) return lose();
+    clearTimeout(timer);
+    timer = setTimeout(lose, SILENCE_MS);
+    wall = beat.wall;
+    page.link = beat.stale ? "stale" : "live";
+    showAges();
+    if (beat.stale) findOtherServer();
+  });
+}
+
+function disconnect() {
+  stream?.close();
+  clearTimeout(timer);
+}
+
+function end() {
+  disconnect();
+  page.link = "ended";
+}
+
+async function checkSession() {
+  const answer = await ask("/verdict").catch(() => null);
+  if (answer?.redirected || answer?.status === 401) end();
+}
+
+function lose() {
+  disconnect();
+  if (page.link !== "lost") {
+    const time = new Date(wall * 1000).toISOString().slice(0, 19).replace("T", " ");
+    byId("lost").textContent = byId("lost").dataset.text.replace("{time}", `${time} UTC`);
+    page.link = "lost";
+  }
+  timer = setTimeout(connect, RETRY_MS);
+  findOtherServer();
+}
+
+function show(parts) {
+  for (const [id, html] of Object.entries(parts)) {
+    Idiomorph.morph(byId(id), html, {
+      morphStyle: "innerHTML",
+      // What the reader has opened or focused stays so.
+      callbacks: { beforeAttributeUpdated: (name) => name !== "open" && name !== "tabindex" },
+    });
+  }
+  showAges();
+}
+
+function showAges() {
+  for (const time of document.querySelectorAll("time[data-age]")) {
+    const seconds = Math.max(0, wall - Date.parse(time.dateTime) / 1000);
+    const [unit, size] = UNITS.find(([, size]) => seconds >= size) ?? UNITS.at(-1);
+    const text = relative.format(-Math.floor(seconds / size), unit);
+    if (time.textContent !== text) time.textContent = text;
+  }
+}
+
+// Prefers a server that has a quorum. One without is still better than one that is silent.
+async function bestOf(addresses) {
+  let answering = null;
+  const tries = addresses.map(async (address) => {
+    const answer = await ask(`${address}/login/ready`);
+    if ((await answer.json()).live) return address;
+    answering = address;
+    throw new Error("no quorum");
+  });
+  return Promise.any(tries).catch(() => (page.link === "lost" ? answering : null));
+}
+
+async function findOtherServer() {
+  if (isSearching) return;
+  isSearching = true;
+  await new Promise((resolve) => setTimeout(resolve, LEAVE_AFTER_MS));
+  const isNeeded = () => page.link === "lost" || page.link === "stale";
+  const form = byId("handover");
+  const others = isNeeded() ? JSON.parse(form.dataset.servers) : [];
+  const address = await bestOf(others);
+  isSearching = false;
+  form.hidden = !address;
+  if (!address || !isNeeded()) return;
+  form.action = address + form.dataset.path;
+  // Leaving would lose what was typed into a form, so there the reader presses the button.
+  if (byId("live") && !byId("panel").firstChild) {
+    isSearching = true;
+    form.submit();
+  }
+}
+
+// A browser opens only six connections to a server, so a hidden tab gives up its stream.
+function followVisibility() {
+  if (!document.hidden) return connect();
+  disconnect();
+  page.link = "asleep";
+}
+
+if (page.stream) {
+  document.addEventListener("visibilitychange", followVisibility);
+  followVisibility();
+}
+showAges();

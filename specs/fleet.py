@@ -1,0 +1,43 @@
+"""Names another cluster that the console shows on its page Fleet."""
+
+from typing import Annotated
+from urllib.parse import urlsplit
+
+from pydantic import AfterValidator
+
+from specs.declaration import live_field
+from specs.document import Model
+from specs.notifier_channels import check_url
+from specs.program import Directory
+from specs.scalars import Name
+from specs.secret_reference import SecretReference
+
+
+def _origin(text: str) -> str:
+    parts = urlsplit(text)
+    is_origin = text.rstrip("/") == f"{parts.scheme}://{parts.netloc}"
+    if not is_origin or "@" in text or parts.scheme not in ("http", "https"):
+        raise ValueError("expected a URL without login or path, such as https://192.0.2.11:7443")
+    return check_url(text).rstrip("/")
+
+
+class FleetCluster(Model):
+    """Another cluster, which the console only reads."""
+
+    name: Name = live_field("The name of that cluster.", example="osaka")
+    urls: tuple[Annotated[str, AfterValidator(_origin)], ...] = live_field(
+        "Where its servers serve the API. Name several: one answer is enough.",
+        example=["https://192.0.2.11:7443", "https://192.0.2.12:7443"],
+        min_length=1,
+        max_length=5,
+    )
+    token_from: SecretReference = live_field(
+        "Place of a token that has the role viewer there.",
+        example={"file": "/etc/clusterctl/secrets/osaka"},
+    )
+    ca_file: Directory | None = live_field(
+        "The CA that signed the certificates of its servers, as PEM.",
+        default=None,
+        example="/etc/clusterctl/osaka-ca.crt",
+        default_text="the system's CAs",
+    )
