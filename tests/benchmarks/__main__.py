@@ -15,10 +15,12 @@ from typing import Any
 
 from clusterctl.demo.story import Client, Lab
 from clusterctl.failure import Failure
+from clusterctl.lab.plan import LabError
 from tests.benchmarks import (
     commands,
     growth,
     idle,
+    kept,
     machine,
     migration,
     mirror,
@@ -33,6 +35,7 @@ from tests.benchmarks import (
     soak,
 )
 from tests.benchmarks.faults import FAULTS
+from tests.benchmarks.observer import observing
 
 PROFILES = ("default", "fast-lan")
 CALM = ("idle", "status", "idle-200")
@@ -50,13 +53,12 @@ Run = dict[str, Any]
 
 async def _measure_faults(lab: Lab, profile: str, names: list[str], runs: int) -> list[Run]:
     results = []
-    async with Client(lab, GAP_MS) as client:
+    async with Client(lab, GAP_MS) as client, observing(lab) as cluster:
         for name in names:
             for number in range(runs):
-                await asyncio.to_thread(place.settle, lab, "web")
                 run: Run = {"benchmark": name, "profile": profile, "run": number}
                 try:
-                    found = await FAULTS[name](lab, client)
+                    found = await FAULTS[name](cluster, client)
                 except Exception as error:  # noqa: BLE001 - the other runs are worth having
                     print(json.dumps({**run, "failed": repr(error)}), file=sys.stderr)
                     continue
@@ -69,8 +71,6 @@ def _faults(profile: str, names: list[str], runs: int) -> list[Run]:
     if not names:
         return []
     with place.lab_of(profile, place.web_specs()) as lab:
-        for server in place.SERVERS:
-            place.settle(lab, f"on-{server}")
         return asyncio.run(_measure_faults(lab, profile, names, runs))
 
 
@@ -111,13 +111,13 @@ def _told(runs: Iterator[Run], failures: list[str]) -> list[Run]:
         for run in runs:
             found.append({"profile": "default", **run})
             print(json.dumps(found[-1]), file=sys.stderr, flush=True)
-    except (Failure, TimeoutError) as error:  # the other benchmarks are worth having
+    except (Failure, LabError, TimeoutError) as error:  # the other benchmarks are worth having
         failures.append(repr(error))
         print(json.dumps({"failed": repr(error)}), file=sys.stderr)
     return found
 
 
-def main(argv: list[str]) -> int:
+def _options(argv: list[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks")
     parser.add_argument("names", nargs="*", choices=[*ALL, *BY_NAME, []], metavar="NAME")
     parser.add_argument("--profile", choices=PROFILES, action="append")
@@ -126,10 +126,27 @@ def main(argv: list[str]) -> int:
     parser.add_argument("--soak", type=float, default=0.0, metavar="MINUTES")
     parser.add_argument("--json", type=Path, default=Path("build/bench.json"))
     parser.add_argument("--page", action="store_true", help=f"write {page.PATH.name}; no mirrors")
+    parser.add_argument("--keep", action="store_true", help="give these runs a section of the page")
+    parser.add_argument("--page-only", action="store_true", help="write the page of what is kept")
     options = parser.parse_args(argv)
+    if options.keep and (options.page or not (options.names or options.soak)):
+        parser.error("--keep needs a NAME or --soak, and goes without --page")
+    return options
+
+
+def main(argv: list[str]) -> int:
+    options = _options(argv)
+    failed = 0 if options.page_only else _measure(options, f'make bench ARGS="{" ".join(argv)}"')
+    if options.page or options.keep or options.page_only:
+        page.PATH.write_text(page.text(kept.read()))
+    return 1 if failed else 0
+
+
+def _measure(options: argparse.Namespace, command: str) -> int:
+    """Measure, print and keep. Return how many runs failed."""
     usual = ON_THE_PAGE if options.page else () if options.soak else ALL
     names = options.names or list(usual)
-    before = machine.busy_percent(1.0), machine.load()
+    before = machine.now()
     own_start_ms = place.own_start_ms()
     runs: list[Run] = [{"benchmark": "own-start", "profile": "default", "value": own_start_ms}]
     profiles = options.profile or (PROFILES[:1] if options.page else PROFILES)
@@ -163,9 +180,10 @@ def main(argv: list[str]) -> int:
     sections = (report.summary(runs), report.phases(runs), report.where_it_goes(runs))
     print("\n\n".join("\n".join(section) for section in sections if section))
     print(f"\n{failed} runs failed; all runs: {options.json}")
-    if options.page:
-        page.PATH.write_text(page.text(runs, " ".join(argv), failed, *before))
-    return 1 if failed else 0
+    if options.page or options.keep:
+        name = kept.MAIN if options.page else "-".join(names) or "soak"
+        kept.keep(name, runs if faults else runs[1:], command, before, failed)
+    return failed
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """What this machine and single processes did meanwhile: load, CPU time, memory. Read from /proc."""
 
 import os
+import platform
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,6 +17,25 @@ class Cost:
     rss: float
     pss: float
     wakes: float
+
+
+@dataclass(frozen=True, slots=True)
+class Machine:
+    """Where and when something was measured, and how busy the machine was before."""
+
+    date: str
+    cores: int
+    architecture: str
+    python: str
+    busy_percent: float
+    load: float
+    where: str = ""
+
+
+def now(where: str = "") -> Machine:
+    """Describe this machine, which takes a second. `where` is such as "QEMU guests"."""
+    kind = (os.cpu_count() or 1, platform.machine(), platform.python_version())
+    return Machine(time.strftime("%Y-%m-%d"), *kind, busy_percent(1.0), load(), where)
 
 
 def busy_percent(seconds: float) -> float:

@@ -9,7 +9,6 @@ from collections.abc import Iterator
 from typing import Any
 
 from clusterctl.demo.story import Lab
-from clusterctl.lab import plan
 from tests.benchmarks import machine, place, scale
 from tests.integration.groups import document
 
@@ -37,9 +36,9 @@ def specs(**of_dummies: str) -> str:
 
 def measure() -> Iterator[dict[str, Any]]:
     with place.lab_of("default", "") as lab:
-        empty, before = _percent(lab), _used_s(lab)
+        empty, before = _percent(lab), scale.used_s(lab)
         found = scale.apply_to_online(lab, specs())
-        used = round(_used_s(lab) - before, 1)
+        used = round(scale.used_s(lab) - before, 1)
         yield {"benchmark": "mixed-apply", "value": found.pop("ms"), "cpu_s": used, **found}
         yield _cost("mixed-monitored", lab, empty)
         place.apply(lab, specs(monitorInterval="24h"))
@@ -55,12 +54,6 @@ def _cost(name: str, lab: Lab, empty: float) -> dict[str, Any]:
 def _percent(lab: Lab) -> float:
     """Return how much of one core all servers use, once they have calmed down."""
     time.sleep(SETTLE_S)
-    before, began = _used_s(lab), time.monotonic()
+    before, began = scale.used_s(lab), time.monotonic()
     time.sleep(SECONDS)
-    return round(100 * (_used_s(lab) - before) / (time.monotonic() - began), 2)
-
-
-def _used_s(lab: Lab) -> float:
-    cgroup = plan.load(lab.directory).cgroup
-    stats = ((cgroup / server / "cpu.stat").read_text().split() for server in place.SERVERS)
-    return sum(int(words[words.index("usage_usec") + 1]) for words in stats) / 1e6
+    return round(100 * (scale.used_s(lab) - before) / (time.monotonic() - began), 2)

@@ -1,17 +1,16 @@
-"""Writes docs/evidence/benchmarks.md from the runs of one `make bench`."""
+"""Writes docs/evidence/benchmarks.md from the kept measurements."""
 
-import os
-import platform
-from collections.abc import Sequence
+from collections.abc import Mapping
 from pathlib import Path
 
-from tests.benchmarks import report
+from tests.benchmarks import kept, report
 
 PATH = Path(__file__).parents[2] / "docs/evidence/benchmarks.md"
 MEANINGS = {
     "crash": "The owner's server crashes, and is fenced first.",
     "crash-head": "The same, and it was the coordinator and led the store.",
     "keepalived": "The same crash under keepalived, with adverts every 0.1 s and no fencing.",
+    "pacemaker": "The same crash under Pacemaker with a token of 300 ms, fenced by the same BMC.",
     "kill": "The service is killed.",
     "address": "The floating address is deleted by hand.",
     "move": "A planned move.",
@@ -31,52 +30,48 @@ MEANINGS = {
     "decide-step": "The longest part of these during which no lease can be renewed.",
     "soak": "Suspicions of healthy servers under load.",
 }
-LIMITED_BY = {
-    "crash": "Two missed heartbeats and the challenge come first. Fence, probe of the address and "
-    "the service's start follow; under keepalived the service runs already.",
-    "crash-head": "The challenge waits for etcd's election. etcd has no supported call that "
-    "starts one early, so the store's leader is kept off servers with groups where possible.",
-    "kill": "What is left of the program is ended, and a new holder is forked, before it starts.",
-    "move": "Stop, release, grant and the probe of the address follow each other.",
-    "apply": "The command and each agent parse the specs, and each program gets a holder. The "
-    "three servers share the cores.",
-    "idle-cpu": "Heartbeats, renewals, watches and the kill list are periodic on purpose.",
-    "idle-200-cpu": "The right to run each group is checked four times a second, and the kill "
-    "list once.",
-    "decide-change": "Only the changed group is planned, but the inputs of all are compared.",
-    "decide-step": "Fencing and the comparison of all groups' inputs are one step.",
-}
+INTRODUCTION = """# Benchmarks
+
+`make bench ARGS=--page` measures the first section and writes this page. What takes long is
+measured with `--keep`, and has a section with its own machine and load. All runs are in
+[kept](kept). Mirrors also have [their own page](mirror-benchmarks.md).
+
+A lab has three servers with TLS on one machine. An outage is the time between two answers to a
+client that asks every 5 ms. Parts are medians, so they need not add up."""
 
 
-def text(
-    runs: Sequence[report.Run], arguments: str, failed: int, busy_percent: float, load: float
-) -> str:
-    """Return the page. Load and busy share are those from before the first benchmark."""
-    names = {run["benchmark"] for run in runs}
-    lines = [
-        "# Benchmarks\n",
-        (
-            f'Written by `make bench ARGS="{arguments}"` on {os.cpu_count()} cores '
-            f"({platform.machine()}), Python {platform.python_version()}. At first the cores "
-            f"were {busy_percent:.0f} % busy, at load {load:g}. Three servers with TLS are in "
-            "one lab. An outage is the time between two answers to a client that asks every 5 ms. "
-            "Mirrors have [their own page](mirror-benchmarks.md)."
-        ),
-        *_block("Results", report.summary(runs)),
-        "\n| Benchmark | What is measured |\n|---|---|",
-        *(f"| `{name}` | {meaning} |" for name, meaning in MEANINGS.items() if name in names),
-        *_block("Where the time goes: medians since the last answer", report.phases(runs)),
-        *_block("Where the idle cost goes", report.where_it_goes(runs)),
-    ]
-    if missed := report.missed(runs):
-        lines.append("\n## Goals that are missed\n")
-        lines += [f"- `{name}`: {LIMITED_BY.get(name, 'No cause is known.')}" for name in missed]
+def text(measurements: Mapping[str, kept.Measurement]) -> str:
+    """Return the page. Goals and ratios never mix the runs of two measurements."""
+    lines = [INTRODUCTION]
+    for name, measurement in measurements.items():
+        lines.append(f"\n## {'Results' if name == kept.MAIN else f'Measured apart: {name}'}\n")
+        lines += _section(measurement)
+    names = {run["benchmark"] for each in measurements.values() for run in each.runs}
+    lines.append("\n## What is measured\n\n| Benchmark | Meaning |\n|---|---|")
+    lines += [f"| `{name}` | {meaning} |" for name, meaning in MEANINGS.items() if name in names]
     if absent := [f"`{name}`" for name in MEANINGS if name not in names]:
-        lines.append(f"\nNot measured in this run: {', '.join(absent)}.")
-    if failed:
-        lines.append(f"\nRuns that failed, and are not in the tables: {failed}.")
+        lines.append(f"\nNot measured: {', '.join(absent)}.")
     return "\n".join(lines) + "\n"
 
 
+def _section(measurement: kept.Measurement) -> list[str]:
+    runs, machine = measurement.runs, measurement.machine
+    where = f"{machine.where}, " if machine.where else ""
+    lines = [
+        f"`{measurement.command}` on {machine.date}: {where}{machine.cores} cores",
+        f"({machine.architecture}), Python {machine.python}. Before it began, the cores were",
+        f"{machine.busy_percent:.0f} % busy, at load {machine.load:g}.",
+    ]
+    if loads := [run["load"] for run in runs if "load" in run]:
+        lines.append(f"During the runs the load was {min(loads):g} to {max(loads):g}.")
+    if measurement.failed:
+        lines.append(f"Runs that failed, and are not in the tables: {measurement.failed}.")
+    lines += ["\n```text", *report.summary(runs), "```"]
+    if reasons := report.reasons(runs):
+        lines += ["\n### Goals that are missed\n", *reasons]
+    lines += _block("Where the time goes", report.phases(runs))
+    return lines + _block("Where the idle cost goes", report.where_it_goes(runs))
+
+
 def _block(heading: str, rows: list[str]) -> list[str]:
-    return [f"\n## {heading}\n\n```text", *rows, "```"] if rows else []
+    return [f"\n### {heading}\n\n```text", *rows, "```"] if rows else []

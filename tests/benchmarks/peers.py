@@ -1,14 +1,16 @@
-"""keepalived under the same crash: the same kind of lab, service and client. It fences nobody."""
+"""keepalived and Pacemaker under the same crash, with the same kind of lab, service and client."""
 
 import asyncio
+import os
 import shlex
 import shutil
 import sys
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from clusterctl.demo.story import ADDRESS, PORT, Client, Lab
-from tests.benchmarks import place
+from clusterctl.lab import plan, power
+from tests.benchmarks import pacemaker, place
 
 CONFIGURATION = f"""global_defs {{
   vrrp_version 3
@@ -28,39 +30,62 @@ vrrp_instance web {{
 
 
 def measure(runs: int) -> Iterator[dict[str, Any]]:
-    if shutil.which("keepalived") is None:
-        print("keepalived is not installed: no comparison", file=sys.stderr)
-        return
     with place.lab_of("default", "", "--bare") as lab:
-        for server in place.SERVERS:
-            _start(lab, server)
-        outages = asyncio.run(_crashes(lab, runs))
-    yield from ({"benchmark": "keepalived", "value": ms} for ms in outages)
+        if _installed("keepalived"):
+            for server in place.SERVERS:
+                _start_keepalived(lab, server)
+            outages = asyncio.run(_crashes(lab, runs, _start_keepalived))
+            yield from ({"benchmark": "keepalived", "value": ms} for ms in outages)
+        if _installed(*pacemaker.PROGRAMS):
+            for server in place.SERVERS:
+                place.press(lab, server, "reset")
+            for server in place.SERVERS:
+                pacemaker.start(lab, server)
+            pacemaker.configure(lab)
+            outages = asyncio.run(_crashes(lab, runs, pacemaker.start, pacemaker.settle))
+            yield from ({"benchmark": "pacemaker", "value": ms} for ms in outages)
 
 
-def _start(lab: Lab, server: str) -> None:
+def _installed(*programs: str) -> bool:
+    path = os.pathsep.join([*os.get_exec_path(), "/usr/sbin"])
+    missing = [program for program in programs if shutil.which(program, path=path) is None]
+    if missing:
+        print(f"not installed, so not compared: {', '.join(missing)}", file=sys.stderr)
+    return not missing
+
+
+def _start_keepalived(lab: Lab, server: str) -> None:
     service = shlex.join(place.service_command("0.0.0.0", PORT))
     script = f"""exec </dev/null >/dev/null 2>&1
 printf %s "$0" >/run/keepalived.conf
 setsid -f {service} && keepalived --vrrp -f /run/keepalived.conf"""
     priority = 200 - 50 * place.SERVERS.index(server)
-    lab.lab("exec", server, "--", "sh", "-c", script, CONFIGURATION % priority)
+    place.run_on(lab, server, "sh", "-c", script, CONFIGURATION % priority)
 
 
 def _holder(lab: Lab) -> str:
-    return next(s for s in place.SERVERS if ADDRESS in lab.lab("exec", s, "--", "ip", "address"))
+    return next(s for s in place.SERVERS if ADDRESS in place.run_on(lab, s, "ip", "address"))
 
 
-async def _crashes(lab: Lab, runs: int) -> list[float]:
+async def _crashes(
+    lab: Lab,
+    runs: int,
+    start: Callable[[Lab, str], None],
+    settle: Callable[[Lab], None] | None = None,
+) -> list[float]:
+    """`settle` is for a peer that fences, which must then have switched the victim off."""
     outages = []
     async with Client(lab) as client:
         for _ in range(runs):
-            victim = _holder(lab)
+            if settle:
+                settle(lab)
             await asyncio.sleep(place.QUIET_S)
-            seen = len(client.outages)
-            lab.lab("crash", victim)
+            victim, seen = _holder(lab), len(client.outages)
+            place.press(lab, victim, "crash")
             outages.append((await client.next_outage(seen)).ms)
-            lab.lab("power", victim, "off")
-            lab.lab("power", victim, "on")
-            _start(lab, victim)
+            if settle and power.read(plan.load(lab.directory).node_directory(victim)).on:
+                raise plan.LabError(f"{victim} was taken over without a fence")
+            place.press(lab, victim, "off")
+            place.press(lab, victim, "on")
+            start(lab, victim)
     return outages

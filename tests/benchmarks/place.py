@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Any
 
 from clusterctl.demo.story import ADDRESS, PORT, Lab
+from clusterctl.lab import inside, plan
 from clusterctl.settings import Choice, resolve
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd import EtcdStore, TlsFiles
@@ -115,8 +116,28 @@ def settle(lab: Lab, *groups: str) -> None:
     """Everything online and quiet before the next fault."""
     lab.wait_servers(len(SERVERS))
     for group in groups:
-        lab.clusterctl("clear", f"group/{group}")
-        lab.clusterctl("wait", f"group/{group}", "--for", "online", "--timeout", "60s")
+        bring_back(lab, group)
+
+
+def bring_back(lab: Lab, group: str) -> None:
+    """Forget the group's failures, and wait until it is online."""
+    lab.clusterctl("clear", f"group/{group}")
+    lab.clusterctl("wait", f"group/{group}", "--for", "online", "--timeout", "60s")
+
+
+def press(lab: Lab, server: str, action: str) -> None:
+    """Do what `lab crash` and `lab power` do, without a command that ends during the outage."""
+    found = plan.load(lab.directory)
+    inside.press(found, [found.server(server)], action)
+
+
+def run_on(lab: Lab, server: str, *command: str) -> str:
+    """Do the same for `lab exec`. Raises `LabError` if the program fails."""
+    found = plan.load(lab.directory)
+    done = inside.run_on(found, found.server(server), command)
+    if done.returncode:
+        raise plan.LabError(f"{command[0]} on {server}: {done.stderr.strip() or done.returncode}")
+    return done.stdout
 
 
 def quiet() -> None:

@@ -1,8 +1,9 @@
 """Runs as a table: minimum, median, maximum, the goal, and whether the median keeps it."""
 
 import statistics
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import groupby
 from typing import Any
 
 from clusterctl.render.table import table
@@ -59,7 +60,7 @@ GOALS: dict[tuple[str, str], Goal] = {
     ("mirror-memory", "default"): Goal(60),
 }
 RATIOS = {name: goal.beside for (name, _), goal in GOALS.items() if goal.beside}
-RATIOS |= {"idle-pulse": "idle-echo", "status": "status-alone"}
+RATIOS |= {"idle-pulse": "idle-echo", "status": "status-alone", "pacemaker": "crash"}
 OF_BASE = "x base line"
 UNITS = {
     **dict.fromkeys(("idle-cpu", "idle-200-cpu", "idle-pulse", "idle-echo"), "% of a core"),
@@ -108,8 +109,8 @@ def missed(runs: Sequence[Run]) -> list[str]:
 
 def _rows(runs: Sequence[Run]) -> list[tuple[str, ...]]:
     rows = []
-    for name, profile, roles in sorted({_case(run) for run in runs}):
-        values = [run["value"] for run in runs if _case(run) == (name, profile, roles)]
+    for (name, profile, roles), own in _cases(runs).items():
+        values = [run["value"] for run in own]
         median, base = statistics.median(values), _median(runs, RATIOS.get(name, ""))
         ratio = f"{median / base:.2f} x {RATIOS[name]}" if base else ""
         judged = outcome(GOALS.get((name, profile)), median, runs)
@@ -123,18 +124,45 @@ def _case(run: Run) -> tuple[str, str, str]:
     return run["benchmark"], run["profile"], f" {run['roles']}" if "roles" in run else ""
 
 
+def reasons(runs: Sequence[Run]) -> list[str]:
+    """Return a line for each missed goal, made of what its runs measured."""
+    lines = []
+    for (case, own), row in zip(_cases(runs).items(), _rows(runs), strict=True):
+        name, _, _, _, median, _, unit, _, goal, verdict = row
+        if verdict != "miss":
+            continue
+        parts = sorted(_spent(own).items(), key=lambda part: -part[1])
+        middle = sorted(own, key=lambda run: run["value"])[len(own) // 2]
+        told = f"{f'Of these: {_listed(parts)}.' if parts else ''} {middle.get('because', '')}"
+        profile = "" if case[1] == "default" else f" ({case[1]})"
+        head = f"- `{name}`{profile}: {median} {unit}, goal {goal}."
+        lines.append(f"{head} {told.strip() or 'This run measured no cause.'}")
+    return lines
+
+
+def _cases(runs: Sequence[Run]) -> dict[tuple[str, str, str], list[Run]]:
+    return {case: list(own) for case, own in groupby(sorted(runs, key=_case), _case)}
+
+
+def _spent(runs: Sequence[Run]) -> dict[str, float]:
+    """Return the median of each part, in the order of the runs' parts."""
+    spent = [run.get("spent", {}) for run in runs]
+    names = dict.fromkeys(part for one in spent for part in one)
+    return {part: statistics.median(one[part] for one in spent if part in one) for part in names}
+
+
+def _listed(parts: Iterable[tuple[str, float]]) -> str:
+    return "; ".join(f"{part} {float(f'{amount:.3g}'):g}" for part, amount in parts)
+
+
 def phases(runs: Sequence[Run]) -> list[str]:
-    """Median milliseconds since the last answer at which each step came."""
-    rows = []
-    for name, profile, roles in sorted({_case(run) for run in runs if run.get("steps")}):
-        steps = [run["steps"] for run in runs if _case(run) == (name, profile, roles)]
-        names = dict.fromkeys(step for one in steps for step in one)
-        medians = {
-            step: statistics.median(one[step] for one in steps if step in one) for step in names
-        }
-        told = "  ".join(f"{s} {at:.0f}" for s, at in sorted(medians.items(), key=lambda i: i[1]))
-        rows.append((name + roles, profile, told))
-    return table(("BENCHMARK", "PROFILE", "STEPS, MS"), rows) if rows else []
+    """The medians of the parts that each figure consists of."""
+    rows = [
+        (name + roles, profile, part, f"{round(amount, 2):g}", UNITS.get(name, "ms"))
+        for (name, profile, roles), own in _cases(runs).items()
+        for part, amount in _spent(own).items()
+    ]
+    return table(("BENCHMARK", "PROFILE", "PART", "MEDIAN", "UNIT"), rows) if rows else []
 
 
 def where_it_goes(runs: Sequence[Run]) -> list[str]:

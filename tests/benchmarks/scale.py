@@ -1,14 +1,18 @@
 """200 resources from `apply` to online."""
 
+import asyncio
 import json
+import os
 import time
+from itertools import pairwise
 from typing import Any
 
 from clusterctl.demo.story import Lab
+from clusterctl.lab import plan
 from tests.benchmarks import machine, place
+from tests.benchmarks.observer import observing
 
 GROUPS, EACH = 20, 10
-LIMIT_S = 120.0
 
 
 def specs() -> str:
@@ -39,30 +43,39 @@ def small_groups(count: int) -> str:
 
 
 def apply_to_online(lab: Lab, text: str = "") -> dict[str, Any]:
-    place.quiet()
-    told = {"busy_percent": machine.busy_percent(0.5), "load": machine.load()}
-    began = time.time()
-    place.apply(lab, text or specs())
-    applied = time.time()
-    online: dict[str, float] = {}
-    while len(online) < GROUPS and time.time() - began < LIMIT_S:
-        time.sleep(0.5)
-        online = _online_at(lab, began)
-    if len(online) < GROUPS:
-        raise TimeoutError(f"{len(online)} of {GROUPS} groups came online in {LIMIT_S:.0f} s")
-    done = max(online.values())
-    return {"ms": round((done - began) * 1000, 1), "apply_ms": (applied - began) * 1000, **told}
+    told = {"busy_percent": machine.busy_percent(place.QUIET_S), "load": machine.load()}
+    return asyncio.run(_apply(lab, text or specs())) | told
 
 
-def _online_at(lab: Lab, began: float) -> dict[str, float]:
-    """When each group was first online, by the event of its owner."""
-    seconds = int(time.time() - began) + 2
-    text = lab.clusterctl("events", "--since", f"{seconds}s", "-o", "json")
-    found: dict[str, float] = {}
-    for event in json.loads(text) or []:
-        if event["name"] == "group_online" and event["at_wall"] >= began:
-            found.setdefault(event["fields"]["group"], event["at_wall"])
-    return found
+async def _apply(lab: Lab, text: str) -> dict[str, Any]:
+    async with observing(lab) as cluster:
+        began, servers_s, command_s = time.time(), used_s(lab), _children_s()
+        await asyncio.to_thread(place.apply, lab, text)
+        stored = (await cluster.repository.read()).info
+        events = await cluster.events(began, "group_online", GROUPS)
+    assert stored is not None
+    last = {event.name: event.at_wall for event in events}
+    marks = (began, stored.time, last["specs_read"], last["group_online"])
+    parts = ("the command, until the revision is stored", "agents read it", "grants and starts")
+    return {
+        "ms": round((marks[-1] - began) * 1000, 1),
+        "spent": {
+            p: round((b - a) * 1000) for p, (a, b) in zip(parts, pairwise(marks), strict=True)
+        },
+        "because": f"The command computed for {_children_s() - command_s:.1f} s and the three "
+        f"servers for {used_s(lab) - servers_s:.1f} s, on {os.cpu_count()} cores in all.",
+    }
+
+
+def _children_s() -> float:
+    return os.times().children_user + os.times().children_system
+
+
+def used_s(lab: Lab) -> float:
+    """Return the processor time that the servers have used."""
+    cgroup = plan.load(lab.directory).cgroup
+    stats = ((cgroup / server / "cpu.stat").read_text().split() for server in place.SERVERS)
+    return sum(int(words[words.index("usage_usec") + 1]) for words in stats) / 1e6
 
 
 def _object(kind: str, name: str, spec: dict[str, Any]) -> str:

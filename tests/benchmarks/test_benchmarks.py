@@ -6,8 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.benchmarks import growth, page, report
+from clusterctl.demo.story import Outage
+from reconciler.decide.records import EventRecord
+from tests.benchmarks import faults, growth, kept, page, report
 from tests.benchmarks.__main__ import ALL, main
+from tests.benchmarks.machine import Machine
 from tests.integration.lab_under_test import missing
 
 
@@ -20,7 +23,47 @@ def test_goals_are_judged_beside_what_the_same_run_measured() -> None:
     runs = runs_of({**crashes, "keepalived": 300, "own-start": 20, "kill": 61, "move": 80})
     assert report.missed(runs) == ["crash-head", "kill"]
     assert report.missed(runs_of(crashes)) == []
-    assert "- `kill`: " in page.text(runs, "--page", 0, 1.0, 0.1)
+
+
+def test_a_missed_goal_is_explained_by_the_figures_of_its_runs() -> None:
+    runs = [
+        {**run, "spent": {"noticing": 5, "probe": ms - 5}, "because": f"It took {ms}."}
+        for ms in (90, 60, 70)
+        for run in runs_of({"address": ms})
+    ]
+    assert report.reasons([*runs, *runs_of({"apply": 4001, "status": 1})]) == [
+        "- `address`: 70 ms, goal 50. Of these: probe 65; noticing 5. It took 70.",
+        "- `apply`: 4001 ms, goal 4000. This run measured no cause.",
+    ]
+
+
+def test_kept_measurements_have_their_own_machine_and_share_no_ratio(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(kept, "DIRECTORY", tmp_path)
+    monkeypatch.setattr(page, "PATH", tmp_path / "page.md")
+    for name, benchmark, cores in (("a", "keepalived", 8), (kept.MAIN, "crash", 2)):
+        machine = Machine("2026-01-01", cores, "x86_64", "3.11", 0.0, cores / 4)
+        kept.keep(name, runs_of({benchmark: 300}), f"make {name}", machine)
+    assert main(["--page-only"]) == 0
+    _, first, second, _ = page.PATH.read_text().split("\n## ")
+    assert all(words in first for words in ("`make page`", "2 cores", "load 0.5"))
+    assert all(words in second for words in ("`make a`", "8 cores", "load 2"))
+    assert "keepalived" not in first
+
+
+def test_the_parts_of_an_outage_add_up_to_it() -> None:
+    events = [
+        EventRecord(id="0", name=name, server="n1", at_wall=at, fields={"group": group})
+        for name, group, at in (
+            ("group_stopped", "web", 9.0),
+            ("group_stopped", "other", 10.01),
+            ("group_stopped", "web", 10.02),
+            ("group_granted", "web", 10.05),
+        )
+    ]
+    spent = faults.divide(Outage(100, 10.0, 10.1, "n1", "n2"), events, faults.MOVE, "start")
+    assert spent == {"stop": 20, "grant": 30, "start": 50}
 
 
 def test_the_benchmark_of_decisions_runs() -> None:
