@@ -23,6 +23,7 @@ class PeerView:
     `sees_silent`: the servers that this peer's own last heartbeat reports as silent.
     `store`: what the peer says of its store: "quorum", "no-quorum" or "unknown".
     `agent_alive`: the peer's pulse has heard from its agent within the dead-man deadline.
+    `distant`: the peer is no neighbour, so `heard_at` may be old although nothing is missed.
     """
 
     server: str
@@ -34,6 +35,7 @@ class PeerView:
     sees_silent: frozenset[str] = frozenset()
     store: str = "unknown"
     agent_alive: bool | None = None
+    distant: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -113,6 +113,12 @@ class Freezing:
         """
         return {"asks": self.asks, "frozen": sorted(self._groups), "thawed": self._thawed}
 
+    def is_at_rest(self, entries: Sequence[Entry], *, storeless: bool) -> bool:
+        """Return whether `watch` would change nothing while a majority is linked."""
+        is_same = self._contact.since is not None and self._contact.storeless == storeless
+        is_busy = self._groups or self._over or self.asks
+        return is_same and not is_busy and (self._has_looked or not entries)
+
     def watch(self, situation: Situation, entries: Iterable[Entry]) -> None:
         """Look once. `entries` is the kill list without the entries that the dead-man ends."""
         now = situation.now

@@ -13,7 +13,7 @@ Times are CLOCK_MONOTONIC seconds. Three rules keep it from blaming the wrong se
 """
 
 from collections import Counter, deque
-from collections.abc import Iterator, Mapping
+from collections.abc import Container, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 
 from reconciler.pulse.packet import Heartbeat
@@ -21,6 +21,7 @@ from reconciler.pulse.packet import Heartbeat
 SUSPECT_MISSES = 2
 _RETIRED_STARTS = 64  # remembered earlier starts of one peer
 _ROUNDING = 1e-6
+_TICK_JITTER = 0.25  # of an interval
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,6 +81,16 @@ class Peer:
     missed: dict[str, int] = field(default_factory=dict)
     suspect: bool = False
     silent: bool = False
+    expects: bool = True  # whether it expects our heartbeats
+    watched: bool = True  # if not, it misses nothing; see `neighbours`
+    answer_due: float | None = None  # set from when it is watched again until it is heard
+    usual: dict[str, Heartbeat] = field(default_factory=dict)  # by path: what would be no news
+
+    @property
+    def is_known(self) -> bool:
+        """Whether its present start is proven, and nothing is awaited or missed."""
+        is_proven = self.start is not None and self.start == self.claimed_start
+        return is_proven and not self.suspect and self.answer_due is None
 
     @property
     def heard_at(self) -> float | None:
@@ -109,11 +120,15 @@ class Judge:
         self.own_start = own_start
         self.refusals: Counter[str] = Counter()
         self.pauses = 0
+        self.alarm = 0  # the highest alarm number heard
+        self.judgements = 0
         self._resumed_at = now
         self._late: deque[tuple[float, float]] = deque()
         self._dirty = True
         self._due = now
-        self._hears_all = False  # whether the last judgement found every path in time
+        # For each path in time: its peer's arrivals, its name, and after how long it is late. None
+        # while a judgement may change without any of them being late.
+        self._in_time: list[tuple[dict[str, float | None], str, float]] | None = None
         self._seen: object = None
         self.peers: dict[str, Peer] = {}
         self.configure(settings, now)
@@ -126,11 +141,45 @@ class Judge:
             peer = kept.get(name) or Peer(since=now, heard={})
             peer.heard = {path: peer.heard.get(path) for path in paths}
             peer.sequence = {p: n for p, n in peer.sequence.items() if p in peer.heard}
+            peer.usual = {}
             self.peers[name] = peer
         self.settings = settings
         self._dirty = True
 
+    def watch(self, names: Container[str], now: float) -> None:
+        """Expect heartbeats from these peers only.
+
+        One that is watched again is blamed an interval later, since it must first read that we
+        expect it. For our own majority it counts only as long as if it had been lost together with
+        a neighbour that is suspected now.
+        """
+        interval, misses = self.settings.interval, self.settings.misses
+        for name, peer in self.peers.items():
+            if peer.watched != (name in names):
+                peer.watched, peer.usual, self._dirty = not peer.watched, {}, True
+                if peer.watched:
+                    peer.since = now + interval
+                    peer.answer_due = now + (misses - SUSPECT_MISSES - _TICK_JITTER) * interval
+
     # -- arrivals -------------------------------------------------------------------------------
+
+    def hear_again(self, content: Heartbeat, sequence: int, path: str, at: float) -> Heard:
+        """As `hear`, for what `KeyRing.read` returns. It is quick if the sender repeats itself."""
+        peer = self.peers.get(content.sender)
+        if peer and peer.usual.get(path) is content and sequence > peer.sequence[path]:
+            peer.sequence[path] = sequence
+            if sequence > peer.newest_sequence:
+                peer.newest_sequence = sequence
+            if at > (peer.heard[path] or 0.0):
+                peer.heard[path] = at
+            return _COUNTED
+        beat = content if content.sequence == sequence else replace(content, sequence=sequence)
+        heard = self.hear(beat, path, at)
+        if peer:
+            if heard.refused is None:
+                peer.usual[path] = content
+            peer.usual = {name: one for name, one in peer.usual.items() if _is_no_news(peer, one)}
+        return heard
 
     def hear(self, beat: Heartbeat, path: str, at: float) -> Heard:
         """Process one authentic heartbeat that arrived on `path` at `at`."""
@@ -149,7 +198,9 @@ class Judge:
         if beat.sequence <= peer.sequence.get(path, -1):
             return self._refuse("replayed")
         peer.sequence[path] = beat.sequence
-        peer.keys = beat.keys
+        if beat.keys != peer.keys or beat.alarm > self.alarm or peer.answer_due is not None:
+            peer.keys, peer.answer_due, self._dirty = beat.keys, None, True
+            self.alarm = max(self.alarm, beat.alarm)
         peer.heard[path] = max(at, peer.heard[path] or at)
         if peer.suspect or peer.missed.get(path, 0) >= self.settings.misses:
             self._dirty = True
@@ -173,7 +224,7 @@ class Judge:
     def _claim(self, peer: Peer, start: str, at: float) -> bool:
         if start == peer.claimed_start:
             return False
-        peer.claimed_start = start
+        peer.claimed_start, self._dirty = start, True
         # Limit the answers, so that a recording played in a loop cannot make us flood the network.
         if at - peer.answered_at < self.settings.interval / 2:
             return False
@@ -188,11 +239,10 @@ class Judge:
         self._dirty = True
 
     def _take_report(self, peer: Peer, beat: Heartbeat) -> None:
-        report = (beat.silent, beat.suspect, beat.store, beat.agent_alive)
-        if report == (peer.silent_there, peer.suspect_there, peer.store, peer.agent_alive):
-            return
-        peer.silent_there, peer.suspect_there, peer.store, peer.agent_alive = report
-        self._dirty = True
+        if not _is_no_news(peer, beat):
+            peer.silent_there, peer.suspect_there = beat.silent, beat.suspect
+            peer.store, peer.agent_alive, peer.expects = beat.store, beat.agent_alive, beat.expects
+            self._dirty = True
 
     # -- our own lateness -----------------------------------------------------------------------
 
@@ -232,33 +282,39 @@ class Judge:
         if not self._dirty and now + _ROUNDING < self._due:
             return False
         self._dirty = False
+        self.judgements += 1
         grace = self.in_grace(now)
         for peer in self.peers.values():
             peer.missed = {path: self._missed(peer, path, now) for path in peer.heard}
             fewest = min(peer.missed.values(), default=0)
             peer.suspect = not grace and fewest >= min(SUSPECT_MISSES, self.settings.misses)
             peer.silent = not grace and fewest >= self.settings.misses
+            if peer.suspect or max(peer.missed.values(), default=0) >= self.settings.misses:
+                peer.usual = {}  # its next heartbeat may be news
         self._due = self._next_due(now)
-        most = max((n for peer in self.peers.values() for n in peer.missed.values()), default=0)
-        self._hears_all = not grace and most < min(SUSPECT_MISSES, self.settings.misses)
+        self._in_time = None if grace else self._paths_in_time()
         seen = self._signature(now)
         changed, self._seen = seen != self._seen, seen
         return changed
 
+    def _paths_in_time(self) -> list[tuple[dict[str, float | None], str, float]] | None:
+        late, found = min(SUSPECT_MISSES, self.settings.misses), []
+        for peer in self.peers.values():
+            for path, missed in peer.missed.items():
+                if not peer.watched or missed >= self.settings.misses:
+                    continue
+                if missed >= late or peer.heard[path] != self._reference(peer, path):
+                    return None
+                found.append((peer.heard, path, late * self.settings.interval_of(path)))
+        return found
+
     def postpone(self) -> None:
-        """Put off the next judgement until a path may be late, if none was at the last one.
+        """Put off the next judgement until a path may be late, if each was in time or silent.
 
         Until then it would find the same, and the process need not wake up for it.
         """
-        if self._dirty or not self._hears_all:
-            return
-        misses = min(SUSPECT_MISSES, self.settings.misses)
-        late_at = [
-            self._reference(peer, path) + misses * self.settings.interval_of(path)
-            for peer in self.peers.values()
-            for path in peer.heard
-        ]
-        self._due = min(late_at, default=self._due)
+        if self._in_time and not self._dirty:
+            self._due = min([(heard[path] or 0.0) + late for heard, path, late in self._in_time])
 
     def next_due(self) -> float:
         """Return when a peer may become suspect or silent if nothing is heard until then."""
@@ -267,13 +323,8 @@ class Judge:
     @property
     def is_calm(self) -> bool:
         """Whether every peer is known and heard, and none reports a doubt."""
-        return not any(
-            peer.suspect
-            or peer.silent
-            or peer.suspect_there
-            or peer.silent_there
-            or peer.start is None
-            or peer.start != peer.claimed_start
+        return all(
+            peer.is_known and not peer.suspect_there and not peer.silent_there
             for peer in self.peers.values()
         )
 
@@ -288,7 +339,7 @@ class Judge:
         """
         if self.in_grace(now):
             return None
-        heard = 1 + sum(not peer.silent for peer in self.peers.values())
+        heard = 1 + len(self._counted(now))
         return heard >= (len(self.peers) + 1) // 2 + 1
 
     def is_linked(self, now: float) -> bool | None:
@@ -299,8 +350,15 @@ class Judge:
         if self.in_grace(now):
             return None
         me = self.settings.server
-        both = 1 + sum(not p.silent and me not in p.silent_there for p in self.peers.values())
+        both = 1 + sum(me not in peer.silent_there for peer in self._counted(now))
         return both >= (len(self.peers) + 1) // 2 + 1
+
+    def _counted(self, now: float) -> list[Peer]:
+        return [
+            peer
+            for peer in self.peers.values()
+            if not peer.silent and (peer.answer_due is None or now + _ROUNDING < peer.answer_due)
+        ]
 
     def is_storeless(self, own_store: str) -> bool:
         """Return whether this server and all that are heard report a store without quorum."""
@@ -313,11 +371,17 @@ class Judge:
         return expected if heard is None else max(heard, expected)
 
     def _missed(self, peer: Peer, path: str, now: float) -> int:
+        if not peer.watched:
+            return 0
         quiet = now - self._reference(peer, path)
         return max(0, int((quiet + _ROUNDING) / self.settings.interval_of(path)))
 
     def _thresholds(self) -> Iterator[float]:
         for peer in self.peers.values():
+            if not peer.watched:
+                continue
+            if peer.answer_due is not None:
+                yield peer.answer_due
             suspect_at = []
             for path in peer.heard:
                 reference, interval = self._reference(peer, path), self.settings.interval_of(path)
@@ -356,3 +420,13 @@ class Judge:
                 for name, peer in self.peers.items()
             ],
         )
+
+
+def _is_no_news(peer: Peer, beat: Heartbeat) -> bool:
+    """Return whether the heartbeat says only what is known of its sender."""
+    return (
+        beat.start == peer.start == peer.claimed_start
+        and (beat.boot_id, beat.keys, beat.expects) == (peer.boot_id, peer.keys, peer.expects)
+        and (beat.silent, beat.suspect) == (peer.silent_there, peer.suspect_there)
+        and (beat.store, beat.agent_alive) == (peer.store, peer.agent_alive)
+    )

@@ -20,6 +20,7 @@ from typing import Any
 MAX_MESSAGE = 256 * 1024
 _MAX_AGENTS = 8
 _MAX_DESCRIPTORS = 4
+_encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
 
 class AlreadyRunning(Exception):
@@ -58,7 +59,7 @@ class Connection:
 
     def send(self, message: Mapping[str, Any], descriptor: int | None = None) -> bool:
         """Send a message, or drop it and return False if the agent is too slow."""
-        data = json.dumps(message, separators=(",", ":")).encode()
+        data = _encode(message).encode()
         try:
             if descriptor is None:
                 self.sock.send(data)

@@ -14,9 +14,8 @@ heartbeat, and signs for each peer with the newest key that the peer has too.
 import hashlib
 import hmac
 import json
-import re
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from typing import Any
 
@@ -24,12 +23,13 @@ MAGIC = b"cctl"
 SCHEMA = 1
 READABLE_SCHEMAS = (1,)
 MAX_DATAGRAM = 8192
+MAX_ON_NETWORKS = 40 * 1024  # 250 servers with the longest names, all suspect and silent
 _KEY_ID = 8
 _TAG = 32
 _HEADER = len(MAGIC) + 1 + _KEY_ID
 _encode = json.JSONEncoder(separators=(",", ":")).encode
-_SEQUENCE = re.compile(rb',"seq":(\d{1,20}),')  # within a JSON text the quotes would be escaped
-_KNOWN_BODIES = 2048  # one for each peer and path
+_SEQUENCE = b',"seq":'  # within a JSON text the quotes would be escaped
+_KNOWN_BODIES = 4096  # one for each peer, path and start
 STORE_STATES = ("quorum", "no-quorum", "unknown")
 
 
@@ -47,7 +47,7 @@ class Heartbeat:
 
     `start` is a random id of the sending pulse process, `echo` the recipient's `start` as the
     sender last heard it. `silent` and `suspect` are the sender's view of others, `keys` the ids of
-    the keys that it accepts.
+    the keys that it accepts. For `expects` and `alarm` see `neighbours`.
     """
 
     cluster: str
@@ -63,6 +63,8 @@ class Heartbeat:
     store: str = "unknown"
     agent_alive: bool = False
     keys: tuple[str, ...] = ()
+    expects: bool = True
+    alarm: int = 0
 
 
 class KeyRing:
@@ -73,6 +75,8 @@ class KeyRing:
             raise ValueError("at least one cluster key of 16 bytes or more is needed")
         self._by_id = {key_id(key): hmac.new(key, digestmod="sha256") for key in keys}
         self.ids = tuple(known.hex() for known in self._by_id)
+        # by the bytes before the sequence number: the bytes after it, their meaning, and the key
+        self._known: dict[bytes, tuple[bytes, Heartbeat, hmac.HMAC]] = {}
 
     def __repr__(self) -> str:  # must not show the keys
         return f"KeyRing({len(self._by_id)} keys)"
@@ -88,16 +92,44 @@ class KeyRing:
         """Return a function that seals this heartbeat with any sequence number."""
         turns = [known for known in self._by_id if known.hex() in theirs][:1] or list(self._by_id)
         before, _, after = _body(beat).partition(b',"seq":%d,' % beat.sequence)
+        rest = b'%b,"seq":%%d,%b' % (_literal(before), _literal(after))
+        forms = [
+            (_literal(MAGIC + bytes([SCHEMA]) + one) + rest, self._by_id[one]) for one in turns
+        ]
 
         def seal(sequence: int) -> bytes:
-            chosen = turns[sequence % len(turns)]
-            head = b'%b%c%b%b,"seq":%d,%b' % (MAGIC, SCHEMA, chosen, before, sequence, after)
-            return head + _tag(self._by_id[chosen], head)
+            form, key = forms[sequence % len(forms)]
+            head = form % sequence
+            return head + _tag(key, head)
 
         return seal
 
     def open(self, datagram: bytes) -> Heartbeat:
         """Return the heartbeat of an authentic datagram. Raises `Refused`."""
+        beat, sequence = self.read(datagram)
+        return replace(beat, sequence=sequence)
+
+    def read(self, datagram: bytes) -> tuple[Heartbeat, int]:
+        """Return the content of an authentic datagram, and its sequence number. Raises `Refused`.
+
+        While a sender repeats itself, the content is the same object, with an earlier number.
+        """
+        signed = datagram[:-_TAG]
+        before, _, rest = signed.partition(_SEQUENCE)
+        number, _, after = rest.partition(b",")
+        known = self._known.get(before)
+        key = known[2] if known else self._key_of(datagram)
+        if not hmac.compare_digest(_tag(key, signed), datagram[-_TAG:]):
+            raise Refused("forged")
+        if known and known[0] == after and number.isdigit() and len(number) <= 20:
+            return known[1], int(number)
+        beat = _parse(signed[_HEADER:])
+        if len(self._known) >= _KNOWN_BODIES:
+            self._known.clear()
+        self._known[before] = after, beat, key
+        return beat, beat.sequence
+
+    def _key_of(self, datagram: bytes) -> hmac.HMAC:
         if len(datagram) < _HEADER + _TAG or not datagram.startswith(MAGIC):
             raise Refused("malformed")
         if datagram[len(MAGIC)] not in READABLE_SCHEMAS:
@@ -105,13 +137,7 @@ class KeyRing:
         key = self._by_id.get(datagram[len(MAGIC) + 1 : _HEADER])
         if key is None:
             raise Refused("unknown-key")
-        if not hmac.compare_digest(_tag(key, datagram[:-_TAG]), datagram[-_TAG:]):
-            raise Refused("forged")
-        body = datagram[_HEADER:-_TAG]
-        parts = _SEQUENCE.split(body)
-        if len(parts) != 3:
-            return _parse(body)
-        return Heartbeat(sequence=int(parts[1]), **_around_sequence(parts[0], parts[2]))
+        return key
 
 
 def _tag(key: hmac.HMAC, data: bytes) -> bytes:
@@ -120,11 +146,8 @@ def _tag(key: hmac.HMAC, data: bytes) -> bytes:
     return signing.digest()
 
 
-@lru_cache(maxsize=_KNOWN_BODIES)
-def _around_sequence(before: bytes, after: bytes) -> dict[str, Any]:
-    """Return the other fields of an authentic body. They rarely change between heartbeats."""
-    beat = _parse(b'%b,"seq":0,%b' % (before, after))
-    return {name: getattr(beat, name) for name in beat.__slots__ if name != "sequence"}
+def _literal(text: bytes) -> bytes:
+    return text.replace(b"%", b"%%")
 
 
 def key_id(key: bytes) -> bytes:
@@ -142,12 +165,14 @@ def _body(beat: Heartbeat) -> bytes:
         "start": beat.start,
         "seq": beat.sequence,
         "echo": beat.echo,
-        "silent": sorted(beat.silent),
-        "suspect": sorted(beat.suspect),
+        "silent": _sorted(beat.silent),
+        "suspect": _sorted(beat.suspect),
         "store": beat.store,
         "agent": beat.agent_alive,
         "keys": beat.keys,
     }
+    if beat.alarm:
+        fields |= {"expects": beat.expects, "alarm": beat.alarm}
     return _encode(fields).encode()
 
 
@@ -163,17 +188,30 @@ def _parse(body: bytes) -> Heartbeat:
             start=_text(fields["start"]),
             sequence=int(fields["seq"]),
             echo=None if fields["echo"] is None else _text(fields["echo"]),
-            silent=frozenset(_text(name) for name in fields["silent"]),
-            suspect=frozenset(_text(name) for name in fields["suspect"]),
+            silent=_names(tuple(fields["silent"])),
+            suspect=_names(tuple(fields["suspect"])),
             store=_text(fields["store"]),
             agent_alive=bool(fields["agent"]),
             keys=tuple(_text(known) for known in fields["keys"]),
+            expects=bool(fields.get("expects", True)),
+            alarm=int(fields.get("alarm", 0)),
         )
     except (ValueError, KeyError, TypeError) as error:
         raise Refused("malformed") from error
     if beat.store not in STORE_STATES:
         raise Refused("malformed")
     return beat
+
+
+@lru_cache(maxsize=4)
+def _sorted(names: frozenset[str]) -> list[str]:
+    return sorted(names)
+
+
+@lru_cache(maxsize=64)
+def _names(listed: tuple[Any, ...]) -> frozenset[str]:
+    """Return the names as a set, which all peers that report the same servers share."""
+    return frozenset(map(_text, listed))
 
 
 def _text(value: Any) -> str:

@@ -7,14 +7,19 @@ import struct
 from collections import Counter
 from collections.abc import Iterator
 
-from reconciler.pulse.packet import MAX_DATAGRAM
+from reconciler.pulse.packet import MAX_ON_NETWORKS
 from reconciler.pulse.settings import PathSettings
 
 _SO_TIMESTAMPNS = 35
 _IP_FREEBIND = 15
 _IPV6_FREEBIND = 78
 _CLASS_SELECTOR_6 = 0xC0  # network control: some switches give these packets priority
+_SO_SNDBUFFORCE, _SO_RCVBUFFORCE = 32, 33
 _RECEIVE_BUFFER = 1 << 20
+_RECEIVED_OF_PEER = 32 << 10
+# Datagrams for a dead server wait for its hardware address, and fill our buffer meanwhile.
+_WAITING_FOR_PEER = 256 << 10
+_TIMESPEC = struct.Struct("=qq")
 _ANCILLARY = socket.CMSG_SPACE(16)
 
 
@@ -42,7 +47,15 @@ class HeartbeatPath:
         sock = self._socket
         sock.setblocking(False)
         sock.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _RECEIVE_BUFFER)
+        peers = max(1, len(self.settings.peers))
+        for forced, limited, size in (
+            (_SO_RCVBUFFORCE, socket.SO_RCVBUF, max(_RECEIVE_BUFFER, peers * _RECEIVED_OF_PEER)),
+            (_SO_SNDBUFFORCE, socket.SO_SNDBUF, peers * _WAITING_FOR_PEER),
+        ):
+            try:
+                sock.setsockopt(socket.SOL_SOCKET, forced, size)
+            except PermissionError:
+                sock.setsockopt(socket.SOL_SOCKET, limited, size)
         if version == 4:
             sock.setsockopt(socket.IPPROTO_IP, _IP_FREEBIND, 1)
             sock.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, _CLASS_SELECTOR_6)
@@ -69,7 +82,7 @@ class HeartbeatPath:
         since, self._drained_at = self._drained_at, now
         while True:
             try:
-                datagram, ancillary, _, _ = self._socket.recvmsg(MAX_DATAGRAM, _ANCILLARY)
+                datagram, ancillary, _, _ = self._socket.recvmsg(MAX_ON_NETWORKS, _ANCILLARY)
             except BlockingIOError:
                 return
             except OSError as error:
@@ -92,12 +105,14 @@ def arrival(stamp: float | None, now: float, realtime: float, since: float) -> f
     """
     if stamp is None:
         return now
-    return min(max(now - (realtime - stamp), since), now)
+    at = now - (realtime - stamp)
+    return at if since <= at <= now else min(max(at, since), now)
 
 
 def _stamp(ancillary: list[tuple[int, int, bytes]]) -> float | None:
     for level, kind, data in ancillary:
         if level == socket.SOL_SOCKET and kind == _SO_TIMESTAMPNS and len(data) >= 16:
-            seconds, nanoseconds = struct.unpack_from("=qq", data)
-            return float(seconds) + float(nanoseconds) / 1e9
+            seconds, nanoseconds = _TIMESPEC.unpack_from(data)
+            stamp: float = seconds + nanoseconds / 1e9
+            return stamp
     return None

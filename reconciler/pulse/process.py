@@ -14,16 +14,19 @@ import selectors
 import sys
 import time
 from collections.abc import Callable, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from reconciler.pulse import settings
 from reconciler.pulse.feeding import Feeding
 from reconciler.pulse.freezing import Freezing, Situation
-from reconciler.pulse.judge import Judge, Peer, Settings
+from reconciler.pulse.judge import Judge, Settings
 from reconciler.pulse.link import Connection, LinkServer
+from reconciler.pulse.neighbours import Neighbours
 from reconciler.pulse.packet import STORE_STATES, Heartbeat, KeyRing, Refused
-from reconciler.pulse.paths import Paths
-from reconciler.pulse.realtime import harden
+from reconciler.pulse.paths import AnyHeartbeatPath, Paths
+from reconciler.pulse.peer_views import ManyPeers, peer_view
+from reconciler.pulse.realtime import Share, harden
 from reconciler.pulse.watch import DeadMan
 from reconciler.pulse.watchdog import Watchdog
 
@@ -33,6 +36,24 @@ VIEW_EVERY_S = 0.2
 _UPKEEP_EVERY_S = 1.0
 _COLLECT_EVERY = 60  # upkeeps
 _SETTLE_S = 10.0
+_MANY_PEERS = 32
+_OVERLOADED = "the pulse is overloaded, and has left real-time scheduling until that ends"
+
+Seal = Callable[[int], bytes]
+Told = tuple[frozenset[str], frozenset[str], str, bool]
+"""What our heartbeats report: silent peers, suspect peers, store, agent."""
+
+
+@dataclass(frozen=True, slots=True)
+class _Summary:
+    """What follows from a judgement and the agent's last report, until one of them changes."""
+
+    told: Told = (frozenset(), frozenset(), "unknown", False)
+    majority: bool | None = None
+    linked: bool | None = None
+    storeless: bool = False
+    calm: bool = False  # heartbeats may wait for the next tick: the kernel notes their arrival
+    ticks_only: bool = False  # so many peers that each one's news must not cause a pass
 
 
 class Pulse:
@@ -62,8 +83,13 @@ class Pulse:
         self._feeding = Feeding(self._dead_man, self._watchdog, self._paths, _log)
         self._sequence = 0
         # by path and peer: what can change in a heartbeat, and the function that seals it
-        self._sealers: dict[tuple[str, str], tuple[object, Callable[[int], bytes]]] = {}
-        self._calm = False
+        self._sealers: dict[tuple[str, str], tuple[object, Seal]] = {}
+        self._outgoing: dict[str, list[tuple[str, Seal]]] = {}  # by path, for this summary
+        self._neighbours = Neighbours()
+        self._many = ManyPeers()
+        self._summary = _Summary()
+        self._summed_up: object = None
+        self._share = Share(now, time.thread_time())
         self._store = "unknown"
         self._reported_at: float | None = None
         self._sent: object = None
@@ -99,13 +125,16 @@ class Pulse:
 
     def _pass(self) -> None:
         ready = self._selector.select(max(0.0, self._wake_at() - time.monotonic()))
-        now = time.monotonic()
+        self._work(time.monotonic(), ready)
+
+    def _work(self, now: float, ready: Sequence[tuple[selectors.SelectorKey, int]] = ()) -> None:
         ticking = self._judge is not None and now >= self._tick_at
         if self._judge is not None and ticking:
             self._judge.woke(now, self._tick_at)
         answers = self._drain(now)
         changed = self._judge is not None and self._judge.judge(now)
-        if ticking or (changed and self._told(now) != self._sent):
+        self._sum_up(now)
+        if ticking or (changed and self._summary.told != self._sent):
             self._beat(now)
         elif answers:
             self._beat(now, answers)
@@ -118,22 +147,42 @@ class Pulse:
             self._publish(now)
         if now >= self._upkeep_at:
             self._upkeep(now)
-        self._calm = self._judge is not None and self._is_calm(self._judge)
-        self._paths.listen(wanted=not self._calm)
+        self._paths.listen(wanted=not self._summary.calm)
 
     def _wake_at(self) -> float:
         if self._judge is None:
             return min(self._upkeep_at, self._view_at)
+        if self._summary.ticks_only:
+            return self._tick_at
         due = min(self._tick_at, self._judge.next_due())
         # While all is calm, less urgent work waits for the next tick.
-        return due if self._calm else min(due, self._view_at, self._upkeep_at)
+        return due if self._summary.calm else min(due, self._view_at, self._upkeep_at)
 
-    def _is_calm(self, judge: Judge) -> bool:
-        """Return whether heartbeats may wait for the next tick.
-
-        The kernel records when they arrived.
-        """
-        return judge.settings.interval <= _BATCHED_UP_TO_S and judge.is_calm
+    def _sum_up(self, now: float) -> None:
+        """Bring the summary and the choice of neighbours up to date."""
+        judge, configuration = self._judge, self._configuration
+        if judge is None or configuration is None:
+            return
+        agent_alive = self._agent_alive(now)
+        is_fresh = now - self._dead_man.proven_at <= configuration.dead_man / 2
+        basis = judge.judgements, self._store, agent_alive, is_fresh
+        if basis == self._summed_up and now < self._neighbours.due:
+            return
+        self._summed_up, self._outgoing = basis, {}
+        store, count = self._store if agent_alive else "unknown", configuration.neighbours
+        self._neighbours.follow(judge, count, now, is_proven=is_fresh and store == "quorum")
+        silent = frozenset(name for name, peer in judge.peers.items() if peer.silent)
+        suspect = frozenset(name for name, peer in judge.peers.items() if peer.suspect)
+        may_wait = judge.settings.interval <= _BATCHED_UP_TO_S
+        ticks_only = may_wait and count > 0 and len(judge.peers) > _MANY_PEERS
+        self._summary = _Summary(
+            told=(silent, suspect, store, agent_alive),
+            majority=judge.hears_majority(now),
+            linked=judge.is_linked(now),
+            storeless=judge.is_storeless(self._store),
+            calm=ticks_only or (may_wait and judge.is_calm),
+            ticks_only=ticks_only,
+        )
 
     # -- heartbeats -----------------------------------------------------------------------------
 
@@ -149,57 +198,61 @@ class Pulse:
         for path in self._paths:
             for datagram, at in path.drain(now, realtime):
                 try:
-                    beat = self._keys.open(datagram)
+                    beat, sequence = self._keys.read(datagram)
                 except Refused as refusal:
                     self._judge.refusals[refusal.reason] += 1
                     continue
-                if self._judge.hear(beat, path.name, at).answer:
+                if self._judge.hear_again(beat, sequence, path.name, at).answer:
                     answers.add(beat.sender)
         self._judge.postpone()
         return answers
 
     def _beat(self, now: float, only: set[str] | None = None) -> None:
-        """Send one heartbeat on every path to every peer, or to the peers in `only`."""
+        """Send one heartbeat on every path to every recipient, or to those in `only`."""
+        self._sequence += 1
+        if only is None:
+            self._sent = self._summary.told
+        for path in self._paths.due(now):
+            if path.name not in self._outgoing:
+                self._outgoing[path.name] = self._prepare(path)
+            for name, seal in self._outgoing[path.name]:
+                if only is None or name in only:
+                    path.send(name, seal(self._sequence))
+
+    def _prepare(self, path: AnyHeartbeatPath) -> list[tuple[str, Seal]]:
+        """Return the recipients on a path, each with the function that seals its heartbeat."""
         configuration, keys, judge = self._configuration, self._keys, self._judge
         if configuration is None or keys is None or judge is None:
-            return
-        self._sequence += 1
-        told = silent, suspect, store, agent_alive = self._told(now)
-        if only is None:
-            self._sent = told
-        for path in self._paths.due(now):
-            for name in path.settings.peers:
-                if only is not None and name not in only:
-                    continue
-                peer = judge.peers[name]
-                content = told, peer.claimed_start, peer.keys
-                known = self._sealers.get((path.name, name))
-                if known is None or known[0] != content:
-                    beat = Heartbeat(
-                        cluster=configuration.cluster,
-                        sender=configuration.server,
-                        to=name,
-                        path=path.name,
-                        boot_id=configuration.boot_id,
-                        start=self._start,
-                        sequence=self._sequence,
-                        echo=peer.claimed_start,
-                        silent=silent,
-                        suspect=suspect,
-                        store=store,
-                        agent_alive=agent_alive,
-                        keys=keys.ids,
-                    )
-                    known = self._sealers[path.name, name] = content, keys.sealer(beat, peer.keys)
-                path.send(name, known[1](self._sequence))
-
-    def _told(self, now: float) -> tuple[frozenset[str], frozenset[str], str, bool]:
-        """Return what our heartbeats report: silent peers, suspect peers, store, agent."""
-        peers = self._judge.peers if self._judge else {}
-        silent = frozenset(name for name, peer in peers.items() if peer.silent)
-        suspect = frozenset(name for name, peer in peers.items() if peer.suspect)
-        agent_alive = self._agent_alive(now)
-        return silent, suspect, self._store if agent_alive else "unknown", agent_alive
+            return []
+        told = silent, suspect, store, agent_alive = self._summary.told
+        neighbours, found = self._neighbours, []
+        for name in path.settings.peers:
+            if name not in neighbours.recipients:
+                continue
+            peer, expects = judge.peers[name], name in neighbours.expected
+            content = told, peer.claimed_start, peer.keys, expects, neighbours.alarm
+            known = self._sealers.get((path.name, name))
+            if known is None or known[0] != content:
+                beat = Heartbeat(
+                    cluster=configuration.cluster,
+                    sender=configuration.server,
+                    to=name,
+                    path=path.name,
+                    boot_id=configuration.boot_id,
+                    start=self._start,
+                    sequence=self._sequence,
+                    echo=peer.claimed_start,
+                    silent=silent,
+                    suspect=suspect,
+                    store=store,
+                    agent_alive=agent_alive,
+                    keys=keys.ids,
+                    expects=expects,
+                    alarm=neighbours.alarm,
+                )
+                known = self._sealers[path.name, name] = content, keys.sealer(beat, peer.keys)
+            found.append((name, known[1]))
+        return found
 
     def _next_tick(self, now: float) -> None:
         assert self._configuration is not None  # noqa: S101
@@ -220,7 +273,7 @@ class Pulse:
     def _watch_dead_man(self, now: float) -> None:
         if self._judge is None or self._configuration is None:
             return
-        majority = self._judge.hears_majority(now)
+        majority = self._summary.majority
         outcomes = self._dead_man.judge(now, self._configuration.dead_man, majority)
         if outcomes:
             ended = [{"entry": o.entry, "error": o.error} for o in outcomes]
@@ -237,20 +290,22 @@ class Pulse:
 
         See `freezing`.
         """
-        judge, configuration, asked = self._judge, self._configuration, self._freezing.asks
-        if judge is None or configuration is None:
+        summary, configuration, asked = self._summary, self._configuration, self._freezing.asks
+        left, storeless = self._dead_man.left, summary.storeless
+        is_at_rest = summary.linked and self._freezing.is_at_rest(left, storeless=storeless)
+        if is_at_rest or configuration is None:
             return
         self._freezing.end({str(entry.get("group", "")) for entry in self._dead_man.due})
         situation = Situation(
             now,
-            linked=judge.is_linked(now),
-            storeless=judge.is_storeless(self._store),
+            linked=summary.linked,
+            storeless=storeless,
             confirm_within=configuration.confirm_within,
             deadline=configuration.dead_man,
             attended=self._agent_alive(now),
             held=self._dead_man.is_stretched(now),
         )
-        self._freezing.watch(situation, self._dead_man.left)
+        self._freezing.watch(situation, left)
         if self._freezing.asks is not asked:
             self._publish(now)
 
@@ -329,7 +384,8 @@ class Pulse:
         self._store, self._reported_at = store, now
         if (sent_at := message["proven_at"]) is not None:
             self._dead_man.prove(float(sent_at), now)
-        if self._told(now) != self._sent:
+        self._sum_up(now)
+        if self._summary.told != self._sent:
             self._beat(now)
 
     def _configure(self, wanted: settings.Configuration, now: float) -> bool:
@@ -359,6 +415,8 @@ class Pulse:
             self._judge.configure(self._expected(wanted), now)
             self._tick_at = min(self._tick_at, now + wanted.interval)
         self._bind_paths(wanted)
+        self._neighbours.greet()
+        self._sum_up(now)
         _log("pulse_configured", server=wanted.server, paths=sorted(wanted.paths))
         return True
 
@@ -380,6 +438,8 @@ class Pulse:
     def _upkeep(self, now: float) -> None:
         self._upkeep_at = now + _UPKEEP_EVERY_S
         self._upkeeps += 1
+        if self._realtime:
+            self._share.bound(now, time.thread_time())
         if self._pace is not None and now >= self._settled_at:
             self._pace = None
             if self._judge is not None and self._configuration is not None:
@@ -421,7 +481,7 @@ class Pulse:
             "schema": SCHEMA,
             "taken_at": now,
             "start": self._start,
-            "warnings": self._warnings,
+            "warnings": self._warnings + [_OVERLOADED] * self._share.is_lowered,
             "dead_man": self._dead_man.summary(now),
             "deadline": self._configuration.dead_man if self._configuration else 0.0,
             "watchdog": self._watchdog.summary(now),
@@ -435,25 +495,10 @@ class Pulse:
         view["pauses"] = judge.pauses
         view["refused"] = dict(judge.refusals)
         view["path_errors"] = {path.name: dict(path.errors) for path in self._paths}
-        view["peers"] = {name: _peer_view(judge, name, p, now) for name, p in judge.peers.items()}
+        if self._configuration is not None and self._configuration.neighbours:
+            return view | self._many.view(judge, self._neighbours.near, now)
+        view["peers"] = {name: peer_view(judge, name, now) for name in judge.peers}
         return view
-
-
-def _peer_view(judge: Judge, name: str, peer: Peer, now: float) -> dict[str, Any]:
-    return {
-        "paths": {
-            path: {"heard_at": at, "missed": judge.missed(name, path, now)}
-            for path, at in peer.heard.items()
-        },
-        "heard_at": peer.heard_at,
-        "suspect": peer.suspect,
-        "silent": peer.silent,
-        "boot_id": peer.boot_id,
-        "sees_silent": sorted(peer.silent_there),
-        "sees_suspect": sorted(peer.suspect_there),
-        "store": peer.store,
-        "agent_alive": peer.agent_alive,
-    }
 
 
 def _log(event: str, **fields: Any) -> None:

@@ -4,8 +4,12 @@ import ctypes
 import gc
 import os
 import resource
+from contextlib import suppress
 
 PRIORITY = 50
+BUSY_SHARE = 0.8
+CALM_SHARE = 0.4
+_BUSY_NICE = -20
 _MCL_CURRENT_FUTURE = 3
 
 
@@ -17,8 +21,7 @@ def harden() -> tuple[bool, bool, list[str]]:
     warnings: list[str] = []
     realtime = locked = False
     try:
-        policy = os.SCHED_RR | os.SCHED_RESET_ON_FORK
-        os.sched_setscheduler(0, policy, os.sched_param(PRIORITY))
+        _schedule(os.SCHED_RR, PRIORITY)
         realtime = True
     except OSError as error:
         warnings.append(f"no real-time scheduling ({error.strerror}): use profile no-realtime")
@@ -30,3 +33,31 @@ def harden() -> tuple[bool, bool, list[str]]:
     gc.freeze()
     gc.disable()
     return realtime, locked, warnings
+
+
+def _schedule(policy: int, priority: int) -> None:
+    os.sched_setscheduler(0, policy | os.SCHED_RESET_ON_FORK, os.sched_param(priority))
+
+
+class Share:
+    """Keeps a flooded pulse from taking a whole core from the agent and etcd, which rank lower.
+
+    It does all its work as before, at the highest ordinary priority.
+    """
+
+    def __init__(self, now: float, used_s: float) -> None:
+        self._since, self._used_s = now, used_s
+        self.is_lowered = False
+
+    def bound(self, now: float, used_s: float) -> None:
+        """Leave or enter real time by the processor time used since the last call."""
+        share = (used_s - self._used_s) / max(now - self._since, 1.0)
+        self._since, self._used_s = now, used_s
+        with suppress(OSError):  # it stays as it is, and tries again
+            if share > BUSY_SHARE:
+                os.setpriority(os.PRIO_PROCESS, 0, _BUSY_NICE)
+                _schedule(os.SCHED_OTHER, 0)
+                self.is_lowered = True
+            elif self.is_lowered and share < CALM_SHARE:
+                _schedule(os.SCHED_RR, PRIORITY)
+                self.is_lowered = False

@@ -66,7 +66,8 @@ AnyPath = PathSettings | SerialSettings | DiskSettings
 class Configuration:
     """A complete `configure` message. Times are in seconds.
 
-    `dead_man` is the deadline D. For `confirm_within` see `contact`; with 0 nothing is frozen.
+    `dead_man` is the deadline D. For `confirm_within` see `contact`; with 0 nothing is frozen. For
+    `neighbours` see the module of that name; with 0 all servers are neighbours.
     """
 
     cluster: str
@@ -78,6 +79,7 @@ class Configuration:
     dead_man: float
     paths: Mapping[str, AnyPath]
     confirm_within: float = 0.0
+    neighbours: int = 0
 
     def __repr__(self) -> str:  # keys must not appear in a log
         return f"Configuration({self.cluster}/{self.server})"
@@ -123,6 +125,7 @@ def parse(message: Mapping[str, Any]) -> Configuration:
             dead_man=float(message["dead_man"]),
             paths={str(name): _path(path) for name, path in message["paths"].items()},
             confirm_within=float(message.get("confirm_within", 0.0)),
+            neighbours=int(message.get("neighbours", 0)),
         )
     except (KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"configure: missing or malformed field {error}") from None
@@ -130,6 +133,8 @@ def parse(message: Mapping[str, Any]) -> Configuration:
         raise ValueError("configure: interval must be 1 ms to 60 s and misses at least 2")
     if configuration.confirm_within < 0:
         raise ValueError("configure: confirm_within must not be negative")
+    if configuration.neighbours < 0:
+        raise ValueError("configure: neighbours must not be negative")
     if configuration.dead_man <= 0:
         raise ValueError("configure: dead_man must be positive")
     if any(configuration.server in path.peers for path in configuration.paths.values()):

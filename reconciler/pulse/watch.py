@@ -131,6 +131,12 @@ class DeadMan:
         if self.condemned:
             self._due = self._entries
             return []
+        is_at_rest = (
+            not self._overdue and self._state.isolated_since is self._kept_isolation is None
+        )
+        if is_at_rest and hears_majority and now - self._proven_at <= deadline:
+            self._due = []
+            return []
         # Policies matter only without a proof, and the list may be long.
         unproven = self._entries if now - self._proven_at > deadline else ()
         stop = [entry for entry in unproven if _policy(entry) is Policy.STOP]
@@ -177,11 +183,16 @@ class DeadMan:
         """
         if self.condemned or self._inherited or (self._hold and self._overdue):
             return False
-        return all(self._seen_ended(entry) for entry in self._due)
+        return not self._due or all(self._seen_ended(entry) for entry in self._due)
 
     def is_stretched(self, now: float) -> bool:
         """Return whether an `agent hold` is in force."""
         return now < self._stretched_until
+
+    @property
+    def proven_at(self) -> float:
+        """When the newest renewal that the store confirmed was sent."""
+        return self._proven_at
 
     @property
     def due(self) -> Sequence[Mapping[str, Any]]:

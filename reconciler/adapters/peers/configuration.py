@@ -17,7 +17,8 @@ class PulseConfiguration:
     `keys` are hexadecimal, newest first, and never appear in our texts. `dead_man` is the deadline
     D. `session_ttl` is the TTL of the session's lease, which only pulses of older versions require.
     `confirm_within` is how long groups run on after the contact with the other servers was lost,
-    unless the store confirms them; with 0 they are never frozen.
+    unless the store confirms them; with 0 they are never frozen. For `neighbours` see
+    `pulse.neighbours`.
     """
 
     cluster: str
@@ -30,6 +31,7 @@ class PulseConfiguration:
     session_ttl: float
     paths: Mapping[str, AnyPath]
     confirm_within: float = 0.0
+    neighbours: int = 0
 
     def message(self) -> dict[str, Any]:
         """Return the `configure` message of the link."""
@@ -46,6 +48,7 @@ class PulseConfiguration:
             "dead_man": self.dead_man,
             "session_ttl": self.session_ttl,
             "confirm_within": self.confirm_within,
+            "neighbours": self.neighbours,
             "paths": {name: _path(path) for name, path in self.paths.items()},
         }
 

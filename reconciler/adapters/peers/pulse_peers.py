@@ -397,7 +397,7 @@ class PulsePeers:
 
     def _take_view(self, message: dict[str, Any]) -> None:
         before, status_before = self._view, self._status
-        self._view = parse_view(message)
+        self._view = parse_view(message, pulse_alive=before.pulse_alive)  # `view` judges it
         self._status = parse_status(message, status_before)
         if self._is_armed_otherwise() and self._clock.now() - self._watchdog_sent_at > _REARM_S:
             self._send_watchdog()  # refused before: not promised yet, or the device failed

@@ -1,6 +1,8 @@
 """Parses the `view` messages of a pulse. `pulse_peers` uses this."""
 
-from dataclasses import dataclass, replace
+import json
+from dataclasses import dataclass
+from functools import lru_cache
 from typing import Any
 
 from reconciler.decide.hearing import PathView, PeersView, PeerView
@@ -31,13 +33,17 @@ class PulseStatus:
     watchdog_least_s: float = 0.0
 
 
-def parse_view(message: dict[str, Any]) -> PeersView:
+def parse_view(message: dict[str, Any], *, pulse_alive: bool = False) -> PeersView:
     """Return what is heard of the other servers, from a `view` message."""
     contact = message.get("contact", {})
-    peers = {name: _parse_peer(name, raw) for name, raw in message["peers"].items()}
+    servers = tuple(message.get("servers", ()))
+    peers = {name: _parse_peer(name, raw, servers) for name, raw in message["peers"].items()}
+    if servers:
+        peers |= _parse_unwatched(message["unwatched"], servers)
     return PeersView(
         taken_at=message["taken_at"],
         peers=peers,
+        pulse_alive=pulse_alive,
         late_ms=message.get("late_ms", 0.0),
         dead_man_s=message.get("deadline", 0.0),
         proven_at=message["dead_man"].get("proven_at"),
@@ -52,7 +58,17 @@ def parse_view(message: dict[str, Any]) -> PeersView:
     )
 
 
-def _parse_peer(name: str, raw: dict[str, Any]) -> PeerView:
+@lru_cache(maxsize=1)
+def _parse_unwatched(text: str, servers: tuple[str, ...]) -> dict[str, PeerView]:
+    return {name: _parse_peer(name, raw, servers) for name, raw in json.loads(text).items()}
+
+
+@lru_cache(maxsize=64)
+def _named(mask: int, servers: tuple[str, ...]) -> frozenset[str]:
+    return frozenset(name for number, name in enumerate(servers) if mask >> number & 1)
+
+
+def _parse_peer(name: str, raw: dict[str, Any], servers: tuple[str, ...]) -> PeerView:
     return PeerView(
         server=name,
         paths={p: PathView(v["heard_at"], v["missed"]) for p, v in raw["paths"].items()},
@@ -60,9 +76,12 @@ def _parse_peer(name: str, raw: dict[str, Any]) -> PeerView:
         suspect=raw["suspect"],
         silent=raw["silent"],
         boot_id=raw["boot_id"],
-        sees_silent=frozenset(raw["sees_silent"]),
+        sees_silent=_named(raw["silent_mask"], servers)
+        if servers
+        else frozenset(raw["sees_silent"]),
         store=raw["store"],
         agent_alive=raw["agent_alive"],
+        distant=raw.get("distant", False),
     )
 
 
@@ -72,8 +91,11 @@ def parse_status(message: dict[str, Any], known: PulseStatus) -> PulseStatus:
     Fields that only a `hello` message has are kept.
     """
     dead_man = message["dead_man"]
-    return replace(
-        known,
+    return PulseStatus(
+        pid=known.pid,
+        realtime=known.realtime,
+        locked=known.locked,
+        watchdog_least_s=known.watchdog_least_s,
         warnings=tuple(message["warnings"]),
         paused=message.get("paused", False),
         pauses=message.get("pauses", 0),

@@ -1,0 +1,85 @@
+"""Chooses with whom to exchange heartbeats in a cluster with `heartbeatNeighbours`.
+
+Pure; `process` calls `follow` after each judgement. The servers form a ring. While nothing changes,
+each watches its nearest heard servers on both sides, and presumes the others to be as last heard.
+Nothing is ever concluded from that presumption, because:
+
+* whatever dies or is cut off, each remaining part of the ring has a server that misses a neighbour.
+  It raises the alarm number. Whoever hears a higher number passes it on, and for a while all watch
+  all. So suspicion, silence and majorities rest on direct heartbeats, as without neighbours;
+* a server that is missed stays watched by all that miss it, and the ring closes around it;
+* a server without a fresh proof from the store watches all, for its dead-man counts them;
+* a heartbeat says whether its sender expects heartbeats, and who expects them gets them. Pulses
+  without this setting always expect them, so the servers need not agree on setting or ring.
+"""
+
+from reconciler.pulse.judge import Judge
+from reconciler.pulse.ring import nearest
+
+_ALARM_DETECTIONS = 10  # how long all are watched, in detection times
+_NEVER = float("-inf")
+
+
+class Neighbours:
+    """Whom one pulse watches.
+
+    `expected` are the peers that it asks for heartbeats, and `near` those of them that it always
+    asks. `recipients` get its heartbeats, which carry `alarm`.
+    """
+
+    def __init__(self) -> None:
+        self.alarm = 0
+        self.near: frozenset[str] = frozenset()
+        self.expected: frozenset[str] = frozenset()
+        self.recipients: frozenset[str] = frozenset()
+        self.due = _NEVER  # when to call `follow` again, if nothing is judged until then
+        self._alarm_at = self._all_until = _NEVER
+        self._doubts: object = None
+        self._own: object = None
+        self._leaving: dict[str, float] = {}
+
+    def greet(self) -> None:
+        """Watch all for a while from the next `follow` on, so that they learn of new keys."""
+        self._own, self.due = None, _NEVER
+
+    def follow(self, judge: Judge, count: int, now: float, *, is_proven: bool) -> None:
+        """Choose anew, and tell the judge. With a `count` of 0, all servers are neighbours.
+
+        `is_proven` means that the agent lives, and the store has lately confirmed its session.
+        """
+        everybody, before = frozenset(judge.peers), self.expected
+        self.near = self.expected = everybody
+        if count:
+            self._follow_alarm(judge, now, is_proven=is_proven)
+            self.near = _nearest(judge, count)
+            if is_proven and now >= self._all_until:
+                self.expected = self.near | {n for n, p in judge.peers.items() if not p.is_known}
+        watched = self.expected | {name for name, peer in judge.peers.items() if peer.expects}
+        judge.watch(watched, now)
+        # A peer misses our heartbeats until it has read that we expect none, so say it repeatedly.
+        self._leaving |= dict.fromkeys(before - self.expected, now + 2 * judge.settings.detection)
+        self._leaving = {name: until for name, until in self._leaving.items() if until > now}
+        self.recipients = watched.union(self._leaving)
+        ends = (self._all_until, *self._leaving.values())
+        self.due = min((at for at in ends if at > now), default=float("inf"))
+
+    def _follow_alarm(self, judge: Judge, now: float, *, is_proven: bool) -> None:
+        lasts = _ALARM_DETECTIONS * judge.settings.detection
+        if judge.alarm > self.alarm:
+            self.alarm, self._alarm_at = judge.alarm, now
+        # What others report counts too: an older pulse raises no alarm for its neighbour.
+        doubts = [(name, p.suspect, p.silent, p.suspect_there) for name, p in judge.peers.items()]
+        if doubts != self._doubts and now >= self._alarm_at + lasts / 2:
+            self.alarm, self._alarm_at = self.alarm + 1, now
+        own = is_proven, judge.pauses
+        since = self._alarm_at if own == self._own else now  # all must learn our new state
+        self._doubts, self._own = doubts, own
+        self._all_until = max(self._all_until, since + lasts)
+
+
+def _nearest(judge: Judge, count: int) -> frozenset[str]:
+    """Return the nearest heard peers in the ring, and those that share a disk or a line with us."""
+    settings = judge.settings
+    heard = [name for name, peer in judge.peers.items() if not peer.silent]
+    wired = [name for name, paths in settings.peers.items() if settings.intervals.keys() & paths]
+    return nearest(settings.server, heard, count).union(wired)

@@ -1,0 +1,23 @@
+"""The ring in which servers are neighbours. Pure; decisions use it, too."""
+
+import hashlib
+from collections.abc import Iterable
+from functools import lru_cache
+
+
+def nearest(server: str, others: Iterable[str], count: int) -> frozenset[str]:
+    """Return the `count` nearest of the others, half of them on each side of the server."""
+    ring, each_side = in_order({server, *others}), (count + 1) // 2
+    here = ring.index(server)
+    around = ring[here + 1 :] + ring[:here]
+    return frozenset(around[:each_side] + around[::-1][:each_side])
+
+
+def in_order(servers: Iterable[str]) -> list[str]:
+    """Return the servers as they stand in the ring: not by name, for similar names share a rack."""
+    return sorted(servers, key=_position)
+
+
+@lru_cache(maxsize=1024)
+def _position(server: str) -> bytes:
+    return hashlib.sha256(server.encode()).digest()
