@@ -177,10 +177,16 @@ def _invoke(argv: list[str], context: CliContext) -> int:
         )
     # Not `main`, which would end a broken pipe with 1: for `diff` that means a difference.
     try:
-        with cli.make_context("clusterctl", argv, obj=context) as ctx:
+        with cli.make_context("clusterctl", [*argv], obj=context) as ctx:  # it consumes the list
             result: Any = cli.invoke(ctx)
     except click.exceptions.Exit as done:
         result = done.exit_code
+    except click.UsageError as error:
+        from clusterctl.corrections import corrected
+
+        if meant := corrected(error, argv, context):
+            raise Failure(error.format_message(), ExitCode.USAGE, meant) from error
+        raise
     sys.stdout.flush()
     return int(result) if isinstance(result, int) else ExitCode.DONE
 

@@ -25,6 +25,8 @@ _KIND_OF = {
     "server": "Server",
     "servers": "Server",
     "to": "Server",
+    "kill": "Server",
+    "no_fence": "Server",
 }
 _ANY_KIND = ("ref", "refs", "what", "target")
 _TOPIC = "topic"
@@ -54,13 +56,14 @@ def _words(cli: CliContext, parameter: str, typed: str) -> list[str]:
         return [topic.lower() for topic in topics(cli.types())]
     if parameter == "what" and "/" not in typed:
         return ["all", *(names[1] for names in KINDS.values())]
-    refs = asyncio.run(_read_refs(cli))
+    refs = asyncio.run(read_refs(cli))
     if parameter in _ANY_KIND:
         return [ref.short for ref in refs]
     return [r.short if "/" in typed else r.name for r in refs if r.kind == _KIND_OF[parameter]]
 
 
-async def _read_refs(cli: CliContext) -> list[Ref]:
+async def read_refs(cli: CliContext) -> list[Ref]:
+    """Return the objects of the cluster; none unless it answers at once."""
     from reconciler.repository import RepositoryError
 
     hasty = replace(cli, choice=replace(cli.choice, timeout_s=PATIENCE_S))

@@ -39,13 +39,21 @@ class Ref:
         return f"{self.kind.lower()}/{self.name}"
 
 
+class NoKind(click.UsageError):
+    """A kind was expected in `word`, which may be the bare name of an object."""
+
+    def __init__(self, word: str, message: str) -> None:
+        super().__init__(message)
+        self.word = word
+
+
 def parse_kind(text: str) -> str:
     """Return the kind's name as in files. Raises `click.UsageError`."""
     kind = _BY_NAME.get(text.lower())
     if kind is None:
         known = [names[0] for names in KINDS.values()]
         hint = nearest(text, _BY_NAME)
-        raise click.UsageError(f"no such kind: {text}{hint} (kinds: {', '.join(known)})")
+        raise NoKind(text, f"no such kind: {text}{hint} (kinds: {', '.join(known)})")
     return kind
 
 
@@ -53,9 +61,7 @@ def parse_ref(text: str) -> Ref:
     """Parse `KIND/NAME`. Raises `click.UsageError`."""
     kind, slash, name = text.partition("/")
     if not slash or not name:
-        raise click.UsageError(
-            f"{text!r} does not name an object: write KIND/NAME, such as group/web"
-        )
+        raise NoKind(text, f"{text!r} does not name an object: write KIND/NAME, such as group/web")
     return Ref(parse_kind(kind), name)
 
 
