@@ -1,10 +1,8 @@
 """Reads a folder that people and programs write to, at a moment when it is whole."""
 
 import asyncio
-import fcntl
 import os
 import shlex
-import signal
 import socket
 from collections.abc import Callable
 from contextlib import aclosing, suppress
@@ -13,6 +11,7 @@ from pathlib import Path
 
 from clusterctl.sync.git import GitError, commit_of, descends, git
 from clusterctl.sync.origin import Reading, SpecReader, Stalled
+from clusterctl.sync.writers import being_written
 from reconciler.decide.records.sync import Commit, SyncState
 from reconciler.ports.clock import Clock
 from specs.load import TypeCatalogue
@@ -95,10 +94,12 @@ class Folder:
     def _read_files(self) -> _Look:
         self._path.stat()
         reading = self._reader.read()
-        for name in reading.files:
-            if _is_being_written(self._path / name):
-                look = f"fuser -v {shlex.quote(str(self._path / name))}"
-                raise Stalled(SyncState.WAITING, f"{name} is open for writing", next_command=look)
+        # A JSON file is known as a spec by its content, which its writer may just have emptied.
+        dropped = self._settled[0].files.keys() - reading.files.keys() if self._settled else ()
+        names = [*reading.files, *(name for name in dropped if (self._path / name).is_file())]
+        if name := next(being_written(self._path, names), None):
+            look = f"fuser -v {shlex.quote(str(self._path / name))}"
+            raise Stalled(SyncState.WAITING, f"{name} is open for writing", next_command=look)
         return reading, tuple((self._path / name).stat().st_ctime_ns for name in reading.files)
 
     def _refuse_full_disk(self) -> None:
@@ -146,31 +147,3 @@ class Folder:
                         if self._path.stat().st_ino != inode:
                             break
             await self._clock.sleep(WATCH_AGAIN_S)
-
-
-def _is_being_written(path: Path) -> bool:
-    """Return whether a process has the file open for writing: then the kernel gives no read lease.
-
-    Where leases are not to be had at all, only the settle time protects.
-    """
-    descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
-    try:
-        # A writer that arrives right now is announced by a signal, and SIGIO would end us.
-        fcntl.fcntl(descriptor, fcntl.F_SETSIG, signal.SIGURG)
-        fcntl.fcntl(descriptor, fcntl.F_SETLEASE, fcntl.F_RDLCK)
-        fcntl.fcntl(descriptor, fcntl.F_SETLEASE, fcntl.F_UNLCK)
-    except BlockingIOError:
-        return not _is_remote(os.fstat(descriptor).st_dev)
-    except OSError:
-        return False
-    finally:
-        os.close(descriptor)
-    return False
-
-
-def _is_remote(device: int) -> bool:
-    """Return whether this is NFS or SMB, which refuse leases also when nobody writes."""
-    number = f"{os.major(device)}:{os.minor(device)}"
-    mounts = Path("/proc/self/mountinfo").read_text(errors="replace").splitlines()
-    kinds = (line.partition(" - ")[2] for line in mounts if line.split()[2] == number)
-    return any(kind.startswith(("nfs", "cifs", "smb")) for kind in kinds)

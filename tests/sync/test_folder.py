@@ -1,5 +1,6 @@
 """`clusterctl sync DIR` and `override`, as a person types them."""
 
+import fcntl
 import json
 import os
 import subprocess
@@ -178,3 +179,23 @@ def test_wrong_command_lines_are_refused(site: Site) -> None:
     }.items():
         result = site.cluster.run(*line.split())
         assert (result.code, text in result.err, "secret" in result.err) == (2, True, False), line
+
+
+def test_a_writer_is_found_where_there_are_no_leases(site: Site) -> None:
+    site.sync()
+    site.cluster.monkeypatch.setattr(fcntl, "F_SETLEASE", 99999)  # which no kernel knows
+    with (site.folder / "shop.yaml").open("w") as file:
+        print(group("shop", 7), end="", file=file, flush=True)
+        assert "shop.yaml is open for writing" in site.sync().out
+    with (site.folder / "shop.yaml").open():
+        assert (site.sync().code, site.last.revision) == (0, 2)
+
+
+async def test_a_json_file_that_is_being_written_anew_keeps_its_objects(site: Site) -> None:
+    more = {"apiVersion": "clusterctl/v1", "kind": "Group", "metadata": {"name": "a"}, "spec": {}}
+    site.save("more.json", json.dumps(more))
+    syncer = site.syncer()
+    await syncer.step()
+    with (site.folder / "more.json").open("w"):
+        assert (await syncer.step()).problems == ("more.json is open for writing",)
+    assert "Group/a" in (await site.connection().repository.read()).objects
