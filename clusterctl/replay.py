@@ -47,8 +47,10 @@ class Recording(BaseModel):
 def choose(kept: Sequence[LogLine], wanted: str) -> LogLine:
     """Return the decision with this id. For an object, return the last one that placed or fenced
     it, or else the last one about it."""
-    ref = wanted if "/" in wanted else f"group/{wanted}"
     steps = [(one, step.split()) for one in kept for step in one.text.split(", ")]
+    named = {word for _, words in steps for word in words}
+    spellings = (wanted.lower(), f"group/{wanted}", f"server/{wanted}")
+    ref = next((one for one in spellings if "/" in one and one in named), "")
     found = (
         [one for one in kept if one.source == wanted.upper()]
         or [one for one, words in steps if words[0] in _TURNS and words[1:2] == [ref]]

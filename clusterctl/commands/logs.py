@@ -16,7 +16,7 @@ from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.global_options import SECONDS, ClusterCommand, output_option
 from clusterctl.logs import HOLD_S, LogLine, Logs, asking
-from clusterctl.objects import Ref, parse_ref
+from clusterctl.objects import Ref, find_ref, parse_ref
 from clusterctl.operations import require
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean
@@ -34,7 +34,7 @@ DEFAULT_LINES = 100
     "--tail",
     type=click.IntRange(0, MOST_LINES),
     metavar="LINES",
-    help=f"Only the last lines (default {DEFAULT_LINES}; with --since, all).",
+    help=f"Only the last lines (default {DEFAULT_LINES}; with --since, {MOST_LINES}).",
 )
 @click.option("--since", type=SECONDS, metavar="DURATION", help="Only the last DURATION.")
 @click.option("--server", "servers", multiple=True, metavar="NAME", help="Only from this server.")
@@ -81,15 +81,21 @@ async def _remote(
     async with connected(cli) as connection:
         cluster = await read_cluster_state(connection, ("Resource", "Monitor"), cli.types())
         fitting = (Ref(kind, name) for kind in KINDS if cluster.exists(Ref(kind, name)))
-        ref = parse_ref(name) if "/" in name else next(fitting, Ref("Group", name))
+        ref = next(fitting, None) or find_ref(
+            name, (str(r) for k in KINDS for r in cluster.refs(k))
+        )
         for wanted in (ref, *(Ref("Server", server) for server in only)):
             if not cluster.exists(wanted):
                 await require(connection, wanted)
+        if ref.kind == "Server" and set(only) - {ref.name}:
+            raise click.UsageError(f"only {ref.name} has the log of {ref.short}: omit --server")
         everywhere = [ref] if ref.kind == "Server" else cluster.refs("Server")
         servers = set(only) or {server.name for server in everywhere}
         async with asking(connection, servers, _about(query, ref, cluster)) as answers:
             logs = await answers.first()
             show(replace(logs, lines=logs.lines[max(0, len(logs.lines) - query.lines) :]))
+            if query.lines == MOST_LINES <= len(logs.lines):
+                click.echo(f"only the last {MOST_LINES} lines are shown", err=True)
             while query.follow:
                 await cli.clock.sleep(HOLD_S / 5)
                 show(answers.take(HOLD_S))

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import os
 import sys
 from pathlib import Path
 
@@ -46,7 +47,9 @@ def command(
             raise click.UsageError("name the decision, such as group/web")
         asyncio.run(_list(cli, output))
         return ExitCode.DONE
-    recording = _read(Path(wanted)) if Path(wanted).is_file() else asyncio.run(_fetch(cli, wanted))
+    # `Path.is_file` raises for a name that is too long.
+    is_file = os.path.isfile(wanted)  # noqa: PTH113
+    recording = _read(Path(wanted)) if is_file else asyncio.run(_fetch(cli, wanted))
     if save:
         replace_file(save, json.dumps(recording.model_dump(), indent=1))
     types, stored = cli.types(), StoredSet(recording.revision, recording.specs)
@@ -77,6 +80,8 @@ async def _kept(connection: Connection) -> list[LogLine]:
     found = await fetch_logs(connection, servers, LogQuery(topic="decisions"))
     for server, note in sorted(found.notes.items()):
         click.echo(clean(f"decisions of {server} are missing: {note}"), err=True)
+    if found.silent == set(servers):
+        raise Failure("no server has answered", ExitCode.UNREACHABLE, "clusterctl status")
     return found.lines
 
 

@@ -96,6 +96,8 @@ class _Screen:
         try:
             await self._connection.store.get(self._connection.keys.head)
             lines = await self.lines()
+            latest = sorted(self._answers.latest.items())
+            lines[1:1] = [clean(f"  {name}: {batch.note}") for name, batch in latest if batch.note]
         except StoreError:  # an old picture would look like a healthy cluster
             lines = [self._style.mark("critical", "the store does not answer: clusterctl status")]
         room = max(1, shutil.get_terminal_size().lines - 1)

@@ -9,7 +9,7 @@ import click
 from clusterctl.cluster_state import read_cluster_state
 from clusterctl.connection import CliContext, connected
 from clusterctl.global_options import ClusterCommand, output_option
-from clusterctl.objects import Ref
+from clusterctl.objects import Ref, find_ref
 from clusterctl.operations import require
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, table
@@ -30,9 +30,11 @@ def command(cli: CliContext, group: str | None, output: str) -> None:
             tree = topology(connection.settings.cluster, cluster, cluster.specs or SpecSet.of(()))
             if group is None:
                 return tree
-            ref = Ref("Group", group.removeprefix("group/"))
+            ref = Ref("Group", group)
+            if not cluster.exists(ref):
+                ref = find_ref(group, cluster.stored.objects)
             await require(connection, ref)
-            return next((node for node in tree.children if node.ref == ref.short), tree)
+            return next((node for node in _nodes(tree) if node.ref == ref.short), tree)
 
     tree = asyncio.run(work())
     if output == "json":
@@ -40,6 +42,12 @@ def command(cli: CliContext, group: str | None, output: str) -> None:
         return
     for line in table(("OBJECT", "STATE", "DETAILS"), _rows(tree, cli.style)):
         click.echo(cli.style.plain(line))
+
+
+def _nodes(node: Node) -> Iterator[Node]:
+    yield node
+    for child in node.children:
+        yield from _nodes(child)
 
 
 def _rows(node: Node, style: Style, own: str = "", below: str = "") -> Iterator[tuple[str, ...]]:

@@ -80,8 +80,19 @@ class Model:
         other.history = self.history if timed else {}
         other.story, other.outages, other.unmeasured = [], {}, set()
         other.wiring, other.began = self.wiring.with_faults(faults), self.now
-        other.come_to_rest(self.serving())
+        other.come_to_rest(self.serving().union(self.stranded() if timed else ()))
         return other
+
+    def stranded(self) -> dict[str, str]:
+        """Map each group that went down with its server, and is still its own, to that server."""
+        owners = {group: one.record.owner for group, one in self.store.area("groups").items()}
+        return {
+            group: server
+            for (server, group), local in self._local.items()
+            if local.phase is Phase.ONLINE
+            and server in self.wiring.off
+            and owners.get(group) == server
+        }
 
     def running(self) -> dict[str, list[str]]:
         """Map each group that runs to its servers: one, unless it accepts the proof `none`."""

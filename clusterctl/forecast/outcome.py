@@ -131,7 +131,7 @@ def _row(one: GroupOutcome, style: Style) -> tuple[str, ...]:
 
 
 def simulate(subject: Subject, faults: Faults) -> Outcome:
-    before = Model(subject)
+    now = before = Model(subject)
     if subject.has_new_specs:
         before = before.after(Faults(), timed=False)
         before.history = subject.history
@@ -142,7 +142,7 @@ def simulate(subject: Subject, faults: Faults) -> Outcome:
         story=story_of(events, after.began),
         has_quorum=after.wiring.has_quorum,
         weak_points=dict(_weak_points(after)),
-        notes=list(_notes(after, faults)),
+        notes=[*_effects_of_files(now, before), *_notes(after, faults)],
     )
 
 
@@ -169,13 +169,15 @@ def _written(model: Model) -> set[str]:
 
 def _groups(before: Model, after: Model) -> Iterator[GroupOutcome]:
     ran, runs, serving = before.running(), after.running(), after.serving()
+    stranded = before.stranded()
     for name in sorted(_written(after)):
-        was, servers = ran.get(name, [""])[0], runs.get(name, [])
+        was, servers = ran.get(name, [stranded.get(name, "")])[0], runs.get(name, [])
         reason, way_out = ("", "") if name in serving else _why_not(after, name, servers)
         unknown = after.unmeasured & {(START, name), (STOP, name), (FENCE, was)}
+        at_least = bool(unknown) or name in stranded
         outage_s = after.outages.get(name, 0.0)
         yield GroupOutcome(
-            name, was or None, servers, name in serving, outage_s, bool(unknown), reason, way_out
+            name, was or None, servers, name in serving, outage_s, at_least, reason, way_out
         )
 
 
@@ -210,6 +212,15 @@ def _weak_points(model: Model) -> Iterator[tuple[str, list[str]]]:
     for name, faults in further.items():
         if serving and (lost := serving - model.after(faults, timed=False).serving()):
             yield name, sorted(lost)
+
+
+def _effects_of_files(now: Model, applied: Model) -> Iterator[str]:
+    """Yield what happens before the faults, and is therefore not in the table."""
+    ran, runs = now.running(), applied.running()
+    for group in sorted(ran.keys() & _written(now)):
+        if ran[group] != runs.get(group):
+            then = f"starts on {runs[group][0]}" if group in runs else "starts nowhere"
+            yield f"with these files, {group} first stops on {ran[group][0]} and {then}"
 
 
 def _notes(model: Model, faults: Faults) -> Iterator[str]:

@@ -177,7 +177,7 @@ class Rehearsal:
             story=[(at, real(text)) for at, text in story_of(events, began)],
             has_quorum=records is not None,
             weak_points=None if surprises else self._forecast.weak_points,
-            notes=[*surprises, *self._stand_ins.notes()],
+            notes=[*surprises, *states_left_out(self._subject), *self._stand_ins.notes()],
         )
 
     def _group(self, name: str, client: _Client, records: StoredRecords | None) -> GroupOutcome:
@@ -192,6 +192,20 @@ class Rehearsal:
             reason=real(view.reasons[0]) if view and view.reasons else "",
             next_command=real(view.next_command) if view else "",
         )
+
+
+def states_left_out(subject: Subject) -> Iterator[str]:
+    """Yield what may hinder a failover in the live cluster, but not in the lab."""
+    wiring = Wiring.of(subject)
+    pauses = subject.records.pauses.values() if subject.records else ()
+    lacking = {
+        "the pause of": {pause.target for pause in pauses},
+        "the failing fence devices of": {victim for _, victim, _ in wiring.failed_tests},
+        "the lost heartbeats of": {peer for _, peer, _ in wiring.lost} - wiring.off,
+    }
+    for what, names in lacking.items():
+        if names:
+            yield f"not in the lab: {what} {', '.join(sorted(names))}"
 
 
 @contextmanager

@@ -83,6 +83,8 @@ def parse_faults(
     cuts: set[tuple[str, str]] = set()
     for text in cut:
         server, _, path = text.removeprefix("network/").rpartition("/")
+        if server == "server" and server not in specs.servers:
+            server, path = path, "all"
         if not server and path not in paths and path in specs.servers:
             server, path = path, "all"
         if server:

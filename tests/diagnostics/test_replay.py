@@ -5,6 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from clusterctl.logs import LogLine
+from clusterctl.replay import choose
 from reconciler.decide.decide import decide
 from reconciler.decide.recording import dump_actions, load_inputs
 from reconciler.diagnostics import decisions
@@ -47,3 +49,14 @@ def test_files_that_are_no_decisions_are_refused(cluster: FakeCluster) -> None:
     hollow = json.dumps({"id": "1", "version": "9", "revision": 1, "inputs": {}, "actions": {}})
     for text in (b"\xff", "[]", hollow):
         assert cluster.run("replay", cluster.file("saved.json", text)).code == 2
+
+
+def test_silent_servers_are_not_an_empty_list_of_decisions(cluster: FakeCluster) -> None:
+    cluster.applied()
+    assert [cluster.run("replay", *words).code for words in ((), ("x" * 300,))] == [3, 3]
+
+
+def test_a_decision_is_chosen_by_a_bare_name() -> None:
+    texts = ("fence_requested server/n1", "group_granted group/web server/n2")
+    kept = [LogLine(0.0, "n3", "ID", text) for text in texts]
+    assert [choose(kept, name) for name in ("n1", "web", "Server/n1")] == [*kept, kept[0]]

@@ -7,7 +7,11 @@ from types import SimpleNamespace
 
 import pytest
 
+from clusterctl.cluster_state import read_cluster_state
+from clusterctl.commands.top import _Screen
+from clusterctl.connection import CliContext, Connection
 from clusterctl.logs import Answers
+from clusterctl.settings import Settings
 from reconciler.adapters.linux.diagnostics import answers
 from reconciler.adapters.memory import MemoryStore
 from reconciler.config import AgentConfig
@@ -55,6 +59,10 @@ def test_logs_of_a_group_come_from_all_servers_in_order(served: FakeCluster) -> 
     assert not [key for key in served.records(KEYS.root) if "/logs/" in key or "inquir" in key]
     assert served.run("logs", "web", "--server", "n3").code == 3
     assert "did you mean 'web'" in served.run("logs", "wbe").err
+    assert "did you mean 'web-server'" in served.run("logs", "web-serve").err
+    assert served.run("logs", "server/n1", "--server", "n2").code == 2
+    served.monkeypatch.setattr("clusterctl.commands.logs.MOST_LINES", 2)
+    assert "only the last 2 lines" in served.run("logs", "web", "-n", "2").err
 
 
 def test_followed_lines_wait_for_earlier_ones_and_come_once() -> None:
@@ -85,3 +93,16 @@ def test_topology_has_the_resources_in_start_order(cluster: FakeCluster) -> None
         "`- resource/web-server [ok] active step 2 type application",
     ]
     assert json.loads(cluster.run("topology", "-o", "json").out)["children"][0]["runs"] == ["web"]
+    for name, ref in {"n1": "server/n1", "Resource/web-ip": "resource/web-ip"}.items():
+        assert json.loads(cluster.run("topology", name, "-o", "json").out)["object"] == ref
+
+
+async def test_the_live_top_says_why_a_server_has_no_numbers(
+    cluster: FakeCluster, capsys: pytest.CaptureFixture[str]
+) -> None:
+    settings = Settings("demo", (), None, 10.0)
+    connection = Connection(MemoryStore(cluster.state), KEYS, settings, SteadyClock())
+    usage, state = Answers(connection, LogQuery()), await read_cluster_state(connection)
+    usage.add("n1", LogBatch(note="its reader failed"))
+    await _Screen(connection, state, usage, "cpu", CliContext().style)._draw()
+    assert "n1: its reader failed" in capsys.readouterr().out

@@ -5,11 +5,14 @@ from pathlib import Path
 
 import pytest
 
+from clusterctl.forecast.rehearsal import states_left_out
+from clusterctl.forecast.scenario import Subject
 from clusterctl.forecast.stand_ins import StandIns
 from clusterctl.lab import plan
+from clusterctl.views.stored import StoredRecords
 from reconciler.adapters.memory import MemoryStore
 from reconciler.decide.effective_specs import specs_of
-from reconciler.decide.records import Cordon, EventRecord
+from reconciler.decide.records import Cordon, EventRecord, ServerStatus
 from reconciler.decide.records.maintenance import Pause
 from reconciler.plugin import Registry
 from reconciler.ports.store import MemberHealth
@@ -38,6 +41,7 @@ def simulate(cluster: FakeCluster, specs: str, faults: str) -> dict:
     [
         ("", "--kill alpha", "moves gamma"),
         ("", "--cut alpha/all", "moves gamma"),
+        ("", "--cut server/alpha", "moves gamma"),
         ("", "--cut back", "stays alpha"),
         ("", "--cut alpha/front", "unreachable alpha"),
         ("", "--kill alpha --cut back", "down"),
@@ -117,3 +121,30 @@ def test_a_lab_gets_addresses_and_ports_but_no_program_and_no_device() -> None:
     assert made.groups["shop"].spec.on_store_loss == "stop"
     assert stand_ins.endpoints() == {"shop": [("192.0.2.80", 8443)]}
     assert not [word for word in ("/own", "127.0.9.", "192.0.2.254", "/dev/watch") if word in text]
+
+
+def test_a_move_by_the_files_themselves_is_named(cluster: FakeCluster) -> None:
+    bring_online(cluster)
+    elsewhere = cluster.file("web.yaml", spec("Group", "web", "{servers: [n3]}"))
+    assert "web first stops on n1 and starts on n3" in cluster.run("simulate", "-f", elsewhere).out
+
+
+def test_a_group_whose_server_is_dead_already_has_not_survived(cluster: FakeCluster) -> None:
+    bring_online(cluster)
+    cluster.remove(KEYS.session("n1"))
+    for key in map(KEYS.server_status, ("n2", "n3")):
+        status = ServerStatus.from_bytes(cluster.records(key)[key])
+        heartbeats = {**status.heartbeats, "n1": {"private": "lost", "public": "lost"}}
+        cluster.put(key, status.model_copy(update={"heartbeats": heartbeats}))
+    for faults, expected in {"--no-fence n1": (1, "down"), "": (0, "moves")}.items():
+        result = cluster.run("simulate", "-o", "json", *faults.split())
+        (web,) = json.loads(result.out)["groups"]
+        assert (result.code, web["result"], web["before"]) == (*expected, "n1")
+    assert web["outageSeconds"] > 0
+
+
+def test_a_rehearsal_names_the_pause_that_its_lab_lacks() -> None:
+    specs = specs_of(load([Source("s", site().encode())], Registry.discover()), 1)
+    records = StoredRecords(pauses={"cluster": Pause(target="cluster", for_s=60)})
+    notes = states_left_out(Subject(specs, {}, WALL, records))
+    assert list(notes) == ["not in the lab: the pause of cluster"]
