@@ -114,10 +114,24 @@ def chain_of_group(
         if event.name == "group_online" and (troubled or event.at_wall < decided_wall):
             found.clear()  # what led to an earlier decision
             continue
+        if _is_over(found, event):
+            found.clear()
         found.append(event)
         if event.name == "group_online":
             break
     return _steps(found)
+
+
+def _is_over(earlier: Sequence[EventRecord], event: EventRecord) -> bool:
+    """Return whether the earlier events are a restart that ended well and did not lead to this."""
+    ends = ("resource_started", "resource_drift_ended", "monitor_recovered")
+    if not earlier or earlier[-1].name not in ends:
+        return False
+    names = {one.name for one in earlier}
+    if event.name in ("server_suspected", "server_silent", "operation_started"):
+        return "group_granted" not in names
+    is_planned = names <= {"resource_stopped", "resource_started"}
+    return is_planned and event.name in ("resource_drifted", "monitor_suspected")
 
 
 def _is_of_group(event: EventRecord, group: str) -> bool:

@@ -2,6 +2,7 @@
 
 import json
 
+from clusterctl.views.timeline import chain_of_group
 from reconciler.decide.records import Candidate, Ownership
 from tests.clusterctl.conftest import KEYS, WALL, FakeCluster
 from tests.clusterctl.test_see import event
@@ -72,3 +73,20 @@ def test_why_of_what_is_not_there_or_not_decided(cluster: FakeCluster) -> None:
     result = cluster.run("why", "cluster/demo")
     assert result.code == 2
     assert "nothing is decided about cluster/demo" in result.err
+
+
+def test_the_timeline_has_only_the_restarts_that_led_to_the_decision() -> None:
+    owned = Ownership(group="web", epoch=3, owner="n1", previous_owner="n2")
+    restart, repair = "resource_stopped resource_started", "resource_drifted resource_started"
+    for unrelated, causes in (
+        (restart, "server_suspected fence_confirmed"),
+        (f"{repair} resource_drift_ended", "operation_started resource_stopped"),
+        (restart, f"{repair} resource_drifted group_failed"),
+        ("", "resource_stop_failed server_suspected"),
+        ("", "group_granted resource_started server_suspected"),
+    ):
+        story = [*causes.split(), "group_granted", "resource_started", "group_online"]
+        names = [*unrelated.split(), *story]
+        events = [event(n, name, group="web", server="n2") for n, name in enumerate(names)]
+        steps = chain_of_group("web", owned, events[-3].at_wall, False, events)
+        assert [step.event for step in steps] == story
