@@ -7,6 +7,7 @@ import random
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from typing import Any
 
 import pytest
@@ -24,7 +25,10 @@ from tests.maintenance.typed import ctl, events, owners, shown, until_well
 pytestmark = [pytest.mark.timeout(900), *needs_systemd_lab, pytest.mark.long]
 
 SERVERS = ("n1", "n2", "n3")
-UNIT = "[Service]\nExecStart=/usr/bin/sleep infinity\n"
+UNIT = """[Service]
+ExecStart=/usr/bin/sleep infinity
+ExecStop=/bin/sh -c 'while test -e /srv/slow; do touch /srv/stopping; sleep 0.2; done'
+"""
 SITE = """
 apiVersion: clusterctl/v1
 kind: Group
@@ -82,6 +86,17 @@ def lab(three: LabUnderTest) -> Iterator[LabUnderTest]:
     ctl("events", "--since", "3m")
     ticks = [line.split()[0] for line in ticks_of(three)]
     assert len(ticks) == len(set(ticks))
+
+
+@contextmanager
+def slow_stop(lab: LabUnderTest) -> Iterator[None]:
+    """Keep a stop of `site` from ending before the block does."""
+    (lab.directory / "shared/stopping").unlink(missing_ok=True)
+    (lab.directory / "shared/slow").touch()
+    try:
+        yield
+    finally:
+        (lab.directory / "shared/slow").unlink()
 
 
 def ticks_of(lab: LabUnderTest) -> list[str]:
@@ -159,6 +174,57 @@ def test_an_update_halts_at_a_failure_and_goes_on(lab: LabUnderTest) -> None:
     for server in SERVERS if NEWER_ETCD.exists() else ():
         journal = lab.output(server, "journalctl", "-b", "-u", "clusterctl-etcd")
         assert '"etcd-version":"3.5.' in journal
+
+
+def test_a_cancelled_update_touches_no_further_server(lab: LabUnderTest) -> None:
+    before = boots()
+    failing = "sh -c 'echo $CLUSTER_SERVER >> /srv/tried; exit 1'"
+    ctl("update", "run", "--command", failing, "--reboot", code=6)
+    (tried,) = (lab.directory / "shared/tried").read_text().split()
+    ctl("undrain", tried, code=5)
+    assert "cancelled" in ctl("update", "cancel")
+    assert "no update is under way" in ctl("update", "resume", code=5)
+    assert f"clusterctl undrain {tried}" in ctl("status")
+    ctl("undrain", tried)
+    until_well()
+    assert (lab.directory / "shared/tried").read_text().split() == [tried]
+    assert boots() == before
+
+
+def test_a_server_gives_its_groups_away_and_reboots(lab: LabUnderTest) -> None:
+    home, before, seen = owners()["site"], boots(), events("fence_requested")
+    assert "is done" in ctl("server", "reboot", home, "--yes-i-mean", home)
+    until_well()
+    assert [server for server, boot in boots().items() if boot != before[server]] == [home]
+    assert home not in owners().values()
+    assert events("fence_requested") == seen
+
+
+def test_a_reboot_is_called_off_while_the_groups_leave(lab: LabUnderTest) -> None:
+    home, before = owners()["site"], boots()
+    with slow_stop(lab):
+        ctl("server", "reboot", home, "--yes-i-mean", home, "--no-wait")
+        eventually((lab.directory / "shared/stopping").exists, "site is being stopped", 60)
+        assert "cancelled" in ctl("server", "cancel")
+    until_well()
+    assert boots() == before
+
+
+def test_a_halted_reboot_of_the_cluster_is_resumed(lab: LabUnderTest) -> None:
+    before, placed, seen = boots(), owners(), events("fence_requested")
+    shutdown = ("cluster", "shutdown", "--yes-i-mean", shown("status")["cluster"])
+    with slow_stop(lab):
+        assert "--resume" in ctl(*shutdown, "--reboot", "--step-timeout", "10s", code=6)
+        assert boots() == before
+    assert "the servers reboot now" in ctl(*shutdown, "--resume")
+
+    def have_booted() -> bool:
+        said = ctl("status", "-o", "json", code=None)
+        return "bootId" in said and not any(boot in said for boot in before.values())
+
+    eventually(have_booted, "all have rebooted", 240)
+    until_well()
+    assert (owners(), events("fence_requested")) == (placed, seen)
 
 
 def test_a_server_is_shut_down_but_not_a_second_one(lab: LabUnderTest) -> None:

@@ -1,15 +1,19 @@
-"""Three servers go from Debian 12 to 13, one at a time, along docs/operations.md: every command of
-that section is typed on each of them, while a client uses the group on the others."""
+"""Three servers go from Debian 12 to 13, one at a time, while a client uses the group.
+
+Once by hand along docs/operations.md, and once by `update run` along docs/maintenance.md.
+"""
 
 import json
 import re
+import shlex
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 
+from clusterctl.exit_codes import ExitCode
 from tests.packaging.debian_release import debian_12
 from tests.packaging.installed_servers import (
     NAMES,
@@ -30,11 +34,13 @@ pytestmark = [
     pytest.mark.integration,
     pytest.mark.long,
     pytest.mark.skipif(bool(missing("debootstrap")), reason=missing("debootstrap") or "can be run"),
-    pytest.mark.timeout(1800),
+    pytest.mark.timeout(3600),
 ]
 
 PAGE = (Path(__file__).parents[2] / "docs/operations.md").read_text(encoding="utf-8")
 SECTION = PAGE.partition("### From Debian 12 to 13\n")[2].partition("\n### ")[0]
+MAINTENANCE = (Path(__file__).parents[2] / "docs/maintenance.md").read_text(encoding="utf-8")
+UPDATE = MAINTENANCE.partition("### A new release of Debian\n")[2].partition("\n## ")[0]
 APT_TIMEOUT_S = 600.0
 LONGEST_OUTAGE_S = 20.0
 """Planned moves take a second; the limit is for a machine with other work."""
@@ -52,6 +58,16 @@ def servers(tmp_path: Path) -> Iterator[InstalledServers]:
 
 
 def test_servers_are_upgraded_one_at_a_time(servers: InstalledServers, package: Path) -> None:
+    upgrade_under_a_client(servers, package, upgrade_all)
+
+
+def test_one_command_upgrades_all_servers(servers: InstalledServers, package: Path) -> None:
+    upgrade_under_a_client(servers, package, run_update)
+
+
+def upgrade_under_a_client(
+    servers: InstalledServers, package: Path, upgrade: Callable[[InstalledServers], None]
+) -> None:
     install = Walk(servers)
     try:
         for name in NAMES:
@@ -61,7 +77,7 @@ def test_servers_are_upgraded_one_at_a_time(servers: InstalledServers, package: 
         first_group(install)
         assert releases(servers) == ["12"] * 3
         with Client(servers) as client:
-            upgrade_all(servers)
+            upgrade(servers)
         assert client.longest_s < LONGEST_OUTAGE_S
         assert releases(servers) == ["13"] * 3
         assert told(servers, "fence_requested") == 0
@@ -72,6 +88,37 @@ def test_servers_are_upgraded_one_at_a_time(servers: InstalledServers, package: 
     except BaseException:  # raised again: whoever reads it needs the journals, too
         servers.tell_journals()
         raise
+
+
+def run_update(servers: InstalledServers) -> None:
+    """Put the page's script on every server, and type the page's command on one of them."""
+    script, command = re.findall(r"```sh machine\n(.*?)```", UPDATE, flags=re.DOTALL)
+    for name in NAMES:
+        servers.put(name, "/root/to-trixie", script)
+    grants = told(servers, "group_granted")
+    words = shlex.split(command)
+    print(servers.run("n1", *words, "--no-wait").stdout, flush=True)
+    for _ in NAMES:  # watching ends with the reboot of the server on which one watches
+        watched = watch_update(servers)
+        if "3 of 3 servers" in watched:
+            break
+    assert "is done (3 of 3 servers)" in watched
+    assert told(servers, "group_granted") == grants + 1
+
+
+def watch_update(servers: InstalledServers) -> str:
+    """Return what `update status` says when the update, or watching it on n1, has ended."""
+
+    def status() -> str:
+        return servers.run("n1", "clusterctl", "update", "status", check=False).stdout
+
+    servers.command_timeout_s = len(NAMES) * APT_TIMEOUT_S
+    done = servers.run("n1", "clusterctl", "update", "resume", check=False)
+    print(time.strftime("%X"), done.stdout, done.stderr, flush=True)
+    assert done.returncode != ExitCode.FAILED
+    eventually(lambda: bool(status()), "n1 answers", 180)
+    assert told(servers, "procedure_halted") == 0
+    return status()
 
 
 def upgrade_all(servers: InstalledServers) -> None:
