@@ -55,7 +55,9 @@ class ProcedureLoop:
                 await self._take_turn()
             except (StoreError, NotRead) as error:
                 state.events.emit("store_write_failed", error=str(error))
-            except (HostError, PermitExpired) as error:
+            except PermitExpired:
+                self._problem = "the command was not started, because the cluster has changed"
+            except HostError as error:
                 self._problem = str(error)
             await wait_for(state, self._wake, LOOK_S)
 
@@ -104,10 +106,8 @@ class ProcedureLoop:
             "DEBIAN_FRONTEND": "noninteractive",
             "CLUSTER_SERVER": state.me,
         }
-        if not self._may_begin(procedure):
-            raise HostError("the command was not started, because the cluster has changed")
-        # A permit that ended right after the start would have the command killed.
-        permit = Permit(procedure.attempt, lambda: True)
+        # A package manager that has begun must not be killed.
+        permit = Permit(procedure.attempt, lambda: self._may_begin(procedure), for_start_only=True)
         await self._runners.start(_name(procedure), Workload(order.command, environment), permit)
 
     async def _require_idle(self) -> None:

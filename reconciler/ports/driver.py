@@ -17,11 +17,13 @@ class Permit:
     """The right to activate at `epoch`.
 
     `is_valid` is checked again right before each irreversible step, with no `await` between the
-    check and the step.
+    check and the step. A program whose permit ends while it starts is killed, unless the permit is
+    `for_start_only`.
     """
 
     epoch: int
     is_valid: Callable[[], bool]
+    for_start_only: bool = False
 
     def check(self) -> None:
         """Raise `PermitExpired` unless the permit is valid now."""

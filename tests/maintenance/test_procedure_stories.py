@@ -41,6 +41,7 @@ class Site:
         self.ran: list[str] = []
         self.failing: set[str] = set()
         self.broken: set[str] = set()
+        self.launch_s = 0.0
 
     def loop_of(self, loops: AgentLoops) -> ProcedureLoop:
         server = loops.state.me
@@ -96,6 +97,7 @@ class Commands(MemoryRunners):
     async def start(self, name: str, workload: Workload, permit: Permit) -> None:
         assert not self._site.cluster.world.hosts[self._server].active
         self.exit_codes[name] = int(self._server in self._site.failing)
+        await asyncio.sleep(self._site.launch_s)
         await super().start(name, workload, permit)
         self._site.ran.append(self._server)
 
@@ -109,6 +111,17 @@ async def update_moves_each_group_once(site: Site) -> None:
     await site.reaches(ProcedureState.DONE)
     assert site.ran == ["n3", "n1", "n2"]
     assert [ownership(site.cluster, group).epoch for group in "ab"] == [2, 2]
+
+
+async def update_is_cancelled_during_a_slow_launch(site: Site) -> None:
+    site.launch_s = 3.0
+    site.begin(ProcedureKind.UPDATE)
+    await until(site.cluster, lambda: bool(site.procedure.begun), "a server has begun")
+    await asyncio.sleep(1.0)
+    site.store(site.procedure.model_copy(update={"state": ProcedureState.CANCELLING}))
+    await site.reaches(ProcedureState.CANCELLED)
+    await asyncio.sleep(site.launch_s)
+    assert site.ran == []
 
 
 async def server_does_not_come_back(site: Site) -> None:
@@ -224,6 +237,7 @@ LONG = (
     "story",
     [
         update_moves_each_group_once,
+        update_is_cancelled_during_a_slow_launch,
         cold_start,
         *(pytest.param(s, marks=pytest.mark.long) for s in LONG),
     ],

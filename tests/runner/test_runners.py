@@ -7,6 +7,7 @@ import resource
 import signal
 import stat
 import sys
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -54,6 +55,15 @@ async def test_a_permit_that_ends_during_the_fork_leaves_nothing(
         await runners.start("web", workload(mark, "sleep", "1000"), permit_for(2))
     assert not marked(mark)
     assert (await runners.observe("web")).state is RunnerState.ABSENT
+
+
+async def test_a_permit_for_the_start_only_kills_nothing_when_it_ends(
+    runners: LinuxRunners, mark: str
+) -> None:
+    ending = replace(permit_for(2), for_start_only=True)
+    await runners.start("web", workload(mark, "sleep", "1000"), ending)
+    assert not ending.is_valid()
+    assert (await runners.observe("web")).state is RunnerState.RUNNING
 
 
 async def test_an_old_word_to_go_is_not_obeyed(

@@ -137,7 +137,7 @@ class LinuxRunners:
             raise HostError("the runner did not answer in time") from None
         finally:
             self._tell(name)
-        if not permit.is_valid():
+        if not permit.for_start_only and not permit.is_valid():
             record = self._read(name)
             if workload.end and record is not None:
                 # It may have done something already. Whoever stops the group undoes that in order.
