@@ -24,7 +24,7 @@ demo-data: setup ## PostgreSQL on a mirrored disk: a power loss, no acknowledged
 
 test: setup ## all tests but the long ones
 	@sh packaging/tools/setup.sh test
-	@$(PYTHON) -m pytest -m "not long" -n 2 --dist loadgroup $(ARGS)
+	@$(PYTHON) -m pytest -m "not long" -n 3 --dist loadgroup --hypothesis-profile quick $(ARGS)
 
 test-long: setup ## all tests
 	@sh packaging/tools/setup.sh long

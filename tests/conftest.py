@@ -1,18 +1,25 @@
-"""How `make test` divides the tests between its two workers."""
+"""How `make test` divides the tests between its workers."""
 
 import gc
 import signal
 
 import pytest
+from hypothesis import settings
 
 MACHINE = "machine"
 """Labs, namespaces and real services: one after the other, for some look at all that is there."""
+
+# Properties are seeded. `make test` takes the profile with fewer cases.
+settings.register_profile("full", max_examples=200, deadline=None, derandomize=True)
+settings.register_profile("quick", settings.get_profile("full"), max_examples=40)
+settings.load_profile("full")
 
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     # `make test &` in a script begins so, and every command that a test interrupts would go on.
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
+@pytest.hookimpl(tryfirst=True)  # xdist reads the groups in its own hook of this name
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Keep those of a module together, for its fixtures; stories of the simulator have none."""
     for item in items:

@@ -25,7 +25,7 @@ from tests.decide.build import KEYS, Scene, boot
 
 SERVERS = ("n1", "n2", "n3", "n4")
 GROUPS = ("web", "db", "app")
-CASES = settings(max_examples=100, deadline=None, derandomize=True, print_blob=True)
+CASES = settings(deadline=None, derandomize=True, print_blob=True)
 
 
 @st.composite

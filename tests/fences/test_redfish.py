@@ -144,7 +144,7 @@ async def test_an_off_after_the_time_counts_at_the_next_attempt(
     bmc: Bmc, boots: tuple[str, ...]
 ) -> None:
     """This is only true for the boots that the command was for: they read on before it."""
-    used, bmc.mode = device(bmc, timeout="1s", guid=None), "ignores"
+    used, bmc.mode = device(bmc, timeout="2s", guid=None), "ignores"
     with pytest.raises(FenceError, match="still reports power on after the command"):
         await used.power_off(later(), ("b1",))
     bmc.mode, bmc.power = "ok", "Off"

@@ -75,16 +75,8 @@ async def test_everything_that_a_hanging_command_forked_dies_with_its_time(
     probes: LinuxProbes, tmp_path: Path
 ) -> None:
     pids = tmp_path / "pids"
-    orphan = (
-        f"import os,time; open({str(pids)!r},'a').write(f'{{os.getpid()}}\\n'); time.sleep(600)"
-    )
-    script = (
-        "import subprocess, sys, time\n"
-        "for own in (True, False, True):\n"
-        f"    subprocess.Popen([sys.executable, '-S', '-c', {orphan!r}], start_new_session=own)\n"
-        "time.sleep(600)\n"
-    )
-    sample = await run(probes, PYTHON, "-S", "-c", script, timeout_s=3.0)
+    script = f"for own in setsid env setsid; do $own sleep 600 & echo $! >> {pids}; done; wait"
+    sample = await run(probes, "sh", "-c", script, timeout_s=3.0)
     assert sample.healthy is False
     assert "no end within 3 s" in sample.reason
     found = numbers(pids)

@@ -24,8 +24,9 @@ def test_each_type_has_a_page_with_its_example_and_all_its_fields() -> None:
 
 
 def test_a_stale_page_is_named_and_written_again(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr("reconciler.reference.pages", lambda _: {"group.md": "new"})
     place = ["--directory", str(tmp_path)]
     assert main(place) == 0
     assert main([*place, "--check"]) == 0

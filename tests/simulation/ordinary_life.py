@@ -176,7 +176,5 @@ STORIES = (
     two_typos,
     program_that_nobody_installed,
     new_script_that_cannot_be_stopped,
-    hangs_wherever_it_runs,
-    outage_that_passes,
-    takes_its_server_with_it,
 )
+LONG_STORIES = (hangs_wherever_it_runs, outage_that_passes, takes_its_server_with_it)

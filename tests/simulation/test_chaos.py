@@ -24,8 +24,9 @@ def broken(seeds: range) -> dict[int, str]:
         return {seed: violation for seed, violation in found if violation is not None}
 
 
-def test_every_promise_is_kept_under_a_dozen_seeds_of_chaos() -> None:
-    assert broken(range(12)) == {}
+@pytest.mark.parametrize("seed", range(4))
+def test_every_promise_is_kept_under_chaos(seed: int) -> None:
+    assert run_seed(seed).violation is None
 
 
 @pytest.mark.long

@@ -4,9 +4,10 @@ import pytest
 
 from tests.simulation.drills import STORIES
 from tests.simulation.play import Story, play
+from tests.simulation.seeds import with_seeds
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@with_seeds([1, 2])
 @pytest.mark.parametrize("story", STORIES, ids=lambda story: story.__name__)
 def test_story(story: Story, seed: int) -> None:
     outcome = play(seed, story, size=5 if seed == 2 else 3)

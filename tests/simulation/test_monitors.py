@@ -4,6 +4,7 @@ import pytest
 
 from tests.simulation import monitors
 from tests.simulation.play import Story, play
+from tests.simulation.seeds import with_seeds
 
 STORIES: tuple[Story, ...] = (
     monitors.sick_on_one_server,
@@ -16,14 +17,14 @@ STORIES: tuple[Story, ...] = (
 )
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@with_seeds([1, 2])
 @pytest.mark.parametrize("story", STORIES, ids=lambda story: getattr(story, "__name__", "story"))
 def test_story(story: Story, seed: int) -> None:
     outcome = play(seed, story)
     assert outcome.violation is None, "\n".join(outcome.trace[-60:])
 
 
-@pytest.mark.parametrize("seed", range(6))
+@with_seeds(range(6), quick=2)
 def test_chaos_around_a_monitor(seed: int) -> None:
     outcome = play(seed, monitors.chaos_around)
     assert outcome.violation is None, "\n".join(outcome.trace[-60:])

@@ -51,6 +51,7 @@ def _simulation(*arguments: str) -> "subprocess.CompletedProcess[str]":
     )
 
 
+@pytest.mark.long
 def test_a_missing_guard_is_found_told_resumed_and_made_small(tmp_path: Path) -> None:
     """A server that only stands still is taken for proven stopped."""
     file = str(tmp_path / "finished")
@@ -71,6 +72,7 @@ def test_a_missing_guard_is_found_told_resumed_and_made_small(tmp_path: Path) ->
     assert 1 <= len(faults) <= 4, small.stdout
 
 
+@pytest.mark.long
 def test_bad_arguments_are_one_line(tmp_path: Path) -> None:
     for arguments in (("--seeds", "8"), ("--seeds", "9:9"), ("--jobs", "0"), ("--shrink",)):
         said = _simulation(*arguments)

@@ -5,6 +5,7 @@ import pytest
 from tests.simulation import scenarios
 from tests.simulation.cluster import SimCluster
 from tests.simulation.play import Story, play, until
+from tests.simulation.seeds import with_seeds
 
 STORIES: tuple[Story, ...] = (
     scenarios.crash_of_the_owner,
@@ -28,7 +29,7 @@ def _name(story: Story) -> str:
     return getattr(story, "__name__", "story")
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@with_seeds([1, 2])
 @pytest.mark.parametrize("story", STORIES, ids=_name)
 def test_story(story: Story, seed: int) -> None:
     outcome = play(seed, story)
@@ -54,7 +55,7 @@ def test_a_bmc_that_lies_just_before_the_next_heartbeat(seed: int) -> None:
     assert outcome.violation is None, "\n".join(outcome.trace[-60:])
 
 
-@pytest.mark.parametrize("seed", range(1, 7))
+@with_seeds(range(1, 7), quick=2)
 def test_an_ordinary_failover_reads_no_records_again(seed: int) -> None:
     """That is for after a store out of reach; who takes over starts at once, also when the crash
     costs the store its leader."""

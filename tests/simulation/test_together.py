@@ -3,11 +3,12 @@
 import pytest
 
 from tests.simulation.play import Story, play
+from tests.simulation.seeds import with_seeds
 from tests.simulation.together import STORIES
 from tests.simulation.variants import Variant
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@with_seeds([1, 2])
 @pytest.mark.parametrize(
     ("story", "variant"), STORIES, ids=lambda value: getattr(value, "__name__", "")
 )

@@ -210,13 +210,11 @@ def test_any_punctuation_is_refused_in_words(text: str) -> None:
     refused_or_loaded(text.encode())
 
 
-@settings(max_examples=100, deadline=None)
 @given(st.binary(max_size=80))
 def test_any_bytes_are_refused_in_words(data: bytes) -> None:
     refused_or_loaded(data)
 
 
-@settings(max_examples=150, deadline=None)
 @given(
     st.integers(min_value=0, max_value=len(joined(*SOUND)) - 1),
     st.integers(min_value=0, max_value=12),
@@ -236,7 +234,6 @@ json_values = st.recursive(
 )
 
 
-@settings(max_examples=150, deadline=None)
 @given(
     st.sampled_from(["Cluster", "Server", "ServerGroup", "Group", "Resource", "Monitor"]),
     st.sampled_from(
