@@ -1,0 +1,33 @@
+"""Reads the PO file of a language when its first text is needed.
+
+The files are read as they are, so there is no compiled copy that could be out of date.
+"""
+
+import functools
+import json
+import re
+from collections.abc import Mapping
+from pathlib import Path
+
+from clusterctl.language.sentences import Translator
+
+FOLDER = Path(__file__).with_name("catalogues")
+_ENTRY = re.compile(r'^msgid (".+")\nmsgstr (".+")$', re.MULTILINE)
+
+
+def path_of(tag: str) -> Path:
+    return FOLDER / f"{tag.replace('-', '_')}.po"
+
+
+@functools.cache
+def translations(tag: str) -> Mapping[str, str]:
+    """Return the translation of each English text that has one."""
+    unwrapped = path_of(tag).read_text(encoding="utf-8").replace('"\n"', "")
+    # PO quotes a string as JSON does.
+    pairs = ",".join(f"{english}:{other}" for english, other in _ENTRY.findall(unwrapped))
+    return dict(json.loads(f"{{{pairs}}}"))
+
+
+@functools.cache
+def translator(tag: str) -> Translator:
+    return Translator(translations(tag))
