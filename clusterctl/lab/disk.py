@@ -60,7 +60,7 @@ def forget_machine(root: Path) -> None:
             if wanted.parent.suffix in (".wants", ".requires") and wanted.name not in STARTED:
                 wanted.unlink()
     for script in (root / "etc").glob("rc?.d/S*"):
-        script.unlink()
+        script.rename(script.with_name(f"K{script.name[1:]}"))  # update-rc.d fails without a link
     for name in ("etc/fstab", "etc/crypttab", "usr/sbin/policy-rc.d"):
         (root / name).unlink(missing_ok=True)
     for name in ("etc/clusterctl", "var/lib/clusterctl", "var/log/clusterctl", "var/log/journal"):
