@@ -48,6 +48,7 @@ class Answers:
         self._held: list[tuple[float, LogLine]] = []
         self._notes: dict[str, str] = {}
         self._newest: dict[str, float] = {}
+        self._there: set[str] = set()
 
     def add(self, server: str, batch: LogBatch) -> None:
         last, self.latest[server] = self.latest.get(server), batch
@@ -75,11 +76,19 @@ class Answers:
         silent = frozenset(self._query.servers).difference(self.latest)
         return Logs(sorted(lines, key=lambda line: line.at_wall), notes, silent)
 
-    async def first(self) -> Logs:
-        """Wait for an answer of each server whose agent is there."""
+    async def look_for_agents(self) -> set[str]:
+        """Return the asked servers whose agent is there, and note those that have gone."""
         keys = self._connection.keys
         sessions = await self._connection.store.list(keys.session(""))
         there = {keys.parse(item.key)[-1] for item in sessions.items} & set(self._query.servers)
+        for server in self._there - there:
+            self._notes[server] = "its agent is away"
+        self._there = there
+        return there
+
+    async def first(self) -> Logs:
+        """Wait for an answer of each server whose agent is there."""
+        there = await self.look_for_agents()
         with suppress(TimeoutError):
             async with asyncio.timeout(PATIENCE_S):
                 while there.difference(self.latest):
@@ -108,7 +117,7 @@ class _Request:
         await store.commit(Transaction((), (Put(key, inquiry.to_bytes(), lease),)))
         self.lease = lease
 
-    async def renew(self) -> None:
+    async def renew(self, answers: Answers) -> None:
         while True:
             await self._connection.clock.sleep(LEASE_S / 6)
             with suppress(StoreError):
@@ -116,6 +125,7 @@ class _Request:
                     await self._connection.store.keep_alive(self.lease)
                 except LeaseLost:
                     await self.post()
+                await answers.look_for_agents()
 
     async def receive(
         self, watch: AsyncIterator[WatchBatch], answers: Answers, on_silence: Callable[[str], None]
@@ -146,7 +156,7 @@ async def asking(
     try:
         await anext(watch)  # each batch replaces the one before, so listen before asking
         await request.post()
-        tasks.append(asyncio.create_task(request.renew()))
+        tasks.append(asyncio.create_task(request.renew(answers)))
         tasks.append(asyncio.create_task(request.receive(watch, answers, on_silence)))
         yield answers
     finally:
