@@ -18,7 +18,7 @@ NAMES = {
     "pymysql": "PyMySQL",
     "ruamel": "ruamel.yaml",
 }
-PARTS = {"pydantic_core": "pydantic"}
+PARTS = {"markupsafe": "jinja2", "pydantic_core": "pydantic"}
 
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
 EXTRAS = {name: found for name, found in PROJECT["optional-dependencies"].items() if name != "dev"}

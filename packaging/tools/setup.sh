@@ -73,6 +73,8 @@ missing_packages() {
     have keepalived || printf 'keepalived '
   fi
   case $wish in long | data | bench) have mkfs.ext4 || printf 'e2fsprogs ' ;; esac
+  case $wish in long | bench) have chromium || printf 'chromium ' ;; esac
+  [ "$wish" != long ] || [ -e /usr/share/doc/fonts-noto-cjk ] || printf 'fonts-noto-cjk '
   case $wish in test | long) ;; *) return 0 ;; esac
   for pair in systemd-nspawn:systemd-container dbus-daemon:dbus git:git; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
@@ -197,6 +199,12 @@ if [ "$wish" = bench ] && ! "$venv/bin/python" -c 'import pg8000' 2>/dev/null; t
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
     -e "$root[postgresql]" || die "pip could not install the driver of PostgreSQL"
 fi
+case $wish in long | bench)
+  "$venv/bin/python" -c 'import axe_playwright_python' 2>/dev/null ||
+    "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
+      'playwright>=1.50,<2' 'axe-playwright-python>=0.1.8,<0.2' || die "pip could not install Playwright"
+  ;;
+esac
 # Servers of a lab cannot write bytecode: each of their processes would compile what has changed.
 "$venv/bin/python" -m compileall -q "$root/specs" "$root/reconciler" "$root/clusterctl" || true
 [ "$wish" != guest ] || sh "$root/packaging/tools/guest.sh"
