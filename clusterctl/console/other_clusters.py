@@ -5,7 +5,7 @@ import ssl
 from dataclasses import dataclass
 from typing import Literal
 
-from pydantic import BaseModel, Field, ValidationError
+from pydantic import AwareDatetime, BaseModel, ValidationError
 
 from reconciler.ports.clock import Clock
 from reconciler.secret_source import SecretUnavailable, read_secret
@@ -30,16 +30,20 @@ class _Problem(BaseModel):
     next: str = ""
 
 
+class _Stale(BaseModel):
+    since: AwareDatetime
+
+
 class Status(BaseModel):
     """What is used of `status -o json`, which may come from another version."""
 
     cluster: str
-    state: Literal["ok", "degraded", "critical", "unknown"]
+    state: Literal["ok", "degraded", "critical"]
     revision: int
     servers: list[_Object]
     groups: list[_Object]
     attention: list[_Problem]
-    stale_since: str | None = Field(default=None, alias="staleSince")
+    stale: _Stale | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +60,7 @@ class Report:
     def state(self) -> str:
         if self.status is None:
             return "lost" if self.errors else "unknown"
-        return "blocked" if self.status.stale_since else self.status.state
+        return "blocked" if self.status.stale else self.status.state
 
 
 class _NoStatus(Exception):
@@ -90,7 +94,7 @@ class OtherCluster:
                 errors.add(str(error))
                 continue
             found = Report(name, url, status, (), self._clock.wall())
-            if not status.stale_since:
+            if not status.stale:
                 break
         for task in tries:
             task.cancel()

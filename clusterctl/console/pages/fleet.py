@@ -34,7 +34,8 @@ def _clusters(fleet: tuple[FleetCluster, ...], clock: Clock) -> list[OtherCluste
 
 def _values(name: str, view: View, others: list[OtherCluster], query: Query) -> Values:
     def own() -> Report:
-        status = {**view.health.to_json(name), "staleSince": iso(view.stale_since)}
+        stale = view.stale_since and {"since": iso(view.stale_since)}
+        status = {**view.health.to_json(name), "stale": stale}
         return Report(name, "", Status.model_validate(status))
 
     reports = [view.memo(Report, own), *(other.report() for other in others)]
