@@ -187,6 +187,10 @@ class Keys:
     def config_blob(self, resource: str, digest: str) -> str:
         return f"{self.root}config/{resource}/blobs/{digest}"
 
+    # access/: accounts, sessions and the audit; it sorts before all that is watched
+    def access(self, area: str, name: str) -> str:
+        return f"{self.root}access/{area}/{name}"
+
     # events/ and tokens/
     @property
     def events(self) -> str:

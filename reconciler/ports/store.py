@@ -189,6 +189,15 @@ class Store(Protocol):
         """
         ...
 
+    async def list_unconfirmed(
+        self, prefix: str, *, start: str = "", timeout_s: float = 5.0
+    ) -> Listing:
+        """Read what one member has under a prefix, from `start` on, even without a quorum.
+
+        It may be old: this is for showing, never for deciding.
+        """
+        ...
+
     async def commit(self, transaction: Transaction, *, timeout_s: float = 2.0) -> CommitResult:
         """Commit. Raises `Indeterminate` if the outcome is unknown and could not be read back."""
         ...

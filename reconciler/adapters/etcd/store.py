@@ -118,6 +118,15 @@ class EtcdStore:
         self._endpoints.known_key = start
         return page
 
+    async def list_unconfirmed(
+        self, prefix: str, *, start: str = "", timeout_s: float = 5.0
+    ) -> Listing:
+        async def send(wire: Wire, budget_s: float) -> Page:
+            return await wire.own_copy((start or prefix).encode(), prefix_end(prefix), budget_s)
+
+        page = await self._calls.in_turn(f"list {prefix}", send, timeout_s)
+        return Listing(page.header.revision, page.items)
+
     async def commit(self, transaction: Transaction, *, timeout_s: float = 2.0) -> CommitResult:
         check_transaction(transaction)
         own_value = guard_value(transaction)

@@ -144,6 +144,12 @@ class Wire:
         answer = await _unary(self._kv.Range, request, timeout_s)
         return Page(_header(answer), tuple(_key_value(kv) for kv in answer.kvs), answer.more)
 
+    async def own_copy(self, start: bytes, end: bytes, timeout_s: float) -> Page:
+        """Read the range as this member has it, with or without a leader."""
+        request = rpc.RangeRequest(key=start, range_end=end, serializable=True)
+        answer = await _unary(self._kv.Range, request, timeout_s, metadata=())
+        return Page(_header(answer), tuple(_key_value(kv) for kv in answer.kvs), answer.more)
+
     async def answers(self, key: bytes, timeout_s: float) -> Header | None:
         """Raise unless this member answers, with or without a leader. None: it refused the key.
 

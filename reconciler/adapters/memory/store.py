@@ -66,6 +66,12 @@ class MemoryStore:
     ) -> Listing:
         return await self._read("list", prefix, lambda: self._state.list(prefix), timeout_s)
 
+    async def list_unconfirmed(
+        self, prefix: str, *, start: str = "", timeout_s: float = 5.0
+    ) -> Listing:
+        found = await self._read("unconfirmed", prefix, lambda: self._state.list(prefix), timeout_s)
+        return Listing(found.revision, tuple(item for item in found.items if item.key >= start))
+
     async def commit(self, transaction: Transaction, *, timeout_s: float = 2.0) -> CommitResult:
         check_transaction(transaction)
         key = transaction.guard or next((op.key for op in transaction.operations), "")
