@@ -7,6 +7,7 @@ import os
 import secrets
 import socket
 from collections.abc import AsyncIterator
+from contextvars import ContextVar
 from dataclasses import dataclass
 from typing import Any
 
@@ -35,6 +36,9 @@ DEFAULT_WAIT_S = 120.0
 TELL_AFTER_S = 5.0
 """After this time a command says that it is waiting. A silent one looks as if it hangs."""
 
+ACTING_FOR = ContextVar("ACTING_FOR", default="")
+"""The caller of the API or the console whose request is being served."""
+
 
 @dataclass(frozen=True)
 class OperationOptions:
@@ -49,6 +53,8 @@ class OperationOptions:
 
 def who() -> str:
     """Return who runs this command, as `alice@host`. This is the person, even behind sudo."""
+    if caller := ACTING_FOR.get():
+        return caller
     try:
         user = os.environ.get("SUDO_USER") or getpass.getuser()
     except (KeyError, OSError):
@@ -143,14 +149,14 @@ async def carry_out(
         if output != "json":
             _print(operation, output, cli, False)
         return ExitCode.DONE
-    text, following = _reason(operation)
+    text, following = reason_of(operation)
     if not operation.begun:  # ended before it began: a guard of the coordinator said no
         raise Failure(f"refused: {text}", ExitCode.REFUSED, following)
     # Why a group left a server often begins with that word, too.
     raise Failure(f"failed: {text.removeprefix('failed: ')}", ExitCode.FAILED, following)
 
 
-def _reason(operation: Operation) -> tuple[str, str]:
+def reason_of(operation: Operation) -> tuple[str, str]:
     """Return why an operation failed, and the next command."""
     text, command = operation.result or "no reason given", operation.next_command
     if command is None:  # agents of the first release only wrote the command into the sentence

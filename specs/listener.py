@@ -1,14 +1,17 @@
-"""Kind Listener: a port on which every server answers machines over HTTP."""
+"""Kind Listener: a port on which every server answers over HTTP."""
 
-from typing import ClassVar, Literal, Self
+from typing import Annotated, ClassVar, Literal, Self
 
-from pydantic import model_validator
+from pydantic import Field, model_validator
 
 from specs.declaration import live_field
 from specs.document import Document, Model
+from specs.login import LoginSpec
 from specs.program import Directory
 from specs.scalars import Name, Port
 from specs.secret_reference import SecretReference
+
+Origin = Annotated[str, Field(pattern=r"^https://[a-z0-9.-]+(:[0-9]{1,5})?$")]
 
 
 class CertificateSpec(Model):
@@ -30,9 +33,10 @@ class ListenerSpec(Model):
         default_text="127.0.0.1, without TLS",
     )
     port: Port = live_field("TCP port.", default=7480)
-    serve: tuple[Literal["metrics", "groups", "events"], ...] = live_field(
+    serve: tuple[Literal["metrics", "groups", "events", "api", "console"], ...] = live_field(
         "What is served. metrics: GET /metrics for Prometheus; groups: GET /groups/NAME for load "
-        "balancers; events: POST /events for outside monitors, which needs `tokenFrom`.",
+        "balancers; events: POST /events for outside monitors, which needs `tokenFrom`; api: "
+        "/api/v1 for programs; console: the pages for browsers, and the API.",
         default=("metrics", "groups"),
         min_length=1,
     )
@@ -46,6 +50,23 @@ class ListenerSpec(Model):
         default=None,
         default_text="each server's own, signed by the cluster's CA",
     )
+    urls: dict[Name, Origin] = live_field(
+        "URL under which browsers reach each server, if its certificate is for a name.",
+        default_factory=dict,
+        example={"n1": "https://n1.example.com:7480"},
+        default_text="by its address",
+    )
+    login: LoginSpec = live_field(
+        "How people log in to the API and the console.", default_factory=LoginSpec
+    )
+
+    @model_validator(mode="after")
+    def _login_has_a_use(self) -> Self:
+        if self.login != LoginSpec() and not {"api", "console"} & set(self.serve):
+            raise ValueError("login protects api and console only: add one of them to serve")
+        if self.login.client_ca_file and not (self.network or self.certificate):
+            raise ValueError("client certificates need TLS: name a network or a certificate")
+        return self
 
     @model_validator(mode="after")
     def _token_with_events(self) -> Self:
@@ -57,7 +78,7 @@ class ListenerSpec(Model):
 
 
 class Listener(Document):
-    """A port on which every server answers Prometheus, load balancers and outside monitors."""
+    """A port on which every server answers browsers, programs, Prometheus and load balancers."""
 
     KIND: ClassVar[str] = "Listener"
 

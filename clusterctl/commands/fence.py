@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from clusterctl.cluster_state import read_cluster_state, read_run
+from clusterctl.cluster_state import ClusterState, read_cluster_state, read_run
 from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
@@ -94,22 +94,22 @@ def on(cli: CliContext, server: str) -> ExitCode:
         async with connected(cli) as connection:
             await require(connection, Ref("Server", name))
             cluster = await read_cluster_state(connection, ("Server",), cli.types())
-        if running := cluster.server(name).fence_in_progress:
-            text = f"refused: {name} is being fenced right now ({running})"
-            raise Failure(text, ExitCode.REFUSED, "clusterctl fence status")
-        fencing = cluster.specs.servers[name].spec.fencing if cluster.specs else None
-        return await _switch_on(cli, name, fencing.levels if fencing else ())
+        return await switch_on(cli, cluster, name)
 
     click.echo(cli.style.plain(cli.style.mark("ok", asyncio.run(work()))))
     return ExitCode.DONE
 
 
-async def _switch_on(cli: CliContext, server: str, levels: tuple[dict[str, Any], ...]) -> str:
+async def switch_on(cli: CliContext, cluster: ClusterState, server: str) -> str:
     """Use the first fence level that works. Raises `Failure` with the error of each level."""
     from reconciler.ports.power import FenceError
 
+    if running := cluster.server(server).fence_in_progress:
+        text = f"refused: {server} is being fenced right now ({running})"
+        raise Failure(text, ExitCode.REFUSED, "clusterctl fence status")
+    fencing = cluster.specs.servers[server].spec.fencing if cluster.specs else None
     said = []
-    for level in levels:
+    for level in fencing.levels if fencing else ():
         try:
             await _device(cli, level).power_on()
         except (FenceError, OSError) as error:
@@ -139,7 +139,7 @@ def confirm(cli: CliContext, server: str, said: str | None, options: OperationOp
         async with connected(cli) as connection:
             await require(connection, ref)
             records = await read_run(connection)
-            boot_id = _boot_to_confirm(name, records)
+            boot_id = boot_to_confirm(name, records)
             operation_id = await request(
                 connection, OperationKind.CONFIRM_FENCE, ref.short, boot_id=boot_id, why=options.why
             )
@@ -148,7 +148,7 @@ def confirm(cli: CliContext, server: str, said: str | None, options: OperationOp
     return asyncio.run(work())
 
 
-def _boot_to_confirm(server: str, records: StoredRecords) -> str:
+def boot_to_confirm(server: str, records: StoredRecords) -> str:
     """Return the boot that the proof is for. Raises `Failure` (5) while the server is heard."""
     view = server_view(server, records)
     look = f"clusterctl describe server/{server}"

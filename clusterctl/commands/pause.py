@@ -45,7 +45,7 @@ def command(
         async with connected(cli) as connection:
             if ref is not None:
                 await require(connection, ref)
-            await _store(connection, asked, 0.0 if now else timeout_s)
+            await store_pause(connection, asked, 0.0 if now else timeout_s)
             return await _confirmed(connection, asked.target, timeout_s)
 
     cluster = asyncio.run(work())
@@ -59,7 +59,7 @@ def command(
     return ExitCode.DONE
 
 
-async def _store(connection: Connection, asked: Pause, patience_s: float) -> None:
+async def store_pause(connection: Connection, asked: Pause, patience_s: float) -> None:
     """Store the pause, but not in the middle of a move: the group would stay down."""
     cluster, target = await read_cluster_state(connection), asked.target
     require_new_agents(cluster.records, "a pause")
@@ -67,10 +67,10 @@ async def _store(connection: Connection, asked: Pause, patience_s: float) -> Non
     if owned is not None and owned.follows:
         text = f"{target} is paused together with the group that it follows"
         raise Failure(text, ExitCode.USAGE, f"clusterctl pause group/{owned.follows}")
-    if patience_s and (busy := _under_way(cluster, target)):
+    if patience_s and (busy := under_way(cluster, target)):
         click.echo(f"waiting: {busy}", err=True)
-        cluster = await until(connection, lambda now: not _under_way(now, target), patience_s)
-        if busy := _under_way(cluster, target):
+        cluster = await until(connection, lambda now: not under_way(now, target), patience_s)
+        if busy := under_way(cluster, target):
             text = f"nothing was paused: {busy}"
             raise Failure(text, ExitCode.TIMEOUT, f"clusterctl pause {target} --now")
     revision = min([cluster.revision, *(p.revision for p in _overlapping(cluster, target))])
@@ -96,7 +96,7 @@ def _groups(cluster: ClusterState, target: str) -> list[Ref]:
     return [ref for ref in cluster.refs("Group") if target in (CLUSTER, ref.short)]
 
 
-def _under_way(cluster: ClusterState, target: str) -> str:
+def under_way(cluster: ClusterState, target: str) -> str:
     for ref in _groups(cluster, target):
         phase = cluster.group(ref.name).phase
         is_changing = phase in (Phase.STARTING, Phase.STOPPING, Phase.RECOVERING)
@@ -125,7 +125,11 @@ def _warnings(cluster: ClusterState, pause: Pause) -> Iterator[str]:
     for ref in cluster.refs("Server"):
         if ref.name not in pause.confirmed:
             yield f"the agent of {ref.name} is away, and learns of the pause when it is back"
-    for ref in _groups(cluster, pause.target):
+    yield from store_loss_warnings(cluster, pause.target)
+
+
+def store_loss_warnings(cluster: ClusterState, target: str) -> Iterator[str]:
+    for ref in _groups(cluster, target):
         owned = cluster.records.groups.get(ref.name)
         if owned is not None and owned.owner and owned.on_store_loss == STOP:
             text = "it still stops when its agent or the store is away for seconds"

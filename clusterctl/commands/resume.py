@@ -3,7 +3,9 @@
 import asyncio
 import json
 import sys
+from collections.abc import Awaitable, Callable
 from dataclasses import replace
+from typing import TypeVar
 
 import click
 
@@ -29,6 +31,7 @@ from reconciler.ports.store import Delete, Transaction, Unchanged
 from reconciler.spec_revisions import UnknownRevision
 
 ENDS_WITHIN_S = 5.0
+_T = TypeVar("_T")
 
 
 @click.command(cls=ClusterCommand)
@@ -45,7 +48,7 @@ def command(cli: CliContext, target: str, yes: bool, dry_run: bool, output: str)
     """
     ref = paused_ref(target)
     target = ref.short if ref else CLUSTER
-    pause, actions, others = asyncio.run(_look(cli, target))
+    pause, actions, others = _run(cli, lambda connection: look(cli, connection, target))
 
     def say(text: str) -> None:
         click.echo(cli.style.plain(text), err=output == "json")
@@ -60,7 +63,7 @@ def command(cli: CliContext, target: str, yes: bool, dry_run: bool, output: str)
         if actions and not yes and not (sys.stdin.isatty() and click.confirm("Resume?", err=True)):
             text = "refused: the cluster would act, so the pause goes on"
             raise Failure(text, ExitCode.REFUSED, f"{resume_command(pause)} --yes")
-        asyncio.run(_end(cli, pause))
+        _run(cli, lambda connection: end_pause(connection, pause))
         say(cli.style.mark("done", f"{target} is resumed"))
     for other in others:
         say(clean(f"{pause_words(other)}; next: {resume_command(other)}"))
@@ -70,31 +73,38 @@ def command(cli: CliContext, target: str, yes: bool, dry_run: bool, output: str)
     return ExitCode.DIFFERENT if dry_run and actions else ExitCode.DONE
 
 
-async def _look(cli: CliContext, target: str) -> tuple[Pause | None, list[str], list[Pause]]:
+def _run(cli: CliContext, work: Callable[[Connection], Awaitable[_T]]) -> _T:
+    async def connect_and_work() -> _T:
+        async with connected(cli) as connection:
+            return await work(connection)
+
+    return asyncio.run(connect_and_work())
+
+
+async def look(
+    cli: CliContext, connection: Connection, target: str
+) -> tuple[Pause | None, list[str], list[Pause]]:
     """Return the target's pause, what its end would do, and the other pauses."""
-    async with connected(cli) as connection:
-        cluster, name = await read_cluster_state(connection), pause_name(target)
-        records = cluster.records
-        others = [pause for key, pause in sorted(records.pauses.items()) if key != name]
-        if connection.keys.pause(name) in records.unreadable:
-            return Pause(target=target), ["unknown: the pause cannot be read"], others
-        if (pause := records.pauses.get(name)) is None:
-            if (ref := paused_ref(target)) is not None:
-                await require(connection, ref)
-            return None, [], others
-        cluster = await _confirmed_anew(connection, target)
-        records = cluster.records
-        specs = earlier = effective(cli, cluster.stored)
-        late = unconfirmed(records, target)
-        unknown = [
-            f"server/{server}: unknown, because its agent does not answer" for server in late
-        ]
-        try:
-            if pause.revision != cluster.revision:
-                earlier = effective(cli, await connection.repository.read(pause.revision))
-        except UnknownRevision:
-            unknown += [f"resources that have changed since revision {pause.revision} restart"]
-        paused = await snapshot_of(connection, specs, records)
+    cluster, name = await read_cluster_state(connection), pause_name(target)
+    records = cluster.records
+    others = [pause for key, pause in sorted(records.pauses.items()) if key != name]
+    if connection.keys.pause(name) in records.unreadable:
+        return Pause(target=target), ["unknown: the pause cannot be read"], others
+    if (pause := records.pauses.get(name)) is None:
+        if (ref := paused_ref(target)) is not None:
+            await require(connection, ref)
+        return None, [], others
+    cluster = await _confirmed_anew(connection, target)
+    records = cluster.records
+    specs = earlier = effective(cli, cluster.stored)
+    late = unconfirmed(records, target)
+    unknown = [f"server/{server}: unknown, because its agent does not answer" for server in late]
+    try:
+        if pause.revision != cluster.revision:
+            earlier = effective(cli, await connection.repository.read(pause.revision))
+    except UnknownRevision:
+        unknown += [f"resources that have changed since revision {pause.revision} restart"]
+    paused = await snapshot_of(connection, specs, records)
     resumed = replace(paused, pauses={k: one for k, one in paused.pauses.items() if k != name})
     return pause, [*after_pause(records, paused, resumed, earlier), *unknown], others
 
@@ -115,7 +125,7 @@ async def _confirmed_anew(connection: Connection, target: str) -> ClusterState:
     return await until(connection, lambda now: not unconfirmed(now.records, target), timeout_s)
 
 
-async def _end(cli: CliContext, seen: Pause) -> None:
+async def end_pause(connection: Connection, seen: Pause) -> None:
     name = pause_name(seen.target)
 
     def ended(old: Pause | None) -> Pause:
@@ -124,13 +134,12 @@ async def _end(cli: CliContext, seen: Pause) -> None:
             raise Failure(text, ExitCode.CONFLICT, "clusterctl status")
         return (old or seen).model_copy(update={"resumed_by": who()})
 
-    async with connected(cli) as connection:
-        key = connection.keys.pause(name)
-        asked = await change(connection, key, Pause, ended)
-        await until(connection, lambda now: name not in now.records.pauses, ENDS_WITHIN_S)
-        # The coordinator ends it with an event. If there is none, or too old a one, this does.
-        left = await connection.store.get(key)
-        if left is not None and left.value == asked.to_bytes():
-            await connection.store.commit(
-                Transaction((Unchanged(key, left.mod_revision),), (Delete(key),))
-            )
+    key = connection.keys.pause(name)
+    asked = await change(connection, key, Pause, ended)
+    await until(connection, lambda now: name not in now.records.pauses, ENDS_WITHIN_S)
+    # The coordinator ends it with an event. If there is none, or too old a one, this does.
+    left = await connection.store.get(key)
+    if left is not None and left.value == asked.to_bytes():
+        await connection.store.commit(
+            Transaction((Unchanged(key, left.mod_revision),), (Delete(key),))
+        )

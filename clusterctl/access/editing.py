@@ -1,0 +1,80 @@
+"""Decides which changes of the specs an editor may make. Pure.
+
+A spec can run a program as root, mount a device, or send any file as a password to any host. Who
+may write such a field is an admin in all but name. So editors have a list of fields that do none of
+that, and a new type or field is for admins until it is listed here.
+"""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from clusterctl.access.roles import ANY_GROUP, Caller, Forbidden, Role
+from clusterctl.access.visibility import group_of
+from clusterctl.changes import Proposal, short
+from specs.spec_set import LoadedObject, ObjectRef, SpecSet
+
+_FIELDS = {
+    "Group": "servers serverGroups startup failover failback activationRetries "
+    "deactivationRetries restarts",
+    "Resource": "dependsOn startTimeout stopTimeout driftPolicy",
+    "Monitor": "interval timeout retry startDelay delayWarning resetAfter recovery.restarts "
+    "recovery.failovers",
+}
+_WIDER_FIELDS = {
+    "Group": "exclusion with apart after stopAfter",
+    "Resource floating-ip": "type group address interface announceEvery probeWindow",
+    "Monitor ping": "type target activeWith addresses need",
+    "Monitor address": "type target activeWith resource address",
+}
+"""These reach other groups or the network, so they are for editors of the whole cluster."""
+
+
+def check_changes(caller: Caller, proposal: Proposal) -> None:
+    """Raise `Forbidden` for the first change that the caller may not make."""
+    caller.require(Role.EDITOR, ANY_GROUP)
+    if caller.may(Role.ADMIN):
+        return
+    for ref in sorted({*map(ObjectRef.parse, proposal.texts), *proposal.removed}):
+        if ref.kind not in _FIELDS:
+            raise Forbidden(f"only an admin may change {short(ref)}")
+        for specs in (proposal.old, proposal.new):
+            if ref in specs.objects:
+                caller.require(Role.EDITOR, group_of(specs, short(ref)))
+        if (new := proposal.new.objects.get(ref)) is not None:
+            _check_fields(caller, ref, proposal.old.objects.get(ref), new)
+
+
+def check_given(caller: Caller, given: SpecSet, old: SpecSet) -> None:
+    """Refuse objects of other groups even if unchanged: "no change" would confirm a guess."""
+    for specs in (old, old.merged(given, frozenset())):
+        for ref in given.objects.keys() & specs.objects.keys():
+            caller.require(Role.EDITOR, group_of(specs, short(ref)))
+
+
+def _check_fields(
+    caller: Caller, ref: ObjectRef, old: LoadedObject | None, new: LoadedObject
+) -> None:
+    before, after = (dict(_written(item)) for item in (old, new))
+    allowed = _FIELDS[ref.kind].split()
+    if not caller.groups and (old is None or before.get("type") == after.get("type")):
+        allowed += _WIDER_FIELDS.get(f"{ref.kind} {after.get('type', '')}".strip(), "").split()
+    for path in sorted(before.keys() | after.keys(), key=lambda path: (path != "type", path)):
+        is_allowed = path in allowed or path.partition(".")[0] in allowed
+        if not is_allowed and before.get(path, ...) != after.get(path, ...):
+            raise Forbidden(f"{new.source}:{new.line}: only an admin may change spec.{path}")
+    if dict(new.files) != dict(old.files if old else {}):
+        raise Forbidden(f"only an admin may change the scripts of {short(ref)}")
+
+
+def _written(item: LoadedObject | None) -> Iterator[tuple[str, Any]]:
+    """Yield the type, and the fields that differ from their defaults, two levels deep."""
+    if item is None:
+        return
+    data = item.model.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+    if kind := item.model.to_json()["spec"].get("type"):
+        yield "type", kind
+    for name, value in data.get("spec", {}).items():
+        if isinstance(value, Mapping) and value:
+            yield from ((f"{name}.{inner}", one) for inner, one in value.items())
+        else:
+            yield name, value

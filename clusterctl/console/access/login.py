@@ -1,0 +1,134 @@
+"""Logs a browser in: by password, one-time link, provider, or the ticket of another server."""
+
+import secrets
+from typing import TYPE_CHECKING
+from urllib.parse import quote, unquote
+
+from clusterctl.console.app import failure_page
+from clusterctl.console.frame.render import local_path, render
+from clusterctl.console.frame.templates import url
+from starlette.requests import Request
+from starlette.responses import RedirectResponse, Response
+from starlette.routing import Route
+
+from clusterctl.access.accounts import find_user
+from clusterctl.access.login import session_for
+from clusterctl.access.roles import NOBODY, Method, NotFound, NotLoggedIn, PasswordNeeded
+from clusterctl.api.visit import Visit, visit_of
+from clusterctl.failure import Failure
+
+if TYPE_CHECKING:
+    from clusterctl.access.oidc import Flow
+
+
+def refusal_page(request: Request, failure: Failure, status: int) -> Response:
+    """Answer a request that failed; where a login or the password would help, ask for it."""
+    visit, path = visit_of(request), request.scope["path"]
+    here = local_path(
+        f"{quote(path)}?{request.scope['query_string'].decode('latin-1')}".rstrip("?")
+    )
+    is_part = "hx-request" in request.headers
+    if isinstance(failure, PasswordNeeded):
+        kept = [pair for pair in visit.form.multi_items() if pair[0] != "current_password"]
+        page = "access/confirm_form.html" if is_part else "access/confirm.html"
+        problem = failure if visit.text("current_password") else None
+        return render(request, page, status, here=here, kept=kept, problem=problem)
+    if path.startswith(("/login", "/handover")):
+        return _login_page(request, failure, status)
+    if not isinstance(failure, NotLoggedIn):
+        return failure_page(request, failure, status)
+    if is_part:
+        return Response(status_code=401, headers={"HX-Refresh": "true"})
+    is_script = request.headers.get("sec-fetch-mode", "navigate") != "navigate"
+    if is_script or request.method != "GET" or "event-stream" in request.headers.get("accept", ""):
+        return _login_page(request, failure, status)
+    return RedirectResponse(url("/login", next=here), 303)
+
+
+def _next(request: Request) -> str:
+    return local_path(visit_of(request).text("next") or request.query_params.get("next", ""))
+
+
+def _login_page(request: Request, problem: Failure | None = None, status: int = 200) -> Response:
+    visit_of(request).caller = NOBODY
+    return render(request, "access/login.html", status, problem=problem, next=_next(request))
+
+
+def _enter(visit: Visit, path: str) -> Response:
+    return visit.set_cookie(RedirectResponse(path, 303), visit.cookie)
+
+
+async def _login(request: Request) -> Response:
+    if request.method != "POST":
+        return _login_page(request)
+    visit = visit_of(request)
+    name, password = visit.text("name").strip(), visit.text("password")
+    await visit.log_in(await visit.check_password(name, password))
+    return _enter(visit, _next(request))
+
+
+async def _by_link(request: Request) -> Response:
+    visit = visit_of(request)
+    if request.method == "HEAD":  # a program that only checks the link must not use it up
+        return Response()
+    await visit.log_in(await visit.site.sessions.use_link(request.query_params.get("code", "")))
+    await visit.site.sessions.confirm(visit.cookie)
+    return _enter(visit, _next(request))
+
+
+async def _hand_over(request: Request) -> Response:
+    visit = visit_of(request)
+    sessions = visit.site.sessions
+    visit.cookie = await sessions.hand_over(visit.text("ticket"))
+    visit.caller = await sessions.caller(visit.cookie, visit.listener.login, or_old=True)
+    await visit.auditor.note("handover", kind="login")
+    return _enter(visit, _next(request))
+
+
+async def _logout(request: Request) -> Response:
+    visit = visit_of(request)
+    await visit.log_out()
+    return _enter(visit, "/login")
+
+
+def _flow(visit: Visit, secret: str) -> "Flow":
+    if visit.listener.login.oidc is None:
+        raise NotFound("this Listener has no login.oidc", "clusterctl explain listener.spec.login")
+    from clusterctl.access.oidc import Flow
+
+    visit.site.provider_calls.take(visit.client)
+    return Flow(visit.listener.login.oidc, secret, f"{visit.origin}/login/oidc/back")
+
+
+async def _to_provider(request: Request) -> Response:
+    visit, secret = visit_of(request), secrets.token_hex(32)
+    there = await _flow(visit, secret).begin(afresh="afresh" in request.query_params)
+    begun = f"{secret}.{quote(_next(request), safe='')}"
+    return visit.set_cookie(RedirectResponse(there, 303), begun, "oidc")
+
+
+async def _from_provider(request: Request) -> Response:
+    visit, query = visit_of(request), request.query_params
+    secret, _, path = request.cookies.get(visit.cookie_name("oidc"), "").partition(".")
+    flow, wall = _flow(visit, secret), visit.connection.clock.wall()
+    try:
+        who = await flow.finish(query.get("state", ""), query.get("code", ""), wall)
+        user = await find_user(visit.site.vault, who.name, or_old=True)
+        login = visit.listener.login
+        await visit.log_in(session_for(who.name, Method.OIDC, user, who.groups, login))
+    except NotLoggedIn as error:
+        await visit.note_refusal(error.message)
+        raise
+    if who.is_fresh:
+        await visit.site.sessions.confirm(visit.cookie)
+    return visit.set_cookie(_enter(visit, local_path(unquote(path))), "", "oidc")
+
+
+ROUTES = [
+    Route("/login", _login, methods=["GET", "POST"]),
+    Route("/login/link", _by_link),
+    Route("/login/oidc", _to_provider),
+    Route("/login/oidc/back", _from_provider),
+    Route("/handover", _hand_over, methods=["POST"]),
+    Route("/logout", _logout, methods=["POST"]),
+]

@@ -1,0 +1,101 @@
+"""The `login` of a Listener: how people prove who they are, beside a password of the cluster."""
+
+from enum import StrEnum
+from typing import Annotated, Self
+from urllib.parse import urlsplit
+
+from pydantic import AfterValidator, Field, model_validator
+
+from specs.declaration import live_field
+from specs.document import Model
+from specs.program import Directory
+from specs.scalars import Duration, Name
+from specs.secret_reference import SecretReference
+
+
+class Role(StrEnum):
+    """Each role includes those before it."""
+
+    VIEWER = "viewer"
+    OPERATOR = "operator"
+    EDITOR = "editor"
+    ADMIN = "admin"
+
+
+def protected_url(url: str) -> str:
+    """Return the URL. Raises `ValueError` if others could read what is sent to it."""
+    parts = urlsplit(url)
+    is_local = parts.scheme == "http" and parts.hostname in ("127.0.0.1", "::1", "localhost")
+    if not parts.hostname or parts.username or not (parts.scheme == "https" or is_local):
+        raise ValueError("expected a URL that begins with https:// and names no user")
+    return url
+
+
+class PamSpec(Model):
+    """Passwords that the server's PAM checks."""
+
+    service: Name = live_field("Name of its file in /etc/pam.d.", default="clusterctl")
+
+
+class OidcSpec(Model):
+    """An OpenID Connect provider. Register /login/oidc/back of each server with it."""
+
+    issuer: Annotated[str, AfterValidator(protected_url)] = live_field(
+        "The provider's issuer URL.", example="https://sso.example.com/realms/ops"
+    )
+    client_id: str = live_field("The client's id at the provider.", example="clusterctl")
+    client_secret_from: SecretReference = live_field(
+        "Place of the client's secret.", example={"file": "/etc/clusterctl/secrets/oidc"}
+    )
+    scopes: tuple[str, ...] = live_field("Scopes to ask for beside openid.", default=("email",))
+    name_claim: str = live_field(
+        "Claim that names the user. Users must not be able to choose it; an email counts only if "
+        "the provider has verified it.",
+        default="email",
+    )
+    groups_claim: str = live_field("Claim that `memberOf` is looked up in.", default="groups")
+    ca_file: Directory | None = live_field(
+        "CA of the provider's certificate.",
+        default=None,
+        example="/etc/ssl/company.crt",
+        default_text="those that the system trusts",
+    )
+
+
+class RoleRule(Model):
+    """A role for all members of a group of the system (PAM) or of the provider (OIDC)."""
+
+    member_of: str = live_field("The group of users.", example="ops", min_length=1)
+    role: Role = live_field("Their role.", example="operator")
+    groups: tuple[Name, ...] = live_field(
+        "Groups of the cluster for which the role holds.",
+        default=(),
+        example=["web"],
+        default_text="the whole cluster",
+    )
+
+    @model_validator(mode="after")
+    def _admin_of_all(self) -> Self:
+        if self.role is Role.ADMIN and self.groups:
+            raise ValueError("an admin can run anything as root, so groups cannot limit one")
+        return self
+
+
+class LoginSpec(Model):
+    """How people log in to the API and the console."""
+
+    session: Annotated[Duration, Field(ge=60, le=30 * 86400)] = live_field(
+        "Time from a login to the end of its session.", default=8 * 3600.0
+    )
+    client_ca_file: Directory | None = live_field(
+        "CA of client certificates, whose common name is the user. Use one of your own: the "
+        "members of the store trust whatever the cluster's CA has signed.",
+        default=None,
+        example="/etc/ssl/people.crt",
+    )
+    pam: PamSpec | None = live_field("Let PAM check passwords.", default=None)
+    oidc: OidcSpec | None = live_field("Let an OpenID Connect provider log in.", default=None)
+    roles: tuple[RoleRule, ...] = live_field(
+        "Roles of PAM and OIDC users who have no account. The first rule that fits counts.",
+        default=(),
+    )
