@@ -6,6 +6,7 @@ from pydantic import Field, model_validator
 
 from specs.declaration import live_field
 from specs.document import Document, Model
+from specs.fleet import FleetCluster
 from specs.login import LoginSpec
 from specs.program import Directory
 from specs.scalars import Name, Port
@@ -59,6 +60,17 @@ class ListenerSpec(Model):
     login: LoginSpec = live_field(
         "How people log in to the API and the console.", default_factory=LoginSpec
     )
+    fleet: tuple[FleetCluster, ...] = live_field(
+        "Other clusters that the console shows.", default=(), max_length=100
+    )
+
+    @model_validator(mode="after")
+    def _fleet_has_a_use(self) -> Self:
+        if self.fleet and "console" not in self.serve:
+            raise ValueError("only the console shows a fleet: add console to serve")
+        if len({one.name for one in self.fleet}) < len(self.fleet):
+            raise ValueError("fleet names a cluster twice: put all its urls into one entry")
+        return self
 
     @model_validator(mode="after")
     def _login_has_a_use(self) -> Self:
