@@ -145,7 +145,9 @@ class OtherCluster:
     async def _trusted(self) -> ssl.SSLContext:
         file = self._spec.ca_file
         try:
-            self._tls = self._tls or await asyncio.to_thread(ssl.create_default_context, cafile=file)
+            self._tls = self._tls or await asyncio.to_thread(
+                ssl.create_default_context, cafile=file
+            )
         except OSError as error:
             raise _NoStatus(f"cannot use {file} as a CA: {error.strerror}") from None
         return self._tls

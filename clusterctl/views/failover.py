@@ -103,4 +103,8 @@ def _between_other_grants(grant: EventRecord, events: Sequence[EventRecord]) -> 
         return event.name != grant.name or event.fields.get("group") != grant.fields["group"]
 
     at = next(index for index, event in enumerate(events) if event.id == grant.id)
-    return [*takewhile(goes_on, reversed(events[:at])), grant, *takewhile(goes_on, events[at + 1 :])]
+    return [
+        *takewhile(goes_on, reversed(events[:at])),
+        grant,
+        *takewhile(goes_on, events[at + 1 :]),
+    ]

@@ -87,7 +87,9 @@ async def screenshot(page: Any, name: str, size: tuple[int, int] = DESK) -> None
     """Save the page in build/screenshots; with SCREENSHOTS=docs also those that the docs show."""
     file = f"console-{name}.png"
     await page.set_viewport_size(_size(size))
-    image = await page.screenshot(path=ROOT / "build/screenshots" / file, full_page=True, caret="initial")
+    image = await page.screenshot(
+        path=ROOT / "build/screenshots" / file, full_page=True, caret="initial"
+    )
     await page.set_viewport_size(_size(DESK))
     if os.environ.get("SCREENSHOTS") == "docs":
         _keep_if_shown(file, image)

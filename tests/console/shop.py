@@ -7,11 +7,13 @@ import pytest
 
 from reconciler.adapters.memory.faults import Fate, NoFaults
 from reconciler.decide import records
-from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.maintenance import FEATURE
+from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.ulid import ulid
+from reconciler.monitors.http import Http
+from reconciler.plugin import Registry, installed
 from reconciler.ports.store import NoLeader
-from tests.clusterctl.conftest import KEYS, WALL, FakeCluster
+from tests.clusterctl.conftest import KEYS, WALL, FakeCluster, TestPdu
 
 MARKUP = '"><script>alert(1)</script>\n\nevent: ended'
 MORE = """\
@@ -23,7 +25,7 @@ spec: {servers: [n2, n3]}
 apiVersion: clusterctl/v1
 kind: Resource
 metadata: {name: db-data}
-spec: {group: db, type: mirror-disk, device: /dev/vg0/db, mountPoint: /srv/db, port: 7790}
+spec: {group: db, type: mirror-disk, file: /srv/db.img, size: 8GiB, mountPoint: /db, port: 7790}
 ---
 apiVersion: clusterctl/v1
 kind: Monitor
@@ -40,7 +42,15 @@ def event(name: str, second: float, by: str = "n3", **fields: Any) -> records.Ev
     return records.EventRecord(id=made, name=name, server=by, at_wall=wall, fields=fields)
 
 
-GRANT = event("group_granted", 0.5, group="web", server="n1", previous_owner="n2", epoch=3, reason="n2 was fenced")
+GRANT = event(
+    "group_granted",
+    0.5,
+    group="web",
+    server="n1",
+    previous_owner="n2",
+    epoch=3,
+    reason="n2 was fenced",
+)
 CRASH = (
     event("server_suspected", 0, server="n2"),
     event("fence_requested", 0.25, server="n2", executor="n3", why="silent", attempt=1),
@@ -49,7 +59,12 @@ CRASH = (
     event("group_online", 1, "n1", group="web", duration_ms=500),
 )
 OPERATION = records.Operation(
-    id=ulid(WALL - 60, bytes(10)), kind="clear", target="group/web", who="alice", phase="done", created_wall=WALL - 60
+    id=ulid(WALL - 60, bytes(10)),
+    kind="clear",
+    target="group/web",
+    who="alice",
+    phase="done",
+    created_wall=WALL - 60,
 )
 PAGES = {
     "/": "2 of 2 groups online",
@@ -88,8 +103,18 @@ def report(shop: FakeCluster, phase: str, *reasons: str) -> None:
     shop.put(KEYS.group_status("n1", "web"), said)
 
 
+def lose_n1(shop: FakeCluster) -> None:
+    shop.remove(KEYS.session("n1"))
+    for name in ("n2", "n3"):
+        said = records.ServerStatus.from_bytes(shop.state.get(KEYS.server_status(name)).value)
+        heard = {**said.heartbeats, "n1": {"private": "silent", "public": "silent"}}
+        shop.put(KEYS.server_status(name), said.model_copy(update={"heartbeats": heard}))
+
+
 def probe(shop: FakeCluster, state: str, text: str = "") -> None:
-    said = records.MonitorStatus(monitor="web-answers", server="n1", state=state, reason=text, output=text, took_ms=12)
+    said = records.MonitorStatus(
+        monitor="web-answers", server="n1", state=state, reason=text, output=text, took_ms=12
+    )
     shop.put(KEYS.monitor_status("n1", "web-answers"), said)
 
 
@@ -122,7 +147,9 @@ def _build(shop: FakeCluster) -> None:
         shop.put(key, session.model_copy(update={"features": (FEATURE,)}))
     owned = records.Ownership(group="db", epoch=1, owner="n2", boot_id="boot-n2", incarnation="i2")
     disk = records.ResourceStatus(name="db-data", type="mirror-disk", state="active")
-    said = records.GroupStatus(group="db", server="n2", epoch=1, phase="online", resources=(disk,), since_wall=WALL - 10**6)
+    said = records.GroupStatus(
+        group="db", server="n2", epoch=1, phase="online", resources=(disk,), since_wall=WALL - 10**6
+    )
     shop.put(KEYS.group("db"), owned)
     shop.put(KEYS.group_status("n2", "db"), said)
     shop.put(KEYS.operation(OPERATION.id), OPERATION)
@@ -135,6 +162,10 @@ def _build(shop: FakeCluster) -> None:
 @pytest.fixture
 def shop(cluster: FakeCluster) -> FakeCluster:
     """All is well: web runs on n1 since n2 crashed, and db with its mirror on n2."""
+    known = installed()
+    cluster.catalogue = Registry(
+        resources=known.resource_types(), monitors=[Http], fences=[TestPdu]
+    )
     if not _made:
         _build(cluster)
         _made.update(cluster.records(KEYS.root))

@@ -102,7 +102,10 @@ async def _messages(request: Request, content: Content | None) -> AsyncGenerator
     async with aclosing(_each_beat(visit.views())) as views:
         async for view in views:
             with language_of(request):
-                parts = {**verdict_parts(visit, view), **({"live": content(view)} if content else {})}
+                parts = {
+                    **verdict_parts(visit, view),
+                    **({"live": content(view)} if content else {}),
+                }
             changed = tuple(part for part in parts.items() if sent.get(part[0]) != part[1])
             if not changed and clock.now() - beat_at < BEAT_S / 2:
                 continue
@@ -110,7 +113,7 @@ async def _messages(request: Request, content: Content | None) -> AsyncGenerator
             beat = {"ms": beat_at * 1000, "wall": clock.wall(), "stale": bool(view.stale_since)}
             yield (_parts_message(changed) if changed else b"") + _message("beat", beat)
             if changed:
-                await clock.sleep(REST_S * visit.site.streams.total())
+                await clock.sleep(REST_S * visit.site.open_requests.total())
     try:
         await visit.recognise(or_old=True)
     except NotLoggedIn:

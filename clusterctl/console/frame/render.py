@@ -64,7 +64,10 @@ def verdict_parts(visit: Visit, view: View) -> Mapping[str, str]:
     name = "frame/verdict.html"
 
     def make() -> dict[str, str]:
-        values, blocks = {"now": Moment.of(view, visit.types)}, environment().get_template(name).blocks
+        values, blocks = (
+            {"now": Moment.of(view, visit.types)},
+            environment().get_template(name).blocks,
+        )
         return {one: Markup(block(name, one, values)) for one in blocks}  # noqa: S704 - escaped there
 
     return view.memo((name, current_language()), make)

@@ -1,5 +1,6 @@
 """Sets up Jinja2. Every value is escaped, and a name that does not exist is an error."""
 
+import re
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from functools import cache
@@ -11,13 +12,12 @@ from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from clusterctl.console.frame.assets import static
 from clusterctl.language.jinja import install
+from clusterctl.render.events import severity
 from clusterctl.render.mirrors import TONE_OF_MIRROR
 from clusterctl.render.progress import amount
 from clusterctl.render.style import tone_of
 from clusterctl.views.group import iso
 from clusterctl.views.timeline import is_told, sentence_of
-from clusterctl.render.events import severity
-import re
 
 _WITH_PAGE = frozenset({"group", "server", "resource", "monitor", "mirror", "operation"})
 _OPERATIONS = {

@@ -11,14 +11,13 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
 
-from clusterctl.access.roles import Role
+from clusterctl.api.actions import Action, plan_action, submit
 from clusterctl.api.visit import Visit, visit_of
-from clusterctl.console.frame.moment import Moment, missing
+from clusterctl.console.frame.moment import Moment
 from clusterctl.console.frame.render import local_path, render
+from clusterctl.console.frame.templates import page_of, url
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
-from clusterctl.api.actions import Action, plan_action, submit
-from clusterctl.console.frame.templates import page_of, url
 
 _FIELDS = ("target", "to", "why", "seconds", "force", "moveBack")
 

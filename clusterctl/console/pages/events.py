@@ -5,8 +5,8 @@ from itertools import islice
 from clusterctl.console.frame.live import Query, Values, live_page
 from clusterctl.console.frame.moment import Moment, missing
 from clusterctl.language import translated
-from clusterctl.views.failover import changes_of_owner
 from clusterctl.render.events import concerns, severity
+from clusterctl.views.failover import changes_of_owner
 from clusterctl.views.timeline import sentence_of
 from reconciler.decide.records import EventRecord
 from reconciler.events import CATALOGUE

@@ -4,17 +4,14 @@ import asyncio
 from functools import lru_cache
 
 from starlette.requests import Request
-from starlette.responses import RedirectResponse, Response
+from starlette.responses import Response
 from starlette.routing import Route
 
 from clusterctl.access.roles import Role
-from clusterctl.api.visit import Visit, visit_of
-from clusterctl.console.frame.moment import Moment, missing
-from clusterctl.console.frame.render import local_path, render
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
 from clusterctl.api.live import View
+from clusterctl.api.visit import visit_of
 from clusterctl.console.frame.live import Query, Values, stream, wants_stream
+from clusterctl.console.frame.render import render
 from clusterctl.console.frame.templates import block
 from clusterctl.console.other_clusters import OtherCluster, Report, Status
 from clusterctl.language import current_language

@@ -2,17 +2,15 @@
 
 import click
 from starlette.requests import Request
-from starlette.responses import RedirectResponse, Response
+from starlette.responses import Response
 from starlette.routing import Route
 
 from clusterctl.access.roles import Role
-from clusterctl.api.visit import Visit, visit_of
-from clusterctl.console.frame.moment import Moment, missing
-from clusterctl.console.frame.render import local_path, render
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
 from clusterctl.access.visibility import group_of
+from clusterctl.api.visit import visit_of
 from clusterctl.commands.logs import KINDS, query_about
+from clusterctl.console.frame.moment import Moment, missing
+from clusterctl.console.frame.render import render
 from clusterctl.logs import asking
 from reconciler.decide.records.logs import LogQuery
 

@@ -60,5 +60,7 @@ def _row(now: Moment, group: GroupView) -> Row:
     allowed = now.specs.eligible_servers(group.name) if group.name in now.specs.groups else ()
     mirrors = [mirror for mirror in now.mirrors.values() if mirror.group == group.name]
     unfit = {one.server for one in group.unready} | {one.server for one in group.failures}
-    unfit |= {side.server for one in mirrors if one.record for side in one.sides if not side.current}
+    unfit |= {
+        side.server for one in mirrors if one.record for side in one.sides if not side.current
+    }
     return Row(group, [name for name in allowed if name != group.owner], frozenset(unfit), mirrors)

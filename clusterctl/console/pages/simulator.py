@@ -4,13 +4,13 @@ import asyncio
 from concurrent.futures import ThreadPoolExecutor
 
 from starlette.requests import Request
-from starlette.responses import RedirectResponse, Response
+from starlette.responses import Response
 from starlette.routing import Route
 
 from clusterctl.access.roles import Role
-from clusterctl.api.visit import Visit, visit_of
-from clusterctl.console.frame.moment import Moment, missing
-from clusterctl.console.frame.render import local_path, render
+from clusterctl.api.visit import visit_of
+from clusterctl.console.frame.moment import Moment
+from clusterctl.console.frame.render import render
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.forecast.outcome import simulate
@@ -42,7 +42,9 @@ async def _show(request: Request) -> Response:
         raise Failure(text, ExitCode.TIMEOUT, "clusterctl simulate") from None
     cluster = specs.cluster.spec
     paths = [one.name for one in cluster.networks] + [one.name for one in cluster.heartbeat_paths]
-    return render(request, "pages/simulator.html", now=now, paths=paths, chosen=chosen, outcome=outcome)
+    return render(
+        request, "pages/simulator.html", now=now, paths=paths, chosen=chosen, outcome=outcome
+    )
 
 
 ROUTES = [Route("/simulator", _show)]
