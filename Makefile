@@ -15,7 +15,7 @@ help: ## show this list
 setup: ## install what is missing, nothing else
 	@sh packaging/tools/setup.sh
 
-demo: setup ## three servers, a crash, a failover (ARGS=--keep leaves it up)
+demo: setup ## three servers, a crash, a failover (ARGS=--keep or --console leaves it up)
 	@$(PYTHON) -m clusterctl.app demo $(ARGS)
 
 demo-data: setup ## PostgreSQL on a mirrored disk: a power loss, no acknowledged row is lost

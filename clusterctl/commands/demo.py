@@ -13,6 +13,7 @@ import click
 
 from clusterctl.connection import CliContext
 from clusterctl.demo import data as data_story
+from clusterctl.demo.console import invitation, open_console
 from clusterctl.demo.live import live_table
 from clusterctl.demo.story import (
     ENDS,
@@ -34,6 +35,7 @@ from reconciler.decide.records import EventRecord
 @click.command(cls=ClusterCommand)
 @click.option("--data", is_flag=True, help="Use PostgreSQL on a mirrored disk, and a power loss.")
 @click.option("--keep", is_flag=True, help="Leave the lab up and print what to try on it.")
+@click.option("--console", is_flag=True, help="Leave the lab up with its console open.")
 @click.option(
     "--dir",
     "directory",
@@ -41,7 +43,9 @@ from reconciler.decide.records import EventRecord
     help="Where the lab lives (default: a new directory under the system's temporary one).",
 )
 @click.pass_obj
-def command(cli: CliContext, data: bool, keep: bool, directory: Path | None) -> ExitCode:
+def command(
+    cli: CliContext, data: bool, keep: bool, console: bool, directory: Path | None
+) -> ExitCode:
     """Show a failover with fencing and a planned move on three simulated servers. Needs root.
 
     With --data a client inserts rows into a database, and counts them after each outage.
@@ -64,6 +68,9 @@ def command(cli: CliContext, data: bool, keep: bool, directory: Path | None) -> 
         else:
             _build(lab)
             asyncio.run(_tell(_shown(cli, lab), lab))
+        if console:
+            click.echo(invitation(lab, open_console(lab)))
+            return ExitCode.DONE
     except BaseException as error:  # includes Ctrl-C: no lab may be left behind
         _take_down(lab)
         if directory is None and isinstance(error, KeyboardInterrupt):
