@@ -18,6 +18,7 @@ from clusterctl.failure import Failure
 from clusterctl.lab.plan import LabError
 from tests.benchmarks import (
     commands,
+    console,
     growth,
     idle,
     kept,
@@ -42,6 +43,7 @@ CALM = ("idle", "status", "idle-200")
 ON_THE_PAGE = (*FAULTS, "peers", "apply", *CALM, "decide")
 ALL = (*ON_THE_PAGE, "monitors", "mirror")
 BY_NAME = {
+    "console": console.measure,
     "migration": lambda runs: migration.measure(runs, libvirt=False),
     "migration-libvirt": lambda runs: migration.measure(runs, libvirt=True),
     "mixed": lambda _: mixed.measure(),
