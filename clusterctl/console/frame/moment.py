@@ -39,7 +39,7 @@ class Moment:
 
     @classmethod
     def of(cls, view: View, types: TypeCatalogue) -> "Moment":
-        return view.memo(cls, lambda: cls(view, types))
+        return view.memo("moment", lambda: cls(view, types))
 
     def rank(self, kind: str, name: str) -> int:
         """Return 0 for an object that is well, and less the worse it is."""

@@ -9,6 +9,7 @@ from starlette.routing import Route
 
 from clusterctl.access.roles import Role
 from clusterctl.api.live import View
+from clusterctl.api.site import Site
 from clusterctl.api.visit import visit_of
 from clusterctl.console.frame.live import Query, Values, stream, wants_stream
 from clusterctl.console.frame.render import render
@@ -16,7 +17,6 @@ from clusterctl.console.frame.templates import block
 from clusterctl.console.other_clusters import OtherCluster, Report, Status
 from clusterctl.language import current_language
 from clusterctl.views.group import iso
-from reconciler.ports.clock import Clock
 from specs.fleet import FleetCluster
 
 FIRST_ANSWERS_S = 0.25
@@ -25,8 +25,8 @@ TEMPLATE = "pages/fleet.html"
 
 
 @lru_cache(maxsize=8)
-def _clusters(fleet: tuple[FleetCluster, ...], clock: Clock) -> list[OtherCluster]:
-    return [OtherCluster(spec, clock) for spec in fleet]
+def _clusters(fleet: tuple[FleetCluster, ...], site: Site) -> list[OtherCluster]:
+    return [OtherCluster(spec, site.connection.clock) for spec in fleet]
 
 
 def _values(name: str, view: View, others: list[OtherCluster], query: Query) -> Values:
@@ -47,7 +47,7 @@ async def _show(request: Request) -> Response:
     visit.require(Role.VIEWER)
     name, clock = visit.connection.settings.cluster, visit.connection.clock
     # All clusters may then have the same list.
-    others = _clusters(tuple(one for one in visit.listener.fleet if one.name != name), clock)
+    others = _clusters(tuple(one for one in visit.listener.fleet if one.name != name), visit.site)
 
     def content(view: View) -> str:
         key = (TEMPLATE, visit.listener_name, current_language(), str(query), int(clock.now()))
