@@ -265,7 +265,7 @@ async def _last_state(cli: CliContext, connection: Connection, asked: Procedure)
                 raise Failure(
                     f"the {asked.kind} was replaced", ExitCode.CONFLICT, "clusterctl status"
                 )
-            if now != last:
+            if last is asked or now != last:  # who watches again finds it unchanged
                 is_command = now.step is ProcedureStep.COMMAND
                 step_s = now.command_timeout_s if is_command else now.step_timeout_s + now.settle_s
                 limit.reschedule(loop.time() + step_s + SILENT_S)

@@ -108,13 +108,13 @@ async def test_the_live_top_says_why_a_server_has_no_numbers(
     assert "n1: its reader failed" in capsys.readouterr().out
 
 
-async def test_followed_logs_say_once_that_a_server_has_gone(cluster: FakeCluster) -> None:
+def test_followed_logs_say_once_that_a_server_has_gone(cluster: FakeCluster) -> None:
     cluster.online()
     settings = Settings("demo", (), None, 10.0)
     connection = Connection(MemoryStore(cluster.state), KEYS, settings, SteadyClock())
     found = Answers(connection, LogQuery(servers=("n1", "n2")))
-    await found.look_for_agents()
+    asyncio.run(found.look_for_agents())
     cluster.remove(KEYS.session("n2"))
     for notes in ({"n2": "its agent is away"}, {}):
-        assert await found.look_for_agents() == {"n1"}
+        assert asyncio.run(found.look_for_agents()) == {"n1"}
         assert found.take().notes == notes

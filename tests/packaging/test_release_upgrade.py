@@ -115,7 +115,7 @@ def watch_update(servers: InstalledServers) -> str:
     servers.command_timeout_s = len(NAMES) * APT_TIMEOUT_S
     done = servers.run("n1", "clusterctl", "update", "resume", check=False)
     print(time.strftime("%X"), done.stdout, done.stderr, flush=True)
-    assert done.returncode != ExitCode.FAILED
+    assert done.returncode not in (ExitCode.FAILED, ExitCode.TIMEOUT)
     eventually(lambda: bool(status()), "n1 answers", 180)
     assert told(servers, "procedure_halted") == 0
     return status()
