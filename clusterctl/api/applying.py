@@ -20,6 +20,11 @@ def permit(visit: Visit, proposal: Proposal) -> None:
     check_changes(visit.caller, proposal)
 
 
+def needs_password(proposal: Proposal) -> bool:
+    """Return whether something is removed, or a Listener changed, which says who may log in."""
+    return bool(proposal.removed) or any(name.startswith("Listener/") for name in proposal.texts)
+
+
 async def plan_specs(visit: Visit, request: Request) -> Plan:
     """Make a plan. Rights come first, since servers run programs of the specs to check them."""
     visit.require(Role.ADMIN if request.force else Role.EDITOR, ANY_GROUP)
@@ -59,8 +64,8 @@ async def apply_specs(
     async def work(attempt: Attempt) -> str:
         plan = await planner()
         _permit_plan(visit, plan)
-        if plan.proposal.removed or any(n.startswith("Listener/") for n in plan.proposal.texts):
-            await visit.require_password()  # a Listener says who may log in
+        if needs_password(plan.proposal):
+            await visit.require_password()
         changed = " ".join(f"{MARKS[one.kind]}{short(one.ref)}" for one in plan.proposal.changes)
         attempt.entry = ("apply", changed, message)
         if plan.stops and plan.refusal is None:  # they stay, even if the apply then fails

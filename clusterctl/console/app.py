@@ -10,6 +10,7 @@ from clusterctl.console.frame.render import render
 from clusterctl.failure import Failure
 
 _MODULES = (
+    "configure.routes",
     "frame.assets",
     "frame.live",
     "frame.preferences",
@@ -28,6 +29,7 @@ _MODULES = (
     "pages.resource",
     "pages.server",
     "pages.simulator",
+    "wizard.routes",
 )
 ROUTES: list[BaseRoute] = [
     route for name in _MODULES for route in import_module(f"clusterctl.console.{name}").ROUTES
