@@ -38,7 +38,9 @@ def answered(recipe: RecipeCommand, answers: Mapping[str, str], types: TypeCatal
         words += [f"{option.opts[0]}={value}" for value in values if value]
     parser = click.Command(recipe.name, params=recipe.questions)
     try:
-        own = parser.make_context(recipe.name, [*words, "--", answers.get("name", "").strip()]).params
+        own = parser.make_context(
+            recipe.name, [*words, "--", answers.get("name", "").strip()]
+        ).params
         basics = Basics(own.pop("name"), own.pop("servers"), own.pop("address") or "")
         text = as_yaml(recipe.cook(basics, **own), basics, as_file=False)
     except click.UsageError as error:

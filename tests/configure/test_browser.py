@@ -14,6 +14,7 @@ from tests.configure.conftest import WEB, apply, revision, text_of
 from tests.configure.test_pages import MARKUP
 from tests.console.chromium import Chromium, findings, screenshot
 from tests.diagnostics.test_screens import agent
+from tests.sync.conftest import group
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(400)]
 
@@ -86,9 +87,17 @@ async def test_nothing_typed_is_lost(chromium: Chromium, site: Site, cluster: Fa
         await press(page, "Save and review")
         await page.get_by_role("button", name="Apply").dblclick()
         await sees(page, "This revision is in force")
-        assert await page.evaluate("sessionStorage.length") == 0
+        assert "typed" not in await page.evaluate("JSON.stringify(sessionStorage)")
+        assert await revision(site) == 2
+
+        await apply(site, group("shop"))
+        for button in ("Objects", "Remove group/shop", "Review the draft", "Apply"):
+            await press(page, button)
+        await page.get_by_label("Your password").fill(PASSWORD)
+        await press(page, "Confirm and go on")
+        await sees(page, "- group/shop")
     wanted = f"{before.replace('n2', 'n2, n3')}  activationRetries: 2 # {MARKUP}\n"
-    assert (await text_of(site), await revision(site)) == (wanted, 2)
+    assert await text_of(site) == wanted
 
 
 async def test_axe_finds_nothing(chromium: Chromium, site: Site) -> None:

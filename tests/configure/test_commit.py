@@ -58,7 +58,9 @@ async def test_a_draft_that_is_sent_twice_is_one_commit(
     (folder / "notes.txt").unlink()
     pages = await asyncio.gather(*(review.press("Commit to git", {"message": "-a"}) for _ in "12"))
     assert git(folder, "log", "--format=%an %s") == "bob -a\nAlice Change"
-    assert (folder / "all.yaml").read_text() == SPECS.replace(GROUP, GROUP + "  activationRetries: 2\n")
+    assert (folder / "all.yaml").read_text() == SPECS.replace(
+        GROUP, GROUP + "  activationRetries: 2\n"
+    )
     assert (folder / "shop.yaml").read_text() == group("shop")
     view = await site.live.until(lambda view: view.cluster.revision == 3, 50)
     assert f"is now commit {view.cluster.stored.info.commit[:7]}" in pages[0].words

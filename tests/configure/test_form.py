@@ -71,7 +71,7 @@ def test_sections_and_scripts_are_written_as_blocks() -> None:
     level = "spec.fencing.levels[0]"
     adding = ({"add": "spec.fencing"}, {"add": "spec.fencing.levels"}, {f"{level}.type": "ipmi"})
     server = typed(blank("Server", "n1"), *adding, {f"{level}.port": "624"})
-    assert server.endswith("spec:\n  fencing:\n    levels:\n      - type: ipmi\n        port: 624\n")
+    assert server.endswith("spec:\n  fencing:\n    levels:\n    - type: ipmi\n      port: 624\n")
     script = typed(blank("resource/script"), {"spec.start.text": "#!/bin/sh\n\n  a: b # c\n"})
     assert script.endswith("  start:\n    text: |\n      #!/bin/sh\n\n        a: b # c\n")
 
@@ -100,7 +100,12 @@ def test_only_networks_of_all_servers_are_proposed() -> None:
 
 def test_a_server_lists_its_units_and_agents(tmp_path: Path) -> None:
     agents = "usr/lib/ocf/resource.d/heartbeat"
-    files = ("etc/systemd/system/a.service", "usr/sbin/fence_x", f"{agents}/nginx", f"{agents}/.lib")
+    files = (
+        "etc/systemd/system/a.service",
+        "usr/sbin/fence_x",
+        f"{agents}/nginx",
+        f"{agents}/.lib",
+    )
     for name in files:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).touch(0o755)

@@ -10,6 +10,7 @@ import pytest
 from clusterctl.access.roles import Role
 from clusterctl.api.site import Site
 from specs.load import load, read_sources
+from tests.api.given import PASSWORD
 from tests.clusterctl.conftest import KEYS, SPECS, FakeCluster
 from tests.clusterctl.test_plan import on_n2
 from tests.configure.conftest import REVIEW, WEB, Opener, apply, revision, text_of
@@ -107,9 +108,10 @@ async def test_markup_stays_text(person: Opener) -> None:
 
 
 async def test_roles_limit_what_is_seen_and_changed(person: Opener, site: Site) -> None:
+    await apply(site, group("shop"))
     assert (await person("/configure", Role.OPERATOR)).status == 403
     page = await person("/configure/download", Role.EDITOR, groups=("shop",))
-    assert page.html == ""
+    assert page.html == group("shop")
     refused = (WEB, "/configure/history/1", "/configure/choices", "/wizard")
     assert [(await page.go(url)).status for url in refused] == [400, 403, 403, 403]
     await page.post("/configure/paste", {"text": group("web")})
@@ -117,7 +119,7 @@ async def test_roles_limit_what_is_seen_and_changed(person: Opener, site: Site) 
     assert "beyond the groups" in (await page.post(REVIEW, review.fields | {"apply": ""})).words
     own = await person(WEB, Role.EDITOR, groups=("web",))
     assert (await (await own.press(SAVE, RETRIES)).press("Apply")).status == 200
-    assert await revision(site) == 2
+    assert await revision(site) == 3
 
 
 async def test_another_source_is_taken_over_only_with_a_yes(person: Opener, site: Site) -> None:
@@ -125,7 +127,8 @@ async def test_another_source_is_taken_over_only_with_a_yes(person: Opener, site
     page = await (await person("/configure")).press("Remove group/shop")
     review = await (await page.go(WEB)).press(SAVE, RETRIES)
     assert (await review.press("Apply")).status == 409
-    done = await review.press("Apply", {"take-over": "1"})
+    asked = await review.press("Apply", {"take-over": "1"})
+    done = await asked.press("Confirm and go on", {"current_password": PASSWORD})
     assert (done.status, await revision(site)) == (200, 3)
     assert "- resource/shop-app" in done.words
 
@@ -137,8 +140,10 @@ async def test_a_download_can_be_applied(person: Opener, site: Site, cluster: Fa
     editor = await page.go("/configure/edit/Resource/queue")
     await editor.press("Save to the draft", {"file:start.sh": "#!/bin/sh\r\nnew\r\n"})
     packed = (await page.client.get("/configure/download?only=draft")).content
-    zipfile.ZipFile(io.BytesIO(packed)).extractall(cluster.directory)  # noqa: S202
-    (item,) = load(read_sources([str(cluster.directory / "demo")], None), site.types).objects.values()
+    zipfile.ZipFile(io.BytesIO(packed)).extractall(cluster.directory)
+    (item,) = load(
+        read_sources([str(cluster.directory / "demo")], None), site.types
+    ).objects.values()
     assert (item.text, item.files) == (SCRIPT, {"start.sh": "#!/bin/sh\nnew\n"})
 
 
@@ -180,7 +185,12 @@ ODD_VALUES = ("null", "1", "[]", "{}", "[[a], {b: c}]", "{'': [1]}", ".nan", '"\
 async def test_no_input_is_answered_with_a_fault(person: Opener, site: Site) -> None:
     editor = await person(WEB)
     head = "apiVersion: clusterctl/v1\nmetadata: {name: web}\n"
-    places = ("%s", "kind: %s", "{kind: Group, metadata: {name: %s}}", head + "kind: Group\nspec: %s")
+    places = (
+        "%s",
+        "kind: %s",
+        "{kind: Group, metadata: {name: %s}}",
+        head + "kind: Group\nspec: %s",
+    )
     places += (head + "kind: Group\nspec: {servers: %s, after: %s, startup: %s, failover: %s}",)
     places += (head + "kind: Server\nspec: {addresses: %s, fencing: {levels: [%s, {type: %s}]}}",)
     places += (head + "kind: Resource\nspec: {type: ocf, agent: %s, group: %s, parameters: %s}",)
@@ -191,7 +201,14 @@ async def test_no_input_is_answered_with_a_fault(person: Opener, site: Site) -> 
         assert (await page.press("Check", {"add": "spec.after", **RETRIES})).status < 500, text
     for step in range(9):
         assert (await editor.go(f"/wizard/{step}")).status == 200
-    for url in ("new", "new?topic=fence/ipmi", "edit/x", "history/0", "history/²", "history/1?from=9"):
+    for url in (
+        "new",
+        "new?topic=fence/ipmi",
+        "edit/x",
+        "history/0",
+        "history/²",
+        "history/1?from=9",
+    ):
         assert (await editor.go(f"/configure/{url}")).status == 400, url
     large = await (await editor.go(WEB)).press(SAVE, {"text": "#" * 2**20})
     assert "at most 1 MiB" in large.words

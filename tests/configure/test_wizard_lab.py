@@ -11,14 +11,14 @@ from typing import Any
 
 import pytest
 
-from clusterctl.lab import handover, plan
+from clusterctl.api.site import Site
+from clusterctl.connection import CliContext, connected, discover_types
+from clusterctl.lab import plan
+from tests.api.given import login_url, served
 from tests.configure import test_browser
 from tests.configure.test_browser import press, sees, settled
 from tests.console.chromium import Chromium, findings, screenshot
-from tests.integration.lab_under_test import LabUnderTest, in_process, missing
-from clusterctl.api.site import Site
-from clusterctl.connection import CliContext, connected, discover_types
-from tests.api.given import login_url, served
+from tests.integration.lab_under_test import LabUnderTest, missing
 
 pytestmark = [
     pytest.mark.long,

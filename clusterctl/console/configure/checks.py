@@ -7,12 +7,10 @@ from dataclasses import dataclass, field, replace
 from clusterctl.access.roles import Forbidden
 from clusterctl.api.applying import plan_specs
 from clusterctl.api.visit import Visit
+from clusterctl.changes import propose, short
 from clusterctl.failure import Failure
-from clusterctl.changes import on_newest, propose, short
-from clusterctl.connection import Connection
-from clusterctl.console.configure.draft import Draft
 from clusterctl.planning.edits import Content, Edit, Edits
-from clusterctl.planning.plan import Plan, Request, interruptions, make_plan
+from clusterctl.planning.plan import Plan, Request, interruptions
 from clusterctl.sync.commit_requests import committing_syncer
 from clusterctl.sync.control import BY_HAND
 from reconciler.spec_revisions import Conflict, StoredSet, digest_of
@@ -41,7 +39,9 @@ def removed_by(edits: Edits) -> frozenset[ObjectRef]:
     return frozenset(ObjectRef.parse(name) for name, edit in edits.items() if edit.new is None)
 
 
-def problems_of(edits: Edits, stored: StoredSet | None, types: TypeCatalogue) -> Sequence[SpecProblem]:
+def problems_of(
+    edits: Edits, stored: StoredSet | None, types: TypeCatalogue
+) -> Sequence[SpecProblem]:
     """Return the errors, or else the warnings, that can be found without asking a server.
 
     Without `stored`, each object is checked by itself.
@@ -109,7 +109,9 @@ def _sources(edits: Edits, stored: StoredSet) -> dict[str, str]:
 
 def conflicts_of(edits: Edits, stored: StoredSet) -> dict[str, Edit]:
     now = {name: Content.of(stored.objects.get(name)) for name in edits}
-    return {n: Edit(old=one.old, new=now[n]) for n, one in edits.items() if one.conflicts_with(now[n])}
+    return {
+        n: Edit(old=one.old, new=now[n]) for n, one in edits.items() if one.conflicts_with(now[n])
+    }
 
 
 async def review_edits(visit: Visit, edits: Edits, stored: StoredSet) -> Review:

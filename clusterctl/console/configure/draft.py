@@ -3,22 +3,17 @@
 Each account has one draft. It lies in the store, so it outlasts sessions and servers.
 """
 
-import secrets
 from collections.abc import Callable, Mapping
 from typing import Any, Self
 
-from pydantic import Field, ValidationError
+from pydantic import Field
 
 from clusterctl.access.vault import Kept, digest
 from clusterctl.api.visit import Visit
-from clusterctl.changes import on_newest
-from clusterctl.connection import Connection
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.planning.edits import Content, Edit, Edits
-from reconciler.decide.records import Record
-from reconciler.ports.store import KeyValue, Put, Transaction, Unchanged
-from reconciler.spec_revisions import Conflict, StoredSet, digest_of
+from reconciler.spec_revisions import StoredSet
 
 LARGEST_BYTES = 2**20
 

@@ -18,7 +18,7 @@ from clusterctl.changes import short
 from clusterctl.console.configure.checks import load_edits, problems_of
 from clusterctl.console.configure.choices import in_specs, kinds_for, scan_servers
 from clusterctl.console.configure.draft import Draft
-from clusterctl.console.configure.form import Field, blank, filled, form_of, schema_of, topic_of
+from clusterctl.console.configure.form import Field, addable, blank, filled, form_of, topic_of
 from clusterctl.console.configure.workspace import Workspace
 from clusterctl.console.configure.writing import value_at
 from clusterctl.exit_codes import ExitCode
@@ -26,7 +26,7 @@ from clusterctl.failure import Failure
 from clusterctl.objects import no_such, parse_ref, refs_of
 from clusterctl.planning.edits import Content, Edit, ended
 from reconciler.agent_metadata import agent_name
-from specs.errors import Severity, SpecProblem
+from specs.errors import Severity, SpecProblem, nearest
 from specs.scalars import parse_name
 from specs.text_edit import data_of
 
@@ -75,7 +75,9 @@ def _opened(space: Workspace, ref: str) -> _Sheet:
         return _Sheet(ref, space.contents[ref], space.contents[ref], space.contents[ref].text)
     if ref:
         raise no_such(parse_ref(ref), refs_of(space.contents))
-    topic = schema_of(space.query("topic"), space.types)["title"]
+    topic, known = space.query("topic"), addable(space.types)
+    if topic not in known:
+        raise Failure(f"unknown topic{nearest(topic, known)}", ExitCode.USAGE)
     given = {key: space.query(key) for key in ("group", "target")}
     text = blank(topic, space.query("name"), **given)
     return _Sheet("", None, Content(text=text), text)
@@ -129,7 +131,9 @@ async def _save(space: Workspace, sheet: _Sheet) -> None:
     if not name:
         raise Failure("an object needs a kind and a valid name to be saved", ExitCode.USAGE)
     if name != sheet.ref and sheet.ref in space.stored.objects:
-        text = f"the result must be {short(sheet.ref)} and nothing else: kind and name cannot change"
+        text = (
+            f"the result must be {short(sheet.ref)} and nothing else: kind and name cannot change"
+        )
         raise Failure(text, ExitCode.USAGE)
     content = await asyncio.to_thread(_finished, space, sheet, name)
 
@@ -196,7 +200,7 @@ async def server_choices(space: Workspace) -> Response:
     scan = await scan_servers(space.connection, space.records.sessions, space.records)
     silent = sorted(space.applied.servers.keys() - scan.answers.keys())
     values = {"choices": scan.merged(), "answered": list(scan.answers), "silent": silent}
-    return space.page("configure/choices.html", **values)
+    return space.page("configure/choices.html", 200, **values)
 
 
 async def agent_parameters(space: Workspace) -> Response:
@@ -207,4 +211,6 @@ async def agent_parameters(space: Workspace) -> Response:
     answers = await ask_for_metadata(space.connection, [agent], space.records.sessions)
     known = [one.agents[agent] for one in answers.values() if agent in one.agents]
     found = {p.name: p.summary for one in known for p in one.parameters if not p.deprecated}
-    return space.page("configure/choices.html", choices={"parameter": found}, answered=(), silent=())
+    return space.page(
+        "configure/choices.html", choices={"parameter": found}, answered=(), silent=()
+    )

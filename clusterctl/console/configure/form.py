@@ -5,12 +5,12 @@ fields that somebody changed are written back.
 """
 
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from functools import lru_cache
-from typing import Any
+from typing import Any, cast
 
 from clusterctl.console.configure.writing import value_at, written
 from specs.assignments import Assignment
@@ -19,7 +19,7 @@ from specs.document import API_VERSION
 from specs.errors import UnknownTopic
 from specs.fields import path_text
 from specs.scalars import TEXT_OF
-from specs.schema import json_schema
+from specs.schema import json_schema, topics
 from specs.spec_set import KINDS
 from specs.text_edit import EditError, data_of
 from specs.yaml_text import Path
@@ -135,6 +135,11 @@ def topic_of(data: Any) -> str:
     return kind if kind in KINDS else ""
 
 
+def addable(types: TypeCatalogue) -> list[str]:
+    """Return the topics of which a new object can be made."""
+    return [one for one in topics(types) if not one.startswith(("fence/", *_TYPED_KINDS))]
+
+
 def blank(topic: str, name: str = "", **spec: Any) -> str:
     """Return the text of a new object."""
     family, _, type_name = topic.partition("/")
@@ -144,9 +149,13 @@ def blank(topic: str, name: str = "", **spec: Any) -> str:
     return written(text, ("spec",), {k: v for k, v in {"type": type_name, **spec}.items() if v})
 
 
-@lru_cache(maxsize=32)
 def schema_of(topic: str, types: TypeCatalogue) -> Schema:
     """Return the schema with each reference replaced by its target. Raises `UnknownTopic`."""
+    return _schema_of(topic, cast(Hashable, types))
+
+
+@lru_cache(maxsize=32)
+def _schema_of(topic: str, types: Any) -> Schema:
     whole = json_schema(topic, types)
 
     def resolved(part: Any, above: frozenset[str]) -> Any:
@@ -217,7 +226,7 @@ def _fits(shape: Shape, value: Any) -> bool:
         return False
     if shape is Shape.LIST:
         return all(as_typed(one) and _fits(Shape.VALUE, one) for one in value)
-    parts = (*value, *value.values()) if shape is Shape.PAIRS else ()
+    parts = (*value, *dict(value).values()) if shape is Shape.PAIRS else ()
     return "" not in value and all(_fits(Shape.VALUE, as_typed(one)) for one in parts)
 
 

@@ -5,11 +5,12 @@ from functools import partial
 
 from starlette.responses import Response
 
+from clusterctl.access.roles import PasswordNeeded
 from clusterctl.api.applying import permit
 from clusterctl.changes import MARKS, change_lines, short
 from clusterctl.console.configure.checks import token_of
 from clusterctl.console.configure.objects import as_download
-from clusterctl.console.configure.review import plan_values, not_as_shown
+from clusterctl.console.configure.review import effects_of, not_as_shown
 from clusterctl.console.configure.workspace import Workspace
 from clusterctl.failure import Failure
 from clusterctl.planning.edits import Content, Edit
@@ -67,6 +68,8 @@ async def roll_back(space: Workspace) -> Response:
     if space.posted:
         try:
             return space.go(f"/configure/history/{await space.apply(agreed)}")
+        except PasswordNeeded:
+            raise
         except Failure as error:
             failure = error
     plan = await planner()
@@ -78,12 +81,14 @@ async def roll_back(space: Workspace) -> Response:
         token=_token(plan),
         failure=failure or plan.refusal,
         edits=_edits(plan.proposal.stored, target),
-        **await plan_values(space, plan),
+        effects=await effects_of(space, plan),
     )
 
 
 def _token(plan: Plan) -> str:
-    return token_of(plan.revision, plan.rollback_to, sorted(interruptions(plan.effects)), plan.stops)
+    return token_of(
+        plan.revision, plan.rollback_to, sorted(interruptions(plan.effects)), plan.stops
+    )
 
 
 async def _revision(space: Workspace) -> StoredSet:

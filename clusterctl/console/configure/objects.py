@@ -8,12 +8,12 @@ from collections.abc import Mapping
 from starlette.responses import Response
 
 from clusterctl.console.configure.checks import conflicts_of
+from clusterctl.console.configure.form import addable
 from clusterctl.console.configure.listing import family_of
 from clusterctl.console.configure.workspace import Workspace
 from clusterctl.planning.edits import Content, ended
 from specs.errors import SpecError
 from specs.load import Source, load
-from specs.schema import topics
 
 MOST_ROWS = 200
 
@@ -21,12 +21,11 @@ MOST_ROWS = 200
 async def show(space: Workspace) -> Response:
     words = space.query("q").lower()
     rows = [row for row in space.rows if words in f"{row.ref} {row.type} {row.parent}".lower()]
-    addable = (one for one in topics(space.types) if not one.startswith("fence/"))
     return space.page(
         "configure/objects.html",
         rows=sorted(rows, key=lambda row: not row.change)[:MOST_ROWS],
         more=max(0, len(rows) - MOST_ROWS),
-        topics=[one for one in addable if one not in ("Resource", "Monitor")],
+        topics=addable(space.types),
         conflicts=conflicts_of(space.edits, space.stored),
     )
 

@@ -5,6 +5,8 @@ from typing import Any
 
 from starlette.responses import Response
 
+from clusterctl.access.roles import Forbidden, PasswordNeeded
+from clusterctl.api.applying import needs_password
 from clusterctl.changes import on_newest
 from clusterctl.console.configure.checks import Review, conflicts_of, review_edits, token_of
 from clusterctl.console.configure.draft import Draft
@@ -15,13 +17,11 @@ from clusterctl.failure import Failure
 from clusterctl.objects import parse_ref
 from clusterctl.planning.editing import refuse_followed
 from clusterctl.planning.edits import Edit, Edits
-from reconciler.ports.store import StoreError
-from clusterctl.access.roles import Forbidden
-from clusterctl.api.applying import needs_password
 from clusterctl.planning.outage import read_estimates
 from clusterctl.planning.plan import Plan
 from clusterctl.render.plan import effect_lines, listed
 from clusterctl.sync.commit_requests import CommitRequest, request_commit
+from reconciler.ports.store import StoreError
 
 
 async def show(space: Workspace) -> Response:
@@ -29,6 +29,8 @@ async def show(space: Workspace) -> Response:
     if space.posted:
         try:
             return space.go(await act(space))
+        except PasswordNeeded:
+            raise
         except Failure as error:
             failure = error
     values = await shown(space)
@@ -38,16 +40,12 @@ async def show(space: Workspace) -> Response:
 async def shown(space: Workspace) -> dict[str, Any]:
     """Return the values of `review_form.html`."""
     review = await _review(space)
-    planned = await plan_values(space, review.plan) if review.plan else {"asks_password": False}
-    return {"review": review, "token_of": token_of, **planned}
+    effects = await effects_of(space, review.plan) if review.plan else []
+    return {"review": review, "effects": effects, "token_of": token_of}
 
 
-async def plan_values(space: Workspace, plan: Plan) -> dict[str, Any]:
-    effects = effect_lines(plan, await read_estimates(space.connection, plan))
-    return {
-        "effects": [*effects, *plan.stays_down],
-        "asks_password": needs_password(plan.proposal) and await space.visit.needs_password(),
-    }
+async def effects_of(space: Workspace, plan: Plan) -> list[str]:
+    return [*effect_lines(plan, await read_estimates(space.connection, plan)), *plan.stays_down]
 
 
 async def _review(space: Workspace) -> Review:
@@ -117,7 +115,9 @@ async def _apply(space: Workspace) -> str:
 
     revision = await space.apply(planner)
     await _forget(space, applied)
-    return space.home if space.step or space.visit.caller.groups else f"/configure/history/{revision}"
+    return (
+        space.home if space.step or space.visit.caller.groups else f"/configure/history/{revision}"
+    )
 
 
 async def _commit(space: Workspace) -> str:

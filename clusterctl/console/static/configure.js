@@ -6,6 +6,7 @@ const CHECK_AFTER_MS = 600;
 const FOLLOW_EVERY_MS = 2000;
 const CHECK_TIMEOUT_MS = 20_000;
 const SEND_TIMEOUT_MS = 180_000; // an apply may have to stop a group first
+const ASKS_WHO_YOU_ARE = '[name="current_password"], [href="/login/oidc?afresh"]';
 
 const headers = { "X-In-Place": "1" };
 const keeping = document.getElementById("keeping");
@@ -24,8 +25,7 @@ const typed = () => [...new FormData(form)].filter(([name]) => name !== "csrf");
 const pageOf = async (answer) => new DOMParser().parseFromString(await answer.text(), "text/html");
 
 function remember() {
-  form.dataset.unsaved = "";
-  sessionStorage.setItem(key, JSON.stringify(typed().filter(([name]) => name !== "current_password")));
+  sessionStorage.setItem(key, JSON.stringify(typed()));
 }
 
 function forget() {
@@ -59,6 +59,7 @@ async function send(button, fields = typed()) {
   if (answer.status === 401 || answer.redirected) return tell("ended");
   const page = await pageOf(answer);
   const fresh = page.getElementById(form.id);
+  if (page.querySelector(ASKS_WHO_YOU_ARE)) return leaveWith(button);
   if (!fresh) return tell("failed", page.querySelector("[role=alert]")?.textContent);
   // The answer knows nothing of what was typed while it was on its way.
   if (keystrokes !== sentAt) return button && send(button);
@@ -67,8 +68,15 @@ async function send(button, fields = typed()) {
   morph(form, fresh);
   if (button?.[0] === "add") revealAdded(button[1]);
   if (button) form.querySelector("[role=alert]")?.scrollIntoView({ block: "center" });
-  remember();
+  if ("checks" in form.dataset) remember();
   return true;
+}
+
+// The page that asks for the password carries the form on.
+function leaveWith([name, value]) {
+  forget();
+  form.append(Object.assign(document.createElement("input"), { type: "hidden", name, value }));
+  form.submit();
 }
 
 function revealAdded(name) {

@@ -3,7 +3,6 @@
 import asyncio
 from typing import Any
 
-from clusterctl.console.configure.choices import in_specs
 from clusterctl.console.configure.listing import Row, family_of
 from clusterctl.console.configure.workspace import Workspace
 from clusterctl.exit_codes import ExitCode

@@ -35,7 +35,7 @@ def _probes(resource: Resource, types: TypeCatalogue) -> Iterator[dict[str, Any]
     """Yield ways to watch a resource, the most telling one first."""
     spec, own = resource.spec, {"resource": resource.metadata.name}
     if served := getattr(spec, "started_when", None):
-        yield {"type": "tcp", "host": served.address, "port": served.port}
+        yield {"type": "tcp", "addresses": [served.address], "port": served.port}
     if spec.type in _BY_TYPE:
         yield {"type": _BY_TYPE[spec.type], **own}
     if spec.system_unit:

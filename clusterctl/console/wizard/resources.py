@@ -1,4 +1,4 @@
-"""Step 5: the resources of the group, their order as a picture, and what the servers say of them."""
+"""Step 5: the resources of the group, their order as a picture, and what the servers say."""
 
 from collections.abc import Mapping
 from contextlib import suppress

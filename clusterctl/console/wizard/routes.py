@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 
 from starlette.responses import Response
 
-from clusterctl.access.roles import Role
+from clusterctl.access.roles import PasswordNeeded, Role
 from clusterctl.console.configure.workspace import Workspace, page_route
 from clusterctl.console.wizard import failover, fencing, group, monitors, resources, servers
 from clusterctl.failure import Failure
@@ -42,6 +42,8 @@ async def _serve(space: Workspace) -> Response:
         try:
             if following := await step.act(space):
                 return space.go(following)
+        except PasswordNeeded:
+            raise
         except Failure as error:
             failure = error
     elif space.step != space.draft.step and not (space.is_in_place or space.view.stale_since):

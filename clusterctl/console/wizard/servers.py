@@ -22,7 +22,9 @@ from clusterctl.planning.edits import Content
 def doctor(space: Workspace, *ids: str) -> list[Check]:
     """Return some checks of `clusterctl doctor`, made with the specs of the draft."""
     state, members = space.view.cluster, space.view.members
-    known = CheckContext(space.specs, state.records, members, state.revision, state.wall, space.types)
+    known = CheckContext(
+        space.specs, state.records, members, state.revision, state.wall, space.types
+    )
     return [check for check in run_checks(known) if check.id in ids]
 
 
@@ -61,13 +63,17 @@ async def act(space: Workspace) -> str:
     """Write specs for the servers that have joined, and the Cluster if there is none."""
     scan, networks, texts = await _scan(space), space.networks, {}
     if silent := [name for name in _newcomers(space) if name in scan.silent]:
-        text = f"the agent of {', '.join(silent)} does not answer; start it, or add a Server by hand"
+        text = (
+            f"the agent of {', '.join(silent)} does not answer; start it, or add a Server by hand"
+        )
         raise Failure(text, ExitCode.TIMEOUT, "systemctl status clusterctl-agent")
     if not rows_of_kind(space, "Cluster"):
         name = space.connection.settings.cluster
         networks, profile = _first_settings(space, scan)
         listed = [{"name": one, "cidr": cidr} for one, cidr in networks.items()]
-        texts[f"Cluster/{name}"] = blank("Cluster", name, networks=listed, timing={"profile": profile})
+        texts[f"Cluster/{name}"] = blank(
+            "Cluster", name, networks=listed, timing={"profile": profile}
+        )
     for server in _newcomers(space):
         addresses = {
             network: address
@@ -86,7 +92,9 @@ def _first_settings(space: Workspace, scan: Scan) -> tuple[dict[str, str], str]:
         facts = read_facts(Layout().cluster_facts)
         if facts.cluster == space.connection.settings.cluster:
             return facts.networks, facts.profile
-    found = {name: " ".join(one["interface"].values()).split() for name, one in scan.answers.items()}
+    found = {
+        name: " ".join(one["interface"].values()).split() for name, one in scan.answers.items()
+    }
     store = [urlsplit(member.endpoint).hostname or "" for member in space.view.members]
     return shared_networks(found, store), "default"
 
