@@ -9,6 +9,7 @@ import logging
 import os
 from collections import Counter, deque
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -25,6 +26,8 @@ KEEP_IN_STORE_S = 24 * 3600.0
 LEASE_FOR_S = 3600.0
 QUEUE_LIMIT = 2000
 BATCH = 50
+GATHER_S = 0.1
+"""Events but errors wait this long: a write for each step of a failover would delay the next."""
 UNSTORED_SHOWN = 200
 FILE_LIMIT_BYTES = 16 * 1024 * 1024
 LOG_LEVELS = {
@@ -53,7 +56,7 @@ class Journal:
     def __init__(self, server: str, keys: Keys, clock: Clock, path: Path) -> None:
         self._server, self._keys, self._clock, self._path = server, keys, clock, path
         self._queue: deque[EventRecord] = deque(maxlen=QUEUE_LIMIT)
-        self._wake = asyncio.Event()
+        self._wake, self._urgent = asyncio.Event(), asyncio.Event()
         self._log = structlog.get_logger("reconciler").bind(server=server)
         self._lease, self._lease_until = 0, float("-inf")
         # For each retried event and its subject: when it was last recorded, and how often skipped
@@ -109,6 +112,8 @@ class Journal:
             self._waits_since = self._clock.now()
         self._queue.append(record)
         self._wake.set()
+        if severity_of(name) is Severity.ERROR:
+            self._urgent.set()
 
     def unstored(self, for_s: float) -> tuple[EventRecord, ...]:
         """Return the newest events that wait, if the store has taken none for this long."""
@@ -159,6 +164,10 @@ class Journal:
         """Write events to the store in batches, for ever, under a lease that lets them expire."""
         while True:
             await self._wake.wait()
+            with suppress(TimeoutError):
+                async with asyncio.timeout(GATHER_S):
+                    await self._urgent.wait()
+            self._urgent.clear()
             self._wake.clear()
             while self._queue:
                 batch = [self._queue[i] for i in range(min(BATCH, len(self._queue)))]
@@ -174,6 +183,8 @@ class Journal:
                 for record in batch:
                     if self._queue and self._queue[0] is record:
                         self._queue.popleft()
+                if len(batch) < BATCH:
+                    break  # what came meanwhile has set `_wake`, and is gathered too
 
     async def _write(self, store: Store, batch: list[EventRecord]) -> None:
         now = self._clock.now()

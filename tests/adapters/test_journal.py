@@ -124,3 +124,17 @@ async def test_what_the_last_boot_said_before_its_end_is_stored_by_the_next(
     task.cancel()
     (item,) = state.list(keys.events).items
     assert json.loads(item.value)["name"] == "machine_reset"
+
+
+async def test_events_are_gathered_into_one_write_until_an_error_comes(
+    journal: Journal, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("reconciler.adapters.journal.GATHER_S", 3600)
+    memory = MemoryState(MonotonicClock())
+    task = asyncio.create_task(journal.publish(MemoryStore(memory)))
+    journal.emit("group_online", group="web", epoch=1)
+    await until(lambda: journal._urgent._waiters)
+    journal.emit("machine_reset", reason="group web cannot be stopped")
+    await until(lambda: len(memory.list("/").items) == 2)
+    task.cancel()
+    assert len({item.mod_revision for item in memory.list("/").items}) == 1
