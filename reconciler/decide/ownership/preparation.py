@@ -5,7 +5,8 @@ at the start.
 """
 
 from reconciler.decide.ownership.placement import Placing, candidates, choose
-from reconciler.decide.records import Ownership, Wanted
+from reconciler.decide.records import Operation, OperationKind, Ownership, Wanted
+from reconciler.decide.servers.membership import named_in_slot
 from reconciler.decide.snapshot import Snapshot
 
 MOST_CANDIDATES = 600
@@ -14,13 +15,20 @@ MOST_CANDIDATES = 600
 
 def groups_to_prepare(snapshot: Snapshot) -> dict[str, str]:
     """Map each group that this server will probably get next to the stage of its owner: `doubted`,
-    `releasing` or `released`. What could not be prepared at one stage may work at the next."""
+    `fencing`, `releasing` or `released`. What fails at one stage may work at the next."""
     found, weighed = {}, 0
+    # The target reads a request for a move when the coordinator does, so before the owner is told.
+    moves = {
+        stored.record.target: stored.record
+        for stored in snapshot.operations.values()
+        if stored.record.kind is OperationKind.MOVE and stored.record.is_open
+    }
     for group, stored in sorted(snapshot.ownerships.items()):
-        stage = _stage(snapshot, group, stored.record)
+        move = moves.get(f"group/{group}")
+        stage = _stage(snapshot, group, stored.record, move)
         if stage is None:
             continue
-        if likely_taker(snapshot, group, stored.record) == snapshot.me:
+        if likely_taker(snapshot, group, stored.record, move) == snapshot.me:
             found[group] = stage
         weighed += len(snapshot.specs.servers_of(group))
         if weighed >= MOST_CANDIDATES:
@@ -28,7 +36,7 @@ def groups_to_prepare(snapshot: Snapshot) -> dict[str, str]:
     return found
 
 
-def _stage(snapshot: Snapshot, group: str, record: Ownership) -> str | None:
+def _stage(snapshot: Snapshot, group: str, record: Ownership, move: Operation | None) -> str | None:
     if record.owner in (None, snapshot.me) or record.wanted is Wanted.OFFLINE:
         return None
     release = snapshot.releases.get(group)
@@ -36,15 +44,23 @@ def _stage(snapshot: Snapshot, group: str, record: Ownership) -> str | None:
         return "released"
     if record.releasing:
         return "releasing"
+    if named_in_slot(snapshot, record.owner or ""):
+        return "fencing"
     peer = snapshot.peers.peers.get(record.owner or "")
-    return "doubted" if peer is not None and (peer.suspect or peer.silent) else None
+    if peer is not None and (peer.suspect or peer.silent):
+        return "doubted"
+    return "releasing" if move is not None and move.id != record.operation else None
 
 
-def likely_taker(snapshot: Snapshot, group: str, record: Ownership) -> str | None:
+def likely_taker(
+    snapshot: Snapshot, group: str, record: Ownership, operation: Operation | None = None
+) -> str | None:
     """Return the server that `plan` will choose, as far as that can be known before the proof."""
     if group not in snapshot.specs.groups:
         return None
-    operation = snapshot.operations.get(record.operation) if record.operation else None
+    # Unless the group is leaving, its record names the operation that brought it there.
+    if record.releasing and (stored := snapshot.operations.get(record.operation or "")):
+        operation = stored.record
     verdict = snapshot.verdicts.get(group)
     placing = Placing(
         failures=verdict.record.failures if verdict else (),
@@ -53,7 +69,7 @@ def likely_taker(snapshot: Snapshot, group: str, record: Ownership) -> str | Non
         failover=True,
     )
     found = candidates(snapshot, group, placing)
-    destination = operation.record.to if operation else None
+    destination = operation.to if operation else None
     elsewhere = tuple(candidate for candidate in found if candidate.server != record.owner)
     chosen = choose(found, destination) if destination else choose(elsewhere)
     return chosen.server if chosen else None
