@@ -13,7 +13,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from reconciler.adapters.etcd.failure import AttemptFailed, Kind
-from reconciler.adapters.etcd.wire import Credentials, Header, Wire
+from reconciler.adapters.etcd.wire import Credentials, Header, WatchStream, Wire
 
 _PROBE_TIMEOUT_S = 0.7
 _PROBE_FIRST_S = 0.25
@@ -54,6 +54,7 @@ class Endpoint:
         host = f"[{parts.hostname}]" if ":" in parts.hostname else parts.hostname
         self.url = url
         self.down_since: float | None = None
+        self.watches: set[WatchStream] = set()
         self._target = f"{host}:{parts.port}"
         self._tls = tls if parts.scheme == "https" else None
         self._wire: Wire | None = None
@@ -98,7 +99,7 @@ class Endpoints:
     def __init__(self, urls: Sequence[str], tls: TlsFiles | None) -> None:
         if not urls:
             raise ValueError("no endpoints")
-        self._tls = tls
+        self.tls = tls
         self._known = [Endpoint(url, tls) for url in dict.fromkeys(urls)]
         self._learned: dict[str, Endpoint] = {}
         self._probes: dict[str, asyncio.Task[None]] = {}
@@ -118,7 +119,7 @@ class Endpoints:
             if endpoint.url == url:
                 return endpoint
         if url not in self._learned:
-            self._learned[url] = Endpoint(url, self._tls)
+            self._learned[url] = Endpoint(url, self.tls)
         return self._learned[url]
 
     def put_last(self, endpoint: Endpoint) -> None:

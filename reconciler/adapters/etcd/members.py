@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import Sequence
+from itertools import chain
 from urllib.parse import urlsplit
 
 from reconciler.adapters.etcd.calls import Calls
@@ -56,11 +57,19 @@ class Members:
         configured = [endpoint.url for endpoint in self._endpoints.configured()]
         if not self._known:
             return [(urlsplit(url).hostname or url, url) for url in configured]
-        return [
-            (member.name, next((url for url in configured if url in member.client_urls), urls[0]))
-            for member in sorted(self._known, key=lambda member: member.name)
-            if (urls := member.client_urls)
-        ]
+        by_name = sorted(self._known, key=lambda member: member.name)
+        return [(member.name, url) for member in by_name if (url := self.url_of(member))]
+
+    def url_of(self, member: Member) -> str | None:
+        """Return where to ask a member: a configured URL if possible. None before it first ran."""
+        known = (e.url for e in self._endpoints.configured() if e.url in member.client_urls)
+        return next(chain(known, member.client_urls), None)
+
+    async def voters(self, timeout_s: float) -> tuple[Member, ...]:
+        """Return the voting members as last known, or none."""
+        if asyncio.get_running_loop().time() >= self._learn_at:
+            await self._learn(timeout_s)
+        return self._known
 
     async def _ask_all(self, timeout_s: float) -> tuple[MemberHealth, ...]:
         asked = [

@@ -10,6 +10,7 @@ from typing import Self
 
 from reconciler.adapters.etcd.calls import ATTEMPT_S, Calls
 from reconciler.adapters.etcd.endpoints import Endpoints, TlsFiles, Watermark
+from reconciler.adapters.etcd.failover import EtcdFailover
 from reconciler.adapters.etcd.failure import AttemptFailed, Kind
 from reconciler.adapters.etcd.members import Members
 from reconciler.adapters.etcd.watch import Watch, WatchTiming
@@ -53,6 +54,7 @@ class EtcdStore:
         self._calls = Calls(endpoints, timing.hedge_s, timing.attempt_s)
         self._watermark = Watermark()
         self._members = Members(endpoints, self._calls, self._watermark, clock)
+        self.failover = EtcdFailover(endpoints, self._calls, self._members, self._watermark)
 
     @classmethod
     def connect(

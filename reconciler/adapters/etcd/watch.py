@@ -142,6 +142,7 @@ class Watch:
         self._begin_at_known = False
         try:
             stream = endpoint.wire().watch(self._prefix, begin, self._start)
+            endpoint.watches.add(stream)
             reader: asyncio.Task[WatchAnswer] | None = None
             ahead = False  # only the confirmation has arrived, and the watch begins in the future
             try:
@@ -155,6 +156,7 @@ class Watch:
                     if own.down_since is None and loop.time() >= return_at:
                         raise _OwnMemberIsBack
             finally:
+                endpoint.watches.discard(stream)
                 stream.cancel()
                 if reader is not None:
                     await _end(reader)

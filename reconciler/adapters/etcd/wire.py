@@ -86,13 +86,16 @@ class LeaseAnswer:
 
 @dataclass(frozen=True, slots=True)
 class MemberStatus:
-    header: Header
-    """Sizes are bytes: of the file, and of what is used in it."""
+    """Sizes are bytes: of the file, and of what is used in it. `term` and `index` are raft's."""
 
+    header: Header
     leader_id: int
     errors: tuple[str, ...] = ()
     size: int = 0
     size_in_use: int = 0
+    version: str = ""
+    term: int = 0
+    index: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,6 +103,7 @@ class Member:
     member_id: int
     name: str
     client_urls: tuple[str, ...]
+    peer_urls: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -214,13 +218,20 @@ class Wire:
         """Ask this member alone, with or without a leader. Some releases answer only root."""
         answer = await _unary(self._maintenance.Status, rpc.StatusRequest(), timeout_s, metadata=())
         return MemberStatus(
-            _header(answer), answer.leader, tuple(answer.errors), answer.dbSize, answer.dbSizeInUse
+            _header(answer),
+            answer.leader,
+            tuple(answer.errors),
+            answer.dbSize,
+            answer.dbSizeInUse,
+            answer.version,
+            answer.raftTerm,
+            answer.raftIndex,
         )
 
     async def voting_members(self, timeout_s: float) -> tuple[Member, ...]:
         answer = await _unary(self._cluster.MemberList, rpc.MemberListRequest(), timeout_s)
         return tuple(
-            Member(member.ID, member.name, tuple(member.clientURLs))
+            Member(member.ID, member.name, tuple(member.clientURLs), tuple(member.peerURLs))
             for member in answer.members
             if not member.isLearner
         )

@@ -1,0 +1,42 @@
+"""When a server stops counting on another one's member of the store, before any time-out.
+
+Invariants: a server that is late, or hears no majority, gives up on nobody, because it may be the
+one that is cut off; a leader is replaced only when all agree that its server is silent.
+"""
+
+from reconciler.decide.records.maintenance import FEATURE
+from reconciler.decide.servers.membership import (
+    Role,
+    agreed_silent,
+    can_judge,
+    hears_majority,
+    role,
+)
+from reconciler.decide.snapshot import Snapshot
+
+
+def suspected(snapshot: Snapshot) -> list[str]:
+    """Return the servers whose members are to be asked last."""
+    if not can_judge(snapshot) or not hears_majority(snapshot):
+        return []
+    peers = sorted(snapshot.peers.peers.items())
+    missed = (name for name, p in peers if (p.suspect or p.silent) and p.heard_at is not None)
+    return [name for name in missed if name in snapshot.specs.servers]
+
+
+def is_gone(snapshot: Snapshot, server: str) -> bool:
+    """Return whether watches leave this server's member, and its lead may be given away."""
+    return server in suspected(snapshot) and agreed_silent(snapshot, server)
+
+
+def may_call_election(snapshot: Snapshot) -> bool:
+    """Return whether this server is the one that starts an election early.
+
+    An agent of the first release believes a replaced leader that renews its session. Its margin
+    includes the time of an ordinary election.
+    """
+    return (
+        snapshot.specs.cluster.spec.store_election == "early"
+        and role(snapshot) is not Role.NONE
+        and all(FEATURE in session.record.features for session in snapshot.sessions.values())
+    )
