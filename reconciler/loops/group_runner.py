@@ -370,6 +370,7 @@ class GroupRunner:
 
     async def _watch(self, want: LocalWant, revision: int) -> None:
         """Return when a resource has deviated, or the spec or the desired state has changed."""
+        changed: list[str] = []
         while self._want == want and self._revision == revision:
             self._alarm.clear()
             if self._is_alarmed():
@@ -382,10 +383,9 @@ class GroupRunner:
             up = {
                 n: s for n, s in self.slots.items() if s.is_up or (s.was_left and n not in resting)
             }
-            name = await first_change(up, (self._kick, self._alarm), self._state)
-            if name is None:
-                continue
-            if await self._deviates(name):
+            changed = [name for name in changed if name in up]
+            changed = changed or await first_change(up, (self._kick, self._alarm), self._state)
+            if changed and await self._deviates(changed.pop(0)):
                 return
 
     async def _look_again(self) -> None:

@@ -13,6 +13,7 @@ from reconciler.decide.records.readiness import Inquiry, Lack, LackCode, ServerR
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.act import wait_for
 from reconciler.loops.state import AgentState
+from reconciler.plugin import ResourceType
 from reconciler.ports.driver import ResourceError
 from reconciler.ports.host import HostError
 from reconciler.ports.inventory import StartCheck
@@ -25,6 +26,8 @@ ANEW_S = 300.0
 """Everything is checked again after about this time, whether a path has changed or not."""
 
 AT_ONCE = 4
+LOOKS_AT_ONCE = 32
+"""Of checks that run no program. The inventory makes those of one moment in one process."""
 TIMEOUT_S = 15.0
 
 
@@ -71,6 +74,7 @@ class ReadinessLoop:
         self._answers: dict[str, dict[str, tuple[Lack, ...]]] = {}
         self._failing: dict[str, str] = {}
         self._free = asyncio.Semaphore(AT_ONCE)
+        self._free_to_look = asyncio.Semaphore(LOOKS_AT_ONCE)
 
     def _check_anew(self) -> None:
         self._is_outdated = True
@@ -185,7 +189,8 @@ class ReadinessLoop:
     ) -> StartCheck | None:
         """Check one resource. Return None if nobody could look."""
         name = resource.metadata.name
-        async with self._free:
+        only_looks = isinstance(resource.spec, ResourceType) and resource.spec.readiness_only_looks
+        async with self._free_to_look if only_looks else self._free:
             try:
                 async with asyncio.timeout(TIMEOUT_S):
                     found = await self._checks.check(resource, mounted)

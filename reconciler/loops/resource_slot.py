@@ -260,8 +260,11 @@ class ResourceSlot:
 
 async def first_change(
     slots: Mapping[str, ResourceSlot], alarms: Sequence[asyncio.Event], state: AgentState
-) -> str | None:
-    """Return the name of a resource that may have changed, or None after an alarm or a time-out."""
+) -> list[str]:
+    """Return the resources that may have changed, or none after an alarm or a time-out.
+
+    After a start that is all of them, and each call costs a waiter for every resource.
+    """
     waiters = {
         asyncio.ensure_future(slot.driver.changed()): name for name, slot in sorted(slots.items())
     }
@@ -274,15 +277,14 @@ async def first_change(
         for task in (*waiters, *others):
             task.cancel()
         await asyncio.gather(*waiters, *others, return_exceptions=True)
-    for task, name in waiters.items():
-        if task in done:
-            if task.exception() is not None:
-                # If waiting for a change fails, pause before looking at the resource.
-                await state.clock.sleep(state.jitter(UNKNOWN_PAUSE_S))
-            return name
+    if ended := [task for task in waiters if task in done]:
+        if any(task.exception() is not None for task in ended):
+            # If waiting for a change fails, pause before looking at the resource.
+            await state.clock.sleep(state.jitter(UNKNOWN_PAUSE_S))
+        return [waiters[task] for task in ended]
     if timer in done:
         for name, slot in sorted(slots.items()):
             found = (await slot.observe()).state
             if slot.is_left if found is ResourceState.ACTIVE else not slot.is_reported(found):
-                return name
-    return None
+                return [name]
+    return []

@@ -43,9 +43,13 @@ class _Found:
 
 
 async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
-    """Settings: `paths`, whose stamps are returned; or `needs` as (code, name, path, directory,
-    compared), `mounted_later` and the `versions` known from before. The output is JSON."""
-    what = ("inventory", json.dumps([settings.get("needs"), settings.get("paths")]))
+    """Settings: `paths`, whose stamps are returned; or `checks`, each of needs as (code, name,
+    path, directory, compared) and of what is mounted later, with the `versions` known from before.
+    The output is JSON."""
+    what = (
+        "inventory",
+        json.dumps([[needs for needs, _ in settings.get("checks", ())], settings.get("paths")]),
+    )
     try:
         return await answer_of(what, lambda: _look(settings), timeout_s)
     except NoAnswer:
@@ -54,9 +58,12 @@ async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
 
 def _look(settings: Mapping[str, Any]) -> Answer:
     if "paths" in settings:
-        said: dict[str, Any] = {path: stamp(path) for path in settings["paths"]}
+        said: Any = {path: stamp(path) for path in settings["paths"]}
     else:
-        said = check(settings["needs"], settings["mounted_later"], settings["versions"])
+        said, known = [], dict(settings["versions"])
+        for needs, mounted_later in settings["checks"]:
+            said.append(check(needs, mounted_later, known))
+            known |= said[-1]["versions"]
     return {"healthy": True, "reason": "", "output": json.dumps(said), "code": None}
 
 

@@ -55,6 +55,7 @@ class FloatingIp(ResourceType):
 
     aliases: ClassVar[tuple[str, ...]] = ("fip",)
     level: ClassVar[StartLevel] = StartLevel.ADDRESS
+    readiness_only_looks: ClassVar[bool] = True
 
     type: Literal["floating-ip"] = type_field("floating-ip", aliases, impact="resource")
     address: str = resource_field(

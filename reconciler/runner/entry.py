@@ -2,7 +2,7 @@
 
 `fork_server.py` forks the holder. The agent (`adapters.linux.runners`) sends {"job": ...} on the
 control socket and, when its permit is valid, {"go": time}. If the agent goes away before that,
-nothing is left behind.
+nothing is left behind. A spare holder gets {"load": ...} before its job.
 """
 
 import fcntl
@@ -122,7 +122,10 @@ def main() -> NoReturn:
     holder: Holder | None = None
     with socket.socket(fileno=CONTROL) as control:
         words = _words(control)
-        job = next(words)["job"]
+        while "load" in (word := next(words)):
+            launch.read_ahead(*word["load"])
+            send(control, {"loaded": True})
+        job = word["job"]
         try:
             holder = _prepare(job, wake)
             me = holder.record.holder

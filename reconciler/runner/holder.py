@@ -248,6 +248,8 @@ class Holder:
                 self._kill()
             else:
                 self._end()
+                with suppress(OSError):  # then the agent searches
+                    records.note_emptied(self.directory, self.record)
 
     def _advance_stop(self, stop: Stop) -> None:
         now = time.monotonic()

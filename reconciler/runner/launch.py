@@ -17,6 +17,8 @@ LAUNCH_TIMEOUT_S = 10.0
 _PR_SET_PDEATHSIG = 1
 _PR_SET_CHILD_SUBREAPER = 36
 _LIBC = ctypes.CDLL(None, use_errno=True)
+_CATCHABLE = tuple(map(int, signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP}))
+_READ_AHEAD_BYTES = 64 << 20
 
 
 class LaunchError(Exception):
@@ -56,6 +58,16 @@ def become_subreaper() -> None:
     """Make this process adopt the orphans of its workload. Raises `LaunchError`."""
     if _LIBC.prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) != 0:
         raise LaunchError(f"subreaper: {os.strerror(ctypes.get_errno())}")
+
+
+def read_ahead(program: str, path: str, directory: str) -> None:
+    """Have the kernel begin to read a program from its disk, if it is there already."""
+    for place in [""] if "/" in program else path.split(":"):
+        file = os.path.join(directory, place, program)
+        if os.path.isfile(file):
+            with suppress(OSError), open(file, "rb", buffering=0) as opened:
+                os.posix_fadvise(opened.fileno(), 0, _READ_AHEAD_BYTES, os.POSIX_FADV_WILLNEED)
+            return
 
 
 def launch(
@@ -111,8 +123,8 @@ def _become(
         file.write("0")
     # What a shell starts in the background ignores SIGINT and SIGQUIT, with which databases and web
     # servers end in order.
-    for number in signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP}:
-        signal.signal(number, signal.SIG_DFL)
+    for number in _CATCHABLE:
+        _LIBC.signal(number, None)  # SIG_DFL, without the enums that `signal.signal` makes
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
     os.umask(0o022)
     null = os.open("/dev/null", os.O_RDONLY)

@@ -6,7 +6,7 @@ later.
 
 import json
 import os
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 
 from reconciler.files import replace_file
 
@@ -14,6 +14,7 @@ RECORD = "runner.json"
 SOCKET = "socket"
 LOCK = "lock"
 LOG = "output.log"
+EMPTIED = "emptied"
 
 STARTING, RUNNING, STOPPING, EXITED = "starting", "running", "stopping", "exited"
 TOKEN_VARIABLE = "CLUSTERCTL_RUNNER"  # noqa: S105 - a mark in the environment, not a secret
@@ -69,7 +70,26 @@ def read(directory: str) -> Record | None:
 
 def write(directory: str, record: Record) -> None:
     """Replace the record atomically, with mode 0600."""
-    replace_file(os.path.join(directory, RECORD), json.dumps(asdict(record)))
+    replace_file(os.path.join(directory, RECORD), json.dumps(record, default=vars))
+
+
+def note_emptied(directory: str, record: Record) -> None:
+    """Say that the holder has seen the last process of this run end. Raises `OSError`.
+
+    It is a file of its own, because older agents refuse a record with a new field.
+    """
+    replace_file(os.path.join(directory, EMPTIED), record.token)
+
+
+def is_emptied(directory: str, record: Record) -> bool:
+    """Return whether nothing of this very run is left, so that nobody has to search for it."""
+    if record.state != EXITED or (record.cgroup and os.path.exists(record.cgroup)):
+        return False
+    try:
+        with open(os.path.join(directory, EMPTIED), "rb") as file:
+            return file.read() == record.token.encode()
+    except OSError:
+        return False
 
 
 def identify(pid: int) -> Process | None:
@@ -87,7 +107,7 @@ def is_alive(process: Process | None) -> bool:
 def stat_fields(pid: int) -> list[str] | None:
     """Return /proc/<pid>/stat from field 3 (state) on: [1] parent, [3] session, [19] start time."""
     try:
-        with open(f"/proc/{pid}/stat") as file:
-            return file.read().rpartition(")")[2].split()
+        with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
+            return file.read().rpartition(b")")[2].decode().split()
     except (FileNotFoundError, ProcessLookupError):
         return None

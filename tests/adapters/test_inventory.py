@@ -1,5 +1,6 @@
 """What is found out about a server without starting anything."""
 
+import asyncio
 import socket
 from collections.abc import Mapping
 from pathlib import Path
@@ -168,3 +169,36 @@ async def test_without_that_process_nothing_is_said() -> None:
 
     with pytest.raises(HostError, match="it was killed"):
         await LinuxInventory(Broken()).check([Need(LackCode.USER, "root")])
+
+
+class Forks:
+    """Looks in this process, and counts the looks. One for /hangs gets no answer."""
+
+    def __init__(self) -> None:
+        self.sizes: list[int] = []
+
+    async def run(self, kind: str, settings: Mapping[str, Any], timeout_s: float) -> Sample:
+        del kind, timeout_s
+        self.sizes.append(len(settings["checks"]))
+        if "/hangs" in str(settings):
+            return Sample(healthy=False, reason="no answer")
+        return Sample(healthy=True, output=str(inventory._look(settings)["output"]))
+
+
+async def codes_for(found: LinuxInventory, *directories: str) -> list[list[str]]:
+    checks = (found.check([Need(LackCode.DIRECTORY, each)]) for each in directories)
+    return [[lack.code for lack in one.lacks] for one in await asyncio.gather(*checks)]
+
+
+async def test_checks_of_one_moment_cost_one_fork_and_keep_their_own_answers() -> None:
+    forks = Forks()
+    found = await codes_for(LinuxInventory(forks), "/nowhere", "/etc", "/", "/etc")
+    assert (found, forks.sizes) == ([["directory"], [], [], []], [3])
+
+
+async def test_a_path_that_hangs_spoils_no_other_answer_and_is_then_asked_alone() -> None:
+    forks = Forks()
+    found = LinuxInventory(forks)
+    for _ in range(2):
+        assert await codes_for(found, "/", "/hangs", "/etc") == [[], ["other"], []]
+    assert forks.sizes == [3, 1, 1, 1, 1, 2]

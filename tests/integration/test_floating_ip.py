@@ -3,6 +3,7 @@
 import asyncio
 import json
 import socket
+import threading
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
 
@@ -326,3 +327,22 @@ async def test_a_ports_answer_is_the_servers_own(host: LinuxHost) -> None:
         port = listener.getsockname()[1]
         assert await host.network.accepts("10.77.2.11", port, timeout_s=5)
     assert not await host.network.accepts("10.77.2.11", port, timeout_s=5)
+
+
+async def test_a_subnet_that_is_gone_is_not_remembered(wire: Cable, host: LinuxHost) -> None:
+    for _ in range(3):
+        assert await host.network.interface_for(FOUR) == INTERFACE
+    wire.here.run("ip", "-4", "address", "flush", "dev", INTERFACE)
+    for _ in range(2):  # before and after the kernel's notice was read
+        assert await host.network.interface_for(FOUR) is None
+
+
+async def test_listings_are_shared_but_never_across_a_change(host: LinuxHost) -> None:
+    network, free = host.network, threading.Event()
+    network._thread.submit(free.wait, 15)
+    add = network.add_address(f"{FOUR}/24", INTERFACE, "web-ip", permit())
+    asked = asyncio.gather(network.addresses(), network.addresses(), add, network.addresses())
+    asyncio.get_running_loop().call_soon(free.set)
+    first, second, _, after = await asked
+    assert first is second
+    assert FOUR in {held.address for held in after} - {held.address for held in first}

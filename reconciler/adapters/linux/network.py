@@ -7,10 +7,11 @@ routing lock for a long time, and a request that was given up must not overtake 
 import asyncio
 import ctypes
 import ipaddress
+import select
 import socket
 import struct
-from collections.abc import Callable, Iterable
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Awaitable, Callable, Iterable
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, TypeVar
@@ -50,6 +51,8 @@ class LinuxNetwork:
         self._sender: socket.socket | None = None
         self._notices: socket.socket | None = None
         self._is_closed = False
+        self._listing: Future[tuple[HeldAddress, ...]] | None = None  # if nothing came after it
+        self._subnets: dict[tuple[str, str | None], HeldAddress] = {}  # until the next notice
         self._links_seen = LinkStates()
         self._waiters: set[asyncio.Future[None]] = set()
         self._away: dict[asyncio.Future[None], str] = {}  # waiters in `back`, and their interfaces
@@ -67,7 +70,11 @@ class LinuxNetwork:
         self._thread.shutdown(wait=True)
 
     async def addresses(self) -> tuple[HeldAddress, ...]:
-        return await self._in_thread(self._list)
+        # A listing that has not begun yet is as fresh as a new one. Each change wakes all addresses.
+        listing = self._listing
+        if listing is None or listing.running() or listing.done():
+            listing = self._listing = self._thread.submit(self._list)
+        return await _answer(asyncio.shield(asyncio.wrap_future(listing)))
 
     async def interface_for(self, address: str) -> str | None:
         found = await self._subnet(address, None)
@@ -162,6 +169,7 @@ class LinuxNetwork:
 
     def _on_notice(self, notices: socket.socket) -> None:
         back: set[int] = set()
+        self._subnets = {}
         try:
             while True:
                 back |= self._links_seen.back(notices.recv(1 << 16))
@@ -176,6 +184,10 @@ class LinuxNetwork:
 
     async def _subnet(self, address: str, interface: str | None) -> HeldAddress | None:
         """Return the narrowest subnet with the address, ignoring floating addresses."""
+        self._listen()
+        known = self._subnets  # a notice during the listing replaces it, and so drops the result
+        if (address, interface) in known and not self._has_notice():
+            return known[address, interface]
         plain = ipaddress.ip_address(_plain(address))
         candidates = [
             held
@@ -184,17 +196,21 @@ class LinuxNetwork:
             if interface is None or held.interface == interface
             if plain in ipaddress.ip_interface(f"{held.address}/{held.prefix}").network
         ]
-        return max(candidates, key=lambda held: held.prefix, default=None)
+        found = max(candidates, key=lambda held: held.prefix, default=None)
+        if found is not None:
+            known[address, interface] = found
+        return found
+
+    def _has_notice(self) -> bool:
+        """Return whether the kernel has reported a change that was not read yet."""
+        poller = select.poll()
+        if self._notices is not None:
+            poller.register(self._notices, select.POLLIN)
+        return bool(poller.poll(0))
 
     async def _in_thread(self, work: Callable[[], _T]) -> _T:
-        future = asyncio.get_running_loop().run_in_executor(self._thread, work)
-        try:
-            async with asyncio.timeout(REQUEST_TIMEOUT_S):
-                return await future
-        except TimeoutError:
-            raise HostError("the kernel's routing table did not answer in time") from None
-        except OSError as error:
-            raise HostError(f"rtnetlink: {error.strerror or error}") from error
+        self._listing = None
+        return await _answer(asyncio.get_running_loop().run_in_executor(self._thread, work))
 
     # Everything below runs in the one thread.
 
@@ -262,6 +278,16 @@ class LinuxNetwork:
             return
         self._known()[address] = {**ownership, "address": address}
         write_json(path, self._known()[address])
+
+
+async def _answer(request: Awaitable[_T]) -> _T:
+    try:
+        async with asyncio.timeout(REQUEST_TIMEOUT_S):
+            return await request
+    except TimeoutError:
+        raise HostError("the kernel's routing table did not answer in time") from None
+    except OSError as error:
+        raise HostError(f"rtnetlink: {error.strerror or error}") from error
 
 
 def _wake(waiters: Iterable[asyncio.Future[None]]) -> None:

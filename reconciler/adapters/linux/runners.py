@@ -15,6 +15,7 @@ from typing import Any
 
 from reconciler.adapters.linux.atomic_file import is_there
 from reconciler.adapters.linux.holders import ForkServer, Gone, Line, checked, dead, kill, settle
+from reconciler.adapters.linux.spare_holders import SpareHolders
 from reconciler.adapters.linux.throttle import Throttle
 from reconciler.ports.driver import Permit, PermitExpired
 from reconciler.ports.host import HostError, RunnerState, RunnerView, StopPlan, Workload
@@ -39,6 +40,7 @@ class LinuxRunners:
     def __init__(self, run_directory: Path) -> None:
         self._root = run_directory / "runners"
         self._fork_server = ForkServer(self._root)
+        self._spares = SpareHolders(self._fork_server)
         self._launches = Throttle()
         self._records: dict[str, tuple[tuple[int, int], records.Record | None]] = {}
         self._waiters: dict[str, set[asyncio.Future[None]]] = {}
@@ -47,6 +49,7 @@ class LinuxRunners:
 
     def close(self) -> None:
         """End the fork server. Workloads keep running."""
+        self._spares.close()
         self._fork_server.close()
 
     def names(self) -> tuple[str, ...]:
@@ -75,6 +78,9 @@ class LinuxRunners:
 
     async def prepare(self) -> None:
         self._fork_server.start()
+
+    def warm_up(self, name: str, workload: Workload) -> None:
+        self._spares.make(name, workload)
 
     async def observe(self, name: str) -> RunnerView:
         await self._settled(name)
@@ -148,6 +154,10 @@ class LinuxRunners:
 
     async def _ready(self, job: dict[str, Any]) -> Line:
         """Return a new holder that has the job. A fork server that dies first is replaced once."""
+        if (spare := self._spares.take(job["name"])) is not None:
+            with suppress(Gone):
+                await spare.hand_over(job)
+                return spare
         line = self._fork_server.holder()
         generation = self._fork_server.generation
         try:
@@ -191,14 +201,22 @@ class LinuxRunners:
         if record is None or record.epoch > epoch:
             return
         try:
-            if records.is_alive(record.holder) and await self._ask_to_stop(name, epoch, plan):
+            is_held = not self._is_emptied(record) and records.is_alive(record.holder)
+            if is_held and await self._ask_to_stop(name, epoch, plan):
                 return
             # A newer workload may have started while we waited for the answer.
             record = self._read(name)
-            if record is not None and record.epoch <= epoch:
+            if record is None or record.epoch > epoch:
+                return
+            if self._is_emptied(record):
+                (self._root / name / records.RECORD).unlink(missing_ok=True)
+            else:
                 await asyncio.to_thread(self._clear, record)
         finally:
             self._tell(name)
+
+    def _is_emptied(self, record: records.Record) -> bool:
+        return records.is_emptied(f"{self._root}/{record.name}", record)
 
     async def kill(self, name: str, epoch: int) -> None:
         await self._settled(name)

@@ -1,0 +1,61 @@
+"""Keeps holders ready for programs that will probably be started in a moment.
+
+A spare is forked, and has had the kernel read the program. It has no job, lock, record or cgroup,
+and ends when its line is closed.
+"""
+
+import asyncio
+from contextlib import suppress
+
+from reconciler.adapters.linux.holders import ForkServer, Line
+from reconciler.ports.host import HostError, Workload
+
+MOST = 8
+KEEP_S = 5.0
+
+
+class SpareHolders:
+    """Spares by resource. One that hangs on a dead disk is never used, and keeps its place, so
+    that no more of them pile up."""
+
+    def __init__(self, fork_server: ForkServer) -> None:
+        self._fork_server = fork_server
+        self._keeping: dict[str, asyncio.Task[None]] = {}
+        self._ready: dict[str, Line] = {}
+
+    def make(self, name: str, workload: Workload) -> None:
+        """Begin to make a spare, unless there is one, or no room."""
+        if name not in self._keeping and len(self._keeping) < MOST:
+            self._keeping[name] = asyncio.create_task(self._keep(name, workload))
+            self._keeping[name].add_done_callback(lambda _: self._keeping.pop(name))
+
+    def take(self, name: str) -> Line | None:
+        """Return the spare if it is ready. The caller closes it."""
+        line = self._ready.pop(name, None)
+        if line is not None:
+            self._keeping[name].cancel()
+        return line
+
+    def close(self) -> None:
+        for task in self._keeping.values():
+            task.cancel()
+
+    async def _keep(self, name: str, workload: Workload) -> None:
+        with suppress(HostError, OSError):  # the start gets a holder itself, and reports errors
+            self._ready[name] = await self._loaded(workload)
+            try:
+                await asyncio.sleep(KEEP_S)
+            finally:
+                if (unused := self._ready.pop(name, None)) is not None:
+                    unused.close()
+
+    async def _loaded(self, workload: Workload) -> Line:
+        line = self._fork_server.holder()
+        path = workload.environment.get("PATH", "")
+        try:
+            await line.send({"load": [workload.command[0], path, workload.directory]})
+            await line.receive()
+        except BaseException:  # also if cancelled: the holder must end
+            line.close()
+            raise
+        return line
