@@ -142,6 +142,7 @@ class Agent:
             read_resource=self._read_resource,
             follow=Follow(self._follow, self._unfollow),
             start_checks=StartChecks(self._check_start, self.host.inventory.stamps),
+            store_failover=self.store.failover,
             power=RegisteredPower(self.registry, self.clock),
             prober=AddressProber(self.host),
             take_sample=self._sample,

@@ -50,6 +50,7 @@ class BoundDriver:
 
     async def _prepare(self) -> None:
         self._prepared_at = None
+        self.spec.warm_up(self.place)
         limit = await self.spec.start_limit(self.place)
         try:
             async with limited(limit):

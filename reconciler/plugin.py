@@ -151,6 +151,8 @@ class ResourceType(_Typed, ResourceSpec):
     """
 
     level: ClassVar[StartLevel]
+    readiness_only_looks: ClassVar[bool] = False
+    """Whether `readiness` runs no program, so that many such resources are checked at once."""
     follows: ClassVar[bool] = False
     """Whether `follow` is to run on every server that may run the group."""
 
@@ -192,6 +194,9 @@ class ResourceType(_Typed, ResourceSpec):
     async def prepare(self, place: Place) -> None:
         """What can be checked or made ready before the permit exists, in parallel with the grant.
         Starts nothing. Raises `ResourceError` when `activate` could not succeed."""
+
+    def warm_up(self, place: Place) -> None:
+        """Begin what is only worth doing ahead of the grant. Starts nothing, and never fails."""
 
     async def readiness(self, place: Place) -> StartCheck:  # noqa: ARG002 - some need nothing
         """What this server lacks to start the resource now, and facts that should be equal on all

@@ -180,6 +180,12 @@ class ClusterSpec(Model):
         "are neither counted nor limited.",
         default_factory=RebootLimitSpec,
     )
+    store_election: Literal["early", "wait"] = live_field(
+        "When the store's leader falls silent with its server: have another member elected at "
+        "once, or wait for etcd's own time-out.",
+        default="early",
+        example="wait",
+    )
     startup_barrier: Annotated[Duration, Field(le=3600)] = live_field(
         "At a cold start, wait at most this long for all servers before groups start.",
         default=60.0,

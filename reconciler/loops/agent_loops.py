@@ -26,9 +26,11 @@ from reconciler.loops.session import AnswerLoop, RereadLoop, SessionLoop
 from reconciler.loops.standby import StandbyLoop
 from reconciler.loops.state import AgentState
 from reconciler.loops.status import StatusLoop
+from reconciler.loops.store_failover import StoreFailoverLoop
 from reconciler.ports.mirrors import Mirrors
 from reconciler.ports.power import Power
 from reconciler.ports.specs import SpecSource
+from reconciler.ports.store_failover import StoreFailover
 from specs.document import Metadata
 from specs.resource import Resource, ResourceSpec
 
@@ -50,6 +52,7 @@ class AgentPorts:
     """Returns the model of a resource that was saved as JSON."""
     follow: Follow
     start_checks: StartChecks
+    store_failover: StoreFailover
     power: Power
     prober: Prober
     take_sample: TakeSample
@@ -68,6 +71,7 @@ class AgentLoops:
         self._runner_tasks: asyncio.TaskGroup | None = None
         self.tests = SelfTests(state, ports.power)
         self.fences = FenceLoop(state, ports.power, ports.prober)
+        self._store_failover = StoreFailoverLoop(state, ports.store_failover)
         self._machine_actions = MachineActions(state, ports.power)
         self._local = LocalLoop(state, self._set_wants, self._machine_actions.obey)
         self._coordination = CoordinationLoop(state, self.fences.start)
@@ -125,6 +129,7 @@ class AgentLoops:
                     tasks.create_task(loop)
         finally:
             self._preparation.close()
+            self._store_failover.close()
             for runner in self.runners.values():
                 await runner.close()
 
@@ -190,6 +195,7 @@ class AgentLoops:
         frozen: frozenset[str] = frozenset()
         while True:
             await self.state.peers.changed()
+            self._store_failover.notice()
             self.state.wake()
             view = self.state.peers.view()
             frozen = self._report_frozen(frozen, view)

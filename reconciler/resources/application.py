@@ -77,6 +77,7 @@ class Application(Program):
 
     aliases: ClassVar[tuple[str, ...]] = ("appli",)
     level: ClassVar[StartLevel] = StartLevel.WORKLOAD
+    readiness_only_looks: ClassVar[bool] = True
 
     type: Literal["application"] = type_field("application", aliases, impact="resource")
     command: Command = resource_field(
@@ -157,6 +158,9 @@ class Application(Program):
 
     async def prepare(self, place: Place) -> None:
         await self._runners(place).prepare()
+
+    def warm_up(self, place: Place) -> None:
+        self._runners(place).warm_up(place.name, self._workload(place, epoch=0))
 
     async def readiness(self, place: Place) -> StartCheck:
         commands = [self.command, *([self.stop_command] if self.stop_command else [])]

@@ -2,7 +2,9 @@
 
 import pytest
 
+from clusterctl.version_rules import _newer_part
 from reconciler.plugin import Registry, installed
+from specs.load import ObjectRef, Source, load
 from tests.clusterctl.conftest import FakeCluster, TestPdu
 
 WEB = "target: group/web"
@@ -25,3 +27,11 @@ def test_it_is_refused_with_its_place(
     result = cluster.online().run("apply", "-f", cluster.file("new.yaml", text))
     assert result.code == 5, result.err
     assert f"new.yaml:1: the agent of n1, n2, n3 is too old for {what};" in result.err
+
+
+def test_the_choice_of_the_stores_election_is_a_newer_field() -> None:
+    text = "{apiVersion: clusterctl/v1, kind: Cluster, metadata: {name: c}, spec: {%s}}"
+    networks = "networks: [{name: private, cidr: 10.0.0.0/24}]"
+    for more, what in (("", ""), (", storeElection: wait", "field storeElection")):
+        specs = load([Source("c.yaml", (text % (networks + more)).encode())], installed())
+        assert _newer_part(specs, ObjectRef("Cluster", "c"), frozenset()) == what

@@ -77,6 +77,7 @@ async def test_an_unreadable_remembered_resource_is_held_to_be_stopped_and_stops
         read_resource=read,
         follow=unused,
         start_checks=unused,
+        store_failover=unused,
         power=unused,
         prober=unused,
         take_sample=unused,

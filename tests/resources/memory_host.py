@@ -148,6 +148,9 @@ class MemoryRunners:
     async def prepare(self) -> None:
         await asyncio.sleep(0)
 
+    def warm_up(self, name: str, workload: Workload) -> None:
+        """Nothing is forked."""
+
     async def observe(self, name: str) -> RunnerView:
         await asyncio.sleep(0)
         return self.views.get(name, RunnerView(RunnerState.ABSENT))

@@ -32,7 +32,7 @@ from tests.simulation.ports import (
 from tests.simulation.pulse import SimPeers, run_pulse
 from tests.simulation.pulse_setup import SimPulseSetup
 from tests.simulation.specs import RESOURCES_PER_GROUP, SimSpecs, make_specs, read_resource
-from tests.simulation.store import SimStore
+from tests.simulation.store import SimFailover, SimStore
 from tests.simulation.variants import DISK, PLAIN, Variant
 from tests.simulation.virtual_time import SimClock, SimLoop
 from tests.simulation.world import Violation, World
@@ -268,6 +268,7 @@ class SimCluster:
             read_resource=read_resource,
             follow=NO_FOLLOW,
             start_checks=SimInventory(world, server).checks(),
+            store_failover=SimFailover(world, server, clock),
             power=SimPower(world, server, clock, self.set_power),
             prober=SimProber(world, server, clock),
             take_sample=SimProbes(world, server, clock).sample,

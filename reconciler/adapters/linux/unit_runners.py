@@ -34,6 +34,9 @@ class UnitRunners:
         if not self._units.has_systemd:
             raise HostError("this server does not run systemd, which `runtime: unit` needs")
 
+    def warm_up(self, name: str, workload: Workload) -> None:
+        """Do nothing, because systemd forks."""
+
     async def observe(self, name: str) -> RunnerView:
         claim = self._claim(name)
         if claim is None:

@@ -94,6 +94,16 @@ EVENTS: tuple[EventType, ...] = (
         "The store's lead was handed to a server without groups: no owner's crash costs an "
         "election.",
     ),
+    info(
+        "store_leader_replaced",
+        "server to",
+        "The store's leader fell silent with its server, and another member was elected at once.",
+    ),
+    info(
+        "store_election_not_early",
+        "server error",
+        "If this server's member led the store, etcd replaces it only after its own time-out.",
+    ),
     warning(
         "store_leader_kept",
         "to error",
