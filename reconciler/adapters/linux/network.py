@@ -51,8 +51,10 @@ class LinuxNetwork:
         self._sender: socket.socket | None = None
         self._notices: socket.socket | None = None
         self._is_closed = False
-        self._listing: Future[tuple[HeldAddress, ...]] | None = None  # if nothing came after it
-        self._subnets: dict[tuple[str, str | None], HeldAddress] = {}  # until the next notice
+        # The last request to the thread, if it is a listing.
+        self._listing: Future[tuple[HeldAddress, ...]] | None = None
+        # What `_subnet` has found since the kernel's last notice.
+        self._subnets: dict[tuple[str, str | None], HeldAddress] = {}
         self._links_seen = LinkStates()
         self._waiters: set[asyncio.Future[None]] = set()
         self._away: dict[asyncio.Future[None], str] = {}  # waiters in `back`, and their interfaces
