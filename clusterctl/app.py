@@ -92,6 +92,12 @@ COMMANDS: dict[str, dict[str, str]] = {
         "lab": "Run a cluster of simulated servers on this machine.",
         "demo": "Watch a failover in a lab.",
     },
+    "Console and API": {
+        "console": "Print a link that opens the console in a browser.",
+        "user": "Add, change and remove people who may log in.",
+        "token": "Create and revoke tokens for programs.",
+        "audit": "Show who did what.",
+    },
     "Help": {
         "completion": "Print a shell completion script.",
         "report": "Write an archive for support, without secrets.",

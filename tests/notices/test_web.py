@@ -12,7 +12,7 @@ from typing import Any
 import httpx2
 import pytest
 
-from clusterctl.web import events, server
+from clusterctl.web import events, ports
 from clusterctl.web.server import WebService
 from reconciler.adapters.etcd import TlsFiles
 from tests.clusterctl.conftest import KEYS, FakeCluster
@@ -90,7 +90,7 @@ async def test_a_taken_port_and_a_broken_certificate_are_told_and_pass(
 
 
 async def test_a_client_that_says_nothing_is_dropped(cluster: FakeCluster, pki: TlsFiles) -> None:
-    cluster.monkeypatch.setattr(server, "REQUEST_S", 0.02)
+    cluster.monkeypatch.setattr(ports, "REQUEST_S", 0.02)
     async with serving(cluster, pki) as (_, client):
         reader, writer = await asyncio.open_connection("127.0.0.1", client.base_url.port)
         with closing(writer):
