@@ -3,10 +3,12 @@
 import asyncio
 import os
 import socket
+import sys
 from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Any
+from functools import cache
+from typing import Any, NoReturn, cast
 
 from clusterctl.connection import Connection, open_etcd
 from clusterctl.settings import Settings, Tls
@@ -14,12 +16,14 @@ from reconciler import json_lines
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.config import AgentConfig
 from reconciler.decide.keys import Keys
+from reconciler.ports.store import Store
 from reconciler.sidecar_messages import LINE_LIMIT, Outlook, Setup
 
 ANSWER_S = 1.0
 ALIVE_EVERY_S = 10.0
 STORE_S = 3.0
 MOST_UNANSWERED = 1000
+_INHERITED = "CLUSTERCTL_INHERITED_SOCKETS"
 
 
 class AgentLink:
@@ -80,6 +84,10 @@ async def run_beside_agent(work: Callable[[AgentLink, Connection], Awaitable[Non
     """Do the work until the agent is gone."""
     reader, writer = await asyncio.open_connection(sock=socket.socket(fileno=0), limit=LINE_LIMIT)
     link = AgentLink(writer)
+    if _INHERITED in os.environ:  # skip what was meant for the process before `start_anew`
+        writer.write(json_lines.encode({"ask": "anew"}))
+        while await reader.readline() not in (json_lines.encode({"answer": "anew"}), b""):
+            continue
 
     async def listen() -> None:
         with suppress(ConnectionError):
@@ -95,12 +103,39 @@ async def run_beside_agent(work: Callable[[AgentLink, Connection], Awaitable[Non
         tasks.create_task(listen())
         tasks.create_task(show_life())
         await link.ready.wait()
-        await work(link, _connection(link.setup.config))
+        await work(link, connection_of(link.setup.config))
 
 
-def _connection(config: AgentConfig) -> Connection:
-    tls = Tls(str(config.ca_file), str(config.certificate_file), str(config.key_file))
+def start_anew(sockets: list[int]) -> NoReturn:
+    """Replace this process by a fresh one, as Python unloads nothing. The ports stay open."""
+    for fd in sockets:
+        os.set_inheritable(fd, True)
+    environment = {**os.environ, _INHERITED: " ".join(map(str, sockets))}
+    os.execve(sys.executable, sys.orig_argv, environment)  # noqa: S606
+
+
+def inherited_sockets() -> list[socket.socket]:
+    return [socket.socket(fileno=int(fd)) for fd in os.environ.pop(_INHERITED, "").split()]
+
+
+class _StoreOnDemand:
+    """Opens the store at its first use: gRPC is a quarter of the memory of a sidecar."""
+
+    def __init__(self, open_store: Callable[[], Store]) -> None:
+        self._open = cache(open_store)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._open(), name)
+
+
+def connection_of(config: AgentConfig, *, as_admin: bool = False) -> Connection:
+    """Return a connection as the agent, or as the administrator if this server has that key."""
+    files = (config.pki_directory / "admin.crt", config.pki_directory / "admin.key")
+    if not (as_admin and all(file.exists() for file in files)):
+        files = (config.certificate_file, config.key_file)
+    tls = Tls(str(config.ca_file), str(files[0]), str(files[1]))
     secure = config.endpoints[0].startswith("https:")
     settings = Settings(config.cluster, config.endpoints, tls if secure else None, STORE_S)
     clock = MonotonicClock()
-    return Connection(open_etcd(settings, clock), Keys(config.cluster), settings, clock)
+    store = cast(Store, _StoreOnDemand(lambda: open_etcd(settings, clock)))
+    return Connection(store, Keys(config.cluster), settings, clock)

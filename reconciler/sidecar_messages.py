@@ -17,10 +17,14 @@ LINE_LIMIT = 64 * 2**20
 
 
 class Setup(BaseModel, frozen=True):
-    """What sidecars need of the specs. `groups` maps each resource to its group."""
+    """What sidecars need of the specs. `groups` maps each resource to its group.
+
+    `api_socket` is the inherited descriptor of the Unix socket on which the agent listens.
+    """
 
     config: AgentConfig
     revision: int
+    api_socket: int | None = None
     listeners: dict[str, ListenerSpec] = {}
     notifiers: dict[str, NotifierSpec] = {}
     servers: dict[str, ServerSpec] = {}

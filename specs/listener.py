@@ -60,9 +60,13 @@ class ListenerSpec(Model):
         "How people log in to the API and the console.", default_factory=LoginSpec
     )
 
+    @property
+    def serves_api(self) -> bool:
+        return "api" in self.serve or "console" in self.serve
+
     @model_validator(mode="after")
     def _login_has_a_use(self) -> Self:
-        if self.login != LoginSpec() and not {"api", "console"} & set(self.serve):
+        if self.login != LoginSpec() and not self.serves_api:
             raise ValueError("login protects api and console only: add one of them to serve")
         if self.login.client_ca_file and not (self.network or self.certificate):
             raise ValueError("client certificates need TLS: name a network or a certificate")

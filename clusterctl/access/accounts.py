@@ -9,7 +9,7 @@ from typing import Annotated, Literal
 
 from argon2 import PasswordHasher
 from argon2.exceptions import InvalidHashError, VerificationError
-from pydantic import Field, StringConstraints
+from pydantic import Field, StringConstraints, ValidationError
 
 from clusterctl.access.audit import Auditor
 from clusterctl.access.roles import Caller, Method, NotFound, NotLoggedIn, Role
@@ -18,6 +18,7 @@ from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.objects import Ref
 from clusterctl.operations import require
+from clusterctl.render.table import clean
 from clusterctl.views.group import iso
 from reconciler.ports.store import Delete, Put
 from specs.document import Model
@@ -89,6 +90,13 @@ class StoredAccount(Kept):
         one = self.account
         name = f"token:{one.name}" if one.login is Method.TOKEN else one.name
         return Caller(name, one.role, one.groups, one.login)
+
+
+def invalid(error: ValidationError) -> Failure:
+    """Name the first wrong field, but not its value, which may be a password."""
+    first = error.errors()[0]
+    field, text = ".".join(map(str, first["loc"])), first["msg"].removeprefix("Value error, ")
+    return Failure(clean(f"{field}: {text}" if field else text), ExitCode.USAGE)
 
 
 async def find_user(vault: Vault, name: str, *, or_old: bool = False) -> StoredAccount | None:

@@ -11,7 +11,7 @@ from clusterctl.access.accounts import find_user, sessions_of
 from clusterctl.access.audit import log_unstored
 from clusterctl.access.roles import Caller, Method, NotLoggedIn, Role
 from clusterctl.access.vault import Kept, Vault, digest
-from reconciler.ports.store import Indeterminate, Put, Unavailable
+from reconciler.ports.store import Denied, Put, StoreError
 from specs.login import LoginSpec
 
 LINK_S = 600.0
@@ -67,7 +67,7 @@ class Sessions:
         session = session.with_cookie(cookie)
         try:
             await vault.write(await vault.leased(self._key(cookie), session, for_s), entry)
-        except (Unavailable, Indeterminate):
+        except StoreError:
             self._keep_here(self._key(cookie), session, min(for_s, UNSTORED_S))
             log_unstored(entry)
         else:
@@ -79,6 +79,8 @@ class Sessions:
         key = self._key(cookie)
         session = self._here(key) if or_old else None
         session = session or await self._vault.get(key, Session, or_old=or_old)
+        if session is None and self._here(key):
+            raise NotLoggedIn("this session could not be stored, so it only reads; log in again")
         if session is None or not (digest(cookie) in session.cookies or self._here(digest(cookie))):
             raise NotLoggedIn(_ENDED)
         return await self.rights(session, login, or_old=or_old)
@@ -110,8 +112,8 @@ class Sessions:
 
         try:
             await self._vault.change(key, Session, extended)
-        except (Unavailable, Indeterminate):
-            self._vault.note_silence(True)
+        except StoreError as error:
+            self._vault.note_silence(not isinstance(error, Denied))
             session = extended(await self._vault.get(key, Session, or_old=True))
             self._keep_here(digest(cookie), session, UNSTORED_S)
         return cookie

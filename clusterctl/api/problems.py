@@ -6,11 +6,11 @@ from pydantic import ValidationError
 from starlette.exceptions import HTTPException
 from starlette.responses import JSONResponse
 
+from clusterctl.access.accounts import invalid
 from clusterctl.access.limits import TooOften
 from clusterctl.access.roles import NotFound, NotLoggedIn, PasswordNeeded
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure, explained
-from clusterctl.render.table import clean
 from specs.document import Model
 
 _BY_CLASS = {
@@ -65,10 +65,3 @@ def headers_for(error: Exception) -> dict[str, str]:
     if isinstance(error, NotLoggedIn):
         return {"WWW-Authenticate": "Bearer"}
     return dict(error.headers or {}) if isinstance(error, HTTPException) else {}
-
-
-def invalid(error: ValidationError) -> Failure:
-    """Name the first wrong field, but not its value, which may be a password."""
-    first = error.errors()[0]
-    field, text = ".".join(map(str, first["loc"])), first["msg"].removeprefix("Value error, ")
-    return Failure(clean(f"{field}: {text}" if field else text), ExitCode.USAGE)

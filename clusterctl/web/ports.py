@@ -1,18 +1,16 @@
 """Serves an application on a socket, tells it who the peer is, and drops clients that dawdle."""
 
 import asyncio
-import os
-import pwd
 import socket
 import ssl
-import struct
-from contextlib import suppress
 from dataclasses import dataclass
 
 import uvicorn
 from starlette.types import ASGIApp
 from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
+
+from clusterctl.unix_peer import is_own_user
 
 REQUEST_S = 10.0
 """Time for the TLS handshake, and for the head of each request."""
@@ -57,10 +55,7 @@ def _peer(transport: asyncio.Transport) -> dict[str, str]:
     """Return what the kernel or TLS vouches for: our own user, or a certificate's name."""
     connection = transport.get_extra_info("socket")
     if connection is not None and connection.family == socket.AF_UNIX:
-        credentials = connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12)
-        _, uid, _ = struct.unpack("iII", credentials)
-        with suppress(KeyError):
-            return {"socket_user": pwd.getpwuid(uid).pw_name} if uid == os.getuid() else {}
+        return {"socket_user": "root"} if is_own_user(connection) else {}
     subject = (transport.get_extra_info("peercert") or {}).get("subject", ())
     names = [value for part in subject for key, value in part if key == "commonName"]
     return {"common_name": names[0]} if len(names) == 1 else {}

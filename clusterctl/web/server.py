@@ -1,34 +1,31 @@
-"""Keeps the port of each Listener open, and reports where that fails."""
+"""Serves the Unix socket, keeps the port of each Listener open, and reports where that fails."""
 
-import asyncio
+import os
 import resource
 import socket
 import ssl
 from collections.abc import Mapping
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
-import uvicorn
 from starlette.applications import Starlette
-from starlette.routing import Route
-from uvicorn.protocols.http.h11_impl import H11Protocol
-from uvicorn.server import ServerState
+from starlette.routing import Match, Route
+from starlette.types import ASGIApp, Receive, Scope, Send
 
 from clusterctl.connection import Connection
-from clusterctl.sidecar import AgentLink, wait
+from clusterctl.sidecar import AgentLink, connection_of, inherited_sockets, start_anew, wait
 from clusterctl.web.events import EventsEndpoint
 from clusterctl.web.groups import GroupsEndpoint
 from clusterctl.web.metrics import MetricsEndpoint
+from clusterctl.web.on_demand import ApiOnDemand
+from clusterctl.web.ports import MOST_CONNECTIONS, Port, listen, serve
 from reconciler.decide.records.notices import ListenerStatus
-from reconciler.ports.store import Put, StoreError, Transaction
 from specs.listener import ListenerSpec
 
 LOOK_S = 5.0
-REQUEST_S = 10.0
-"""Time for the TLS handshake, and for the head of each request."""
-MOST_CONNECTIONS = 1000
+UNUSED_S = 600.0
+"""After this time without a request to API or console, the process gives their memory back."""
 
 
 class Endpoint(Protocol):
@@ -42,78 +39,72 @@ class _Binding:
     """All that makes a port be opened anew when it changes; `stamps` for renewed certificates."""
 
     spec: ListenerSpec
+    server: str
     address: str
     files: tuple[Path, ...]
     stamps: tuple[int, ...]
 
     @property
     def url(self) -> str:
+        if self.server in self.spec.urls:
+            return self.spec.urls[self.server]
         host = f"[{self.address}]" if ":" in self.address else self.address
         return f"{'https' if self.files else 'http'}://{host}:{self.spec.port}"
-
-
-@dataclass(frozen=True, slots=True)
-class _Port:
-    binding: _Binding
-    server: asyncio.Server
-    state: ServerState
-
-    def close(self) -> None:
-        self.server.close()
-        for connection in tuple(self.state.connections):
-            connection.shutdown()
-
-
-class _Impatient(H11Protocol):
-    """Drops a client that never completes a request, for which uvicorn would wait for ever."""
-
-    def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
-        super().connection_made(transport)
-        self._deadline = self.loop.call_later(REQUEST_S, self._check, None)
-
-    def connection_lost(self, exc: Exception | None) -> None:
-        self._deadline.cancel()
-        super().connection_lost(exc)
-
-    def _check(self, request: object) -> None:
-        if self.cycle is request and (self.cycle is None or self.cycle.response_complete):
-            self.transport.abort()
-        else:
-            self._deadline = self.loop.call_later(REQUEST_S, self._check, self.cycle)
 
 
 class WebService:
     """All Listeners on one server."""
 
     def __init__(self, link: AgentLink, connection: Connection) -> None:
-        self._link, self._connection = link, connection
+        self._link = link
         self._endpoints: Mapping[str, Endpoint] = {
             "metrics": MetricsEndpoint(link, connection),
             "groups": GroupsEndpoint(link),
             "events": EventsEndpoint(link, connection),
         }
-        self._ports: dict[str, _Port] = {}
+        config = link.setup.config
+        self._api = ApiOnDemand(lambda: connection_of(config, as_admin=True), config.server)
+        self._ports: dict[str, Port] = {}
+        self._bindings: dict[str, _Binding] = {}
         self._status: dict[str, ListenerStatus] = {}
-        self._unsaved: set[str] = set()
+        self._inherited = {one.getsockname()[:2]: one for one in inherited_sockets()}
 
     async def run(self) -> None:
         _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
         resource.setrlimit(resource.RLIMIT_NOFILE, (min(most, 16 * MOST_CONNECTIONS), most))
+        local: list[Port] = []
+        if (fd := self._link.setup.api_socket) is not None:
+            app = self._api.app("", ListenerSpec(serve=("api",)))
+            local.append(await serve(app, socket.socket(fileno=os.dup(fd))))
         try:
             while True:
                 await self._follow_specs()
-                await self._save()
+                while self._inherited:
+                    self._inherited.popitem()[1].close()
                 await wait(self._link.changed, LOOK_S)
+                if not any(port.state.connections for port in local):
+                    self._rest()
         finally:
-            for port in self._ports.values():
+            for port in (*local, *self._ports.values()):
                 port.close()
+
+    def _rest(self) -> None:
+        """End if nothing is left to serve. Start anew if only the API is no longer used."""
+        ports, is_loaded = self._ports.values(), self._api.site is not None
+        if self._api.unused_s < (UNUSED_S if is_loaded else LOOK_S):
+            return
+        if not self._link.setup.listeners:
+            self._link.tell("done")
+        elif is_loaded and not any(port.state.tasks for port in ports):
+            start_anew([one.fileno() for port in ports for one in port.server.sockets])
 
     async def _follow_specs(self) -> None:
         wanted = self._link.setup.listeners
-        for name, port in tuple(self._ports.items()):
-            if wanted.get(name) != port.binding.spec:
+        for name in tuple(self._ports):
+            if wanted.get(name) != self._bindings[name].spec:
                 self._ports.pop(name).close()
         self._status = {name: said for name, said in self._status.items() if name in wanted}
+        were_open = bool(self._inherited)
         for name, spec in wanted.items():
             try:
                 status = ListenerStatus(url=await self._open(name, spec))
@@ -122,19 +113,11 @@ class WebService:
             if status == self._status.get(name):
                 continue
             self._status[name] = status
-            self._unsaved.add(name)
+            self._link.tell("listening", name=name, url=status.url, error=status.error)
             if status.error:
                 self._link.emit("listener_failed", listener=name, reason=status.error)
-            elif status.url:
+            elif status.url and not were_open:
                 self._link.emit("listener_opened", listener=name, url=status.url)
-
-    async def _save(self) -> None:
-        with suppress(StoreError):  # tried again at the next look
-            for name in self._unsaved & self._status.keys():
-                key = self._connection.keys.listener_status(self._link.setup.config.server, name)
-                put = Put(key, self._status[name].to_bytes())
-                await self._connection.store.commit(Transaction((), (put,)))
-                self._unsaved.remove(name)
 
     def _binding(self, spec: ListenerSpec) -> _Binding | None:
         """Return None on a server that is not in the Listener's network, such as a witness."""
@@ -148,47 +131,53 @@ class WebService:
             files = (config.pki_directory / "server.crt", config.pki_directory / "server.key")
         if spec.certificate is not None:
             files = (Path(spec.certificate.file), Path(spec.certificate.key_file))
-        return _Binding(spec, address, files, tuple(file.stat().st_mtime_ns for file in files))
+        if spec.login.client_ca_file is not None:
+            files += (Path(spec.login.client_ca_file),)
+        stamps = tuple(file.stat().st_mtime_ns for file in files)
+        return _Binding(spec, config.server, address, files, stamps)
 
     async def _open(self, name: str, spec: ListenerSpec) -> str:
         """Open the port unless it is open, and return its URL. Raises `OSError`."""
-        binding, before = self._binding(spec), self._ports.get(name)
-        if before is not None and before.binding == binding:
-            return before.binding.url
+        binding = self._binding(spec)
+        if name in self._ports and self._bindings[name] == binding:
+            return self._bindings[name].url
         # First, so that a half-renewed certificate leaves the old port open.
         context = _tls(*binding.files) if binding and binding.files else None
-        if before is not None:
+        if name in self._ports:
             self._ports.pop(name).close()
         if binding is None:
             return ""
-        routes = [r for part in spec.serve for r in self._endpoints[part].routes(name, spec)]
-        config = uvicorn.Config(
-            Starlette(routes=routes),
-            ws="none",
-            log_config=None,
-            log_level="error",
-            access_log=False,
-            proxy_headers=False,
-            limit_concurrency=MOST_CONNECTIONS,
-        )
-        config.load()
-        state = ServerState()
-        server = await asyncio.get_running_loop().create_server(
-            lambda: _Impatient(config, state, {}),
-            binding.address,
-            spec.port,
-            backlog=socket.SOMAXCONN,
-            ssl=context,
-            ssl_handshake_timeout=REQUEST_S if context else None,
-        )
-        self._ports[name] = _Port(binding, server, state)
+        parts = (self._endpoints[part] for part in spec.serve if part in self._endpoints)
+        routes = [route for part in parts for route in part.routes(name, spec)]
+        app: ASGIApp = Starlette(routes=routes)
+        if spec.serves_api:
+            app = _either(routes, app, self._api.app(name, spec))
+        place = (binding.address, spec.port)
+        listening = self._inherited.pop(place, None) or listen(*place)
+        self._ports[name], self._bindings[name] = await serve(app, listening, context), binding
         return binding.url
 
 
-def _tls(certificate: Path, key: Path) -> ssl.SSLContext:
+def _either(routes: list[Route], theirs: ASGIApp, others: ASGIApp) -> ASGIApp:
+    """Share a port by path and method: POST /events is for monitors, GET /events is a page."""
+
+    async def answer(scope: Scope, receive: Receive, send: Send) -> None:
+        fits = any(route.matches(scope)[0] is Match.FULL for route in routes)
+        await (theirs if fits else others)(scope, receive, send)
+
+    return answer
+
+
+def _tls(certificate: Path, key: Path, client_ca: Path | None = None) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     try:
         context.load_cert_chain(certificate, key, password="")
     except ssl.SSLError:
         raise OSError(f"{certificate} and {key} are not a certificate and its key") from None
+    if client_ca is not None:
+        context.verify_mode = ssl.CERT_OPTIONAL
+        try:
+            context.load_verify_locations(client_ca)
+        except ssl.SSLError:
+            raise OSError(f"{client_ca} has no certificate") from None
     return context

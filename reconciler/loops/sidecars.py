@@ -1,4 +1,4 @@
-"""Runs the processes for HTTP and for notices, each only while the specs have work for it.
+"""Runs the processes for HTTP and for notices, each only while there is work for it.
 
 They run at normal priority and end with the agent. Whatever a client or a receiver does happens to
 them, never to the agent, which only answers their questions.
@@ -7,28 +7,26 @@ them, never to the agent, which only answers their questions.
 import asyncio
 import socket
 import sys
-from collections.abc import Callable, Mapping
-from contextlib import suppress
+from collections.abc import AsyncIterator, Callable, Mapping
+from contextlib import ExitStack, asynccontextmanager, suppress
 from typing import Any
 
 from reconciler import json_lines
 from reconciler.adapters.journal import Journal
 from reconciler.config import AgentConfig
 from reconciler.decide.local.serving import why_not_serving
+from reconciler.decide.records.notices import ListenerStatus
 from reconciler.decide.servers.drain import is_leaving
 from reconciler.decide.servers.health import illness_of
 from reconciler.decide.servers.membership import Standing, named_in_slot, session_proven, standing
 from reconciler.decide.snapshot import Snapshot, Specs
 from reconciler.loops.act import wait_for
 from reconciler.loops.state import AgentState
-from reconciler.ports.store import Delete, StoreError, Transaction
+from reconciler.ports.store import Delete, Put, StoreError, Transaction
 from reconciler.sidecar_messages import LINE_LIMIT, Gauges, Outlook, Setup
 
-SIDECARS: Mapping[str, Callable[[Specs], object]] = {
-    "clusterctl.web": lambda specs: specs.listeners,
-    "clusterctl.notices": lambda specs: specs.notifiers,
-}
-"""The module of each process, and the objects that it works for."""
+WEB, NOTICES = "clusterctl.web", "clusterctl.notices"
+API_SOCKET = "api.sock"
 
 SILENT_S = 60.0
 """A sidecar asks something every few seconds. After this long without a word it is killed."""
@@ -47,26 +45,61 @@ class Sidecars:
         self, state: AgentState, config: AgentConfig, journal: Journal, version: str
     ) -> None:
         self._state, self._config, self._journal, self._version = state, config, journal, version
+        self._api_socket: socket.socket | None = None
+        self._informed: set[str] = set()
+        self._unsaved: dict[str, ListenerStatus] = {}
+        self._web_wanted = state.new_spec_wake()
 
     async def run(self) -> None:
-        changed = self._state.new_spec_wake()
-        wakes = {module: self._state.new_wake() for module in SIDECARS}
-        running: dict[str, asyncio.Task[None]] = {}
+        changed, for_notices = self._state.new_spec_wake(), self._state.new_wake()
+        notices: asyncio.Task[None] | None = None
         before = None
-        async with asyncio.TaskGroup() as tasks:
+        async with self._listening(), asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._keep(WEB, self._state.new_wake()))
             while True:
                 changed.clear()
                 specs = self._state.specs
-                for module, objects in SIDECARS.items():
-                    wanted = specs is not None and objects(specs)
-                    if wanted and module not in running:
-                        running[module] = tasks.create_task(self._keep(module, wakes[module]))
-                    elif not wanted and module in running:
-                        running.pop(module).cancel()
+                if specs is not None and specs.notifiers:
+                    notices = notices or tasks.create_task(self._keep(NOTICES, for_notices))
+                elif notices is not None:
+                    notices.cancel()
+                    notices = None
                 if before is not None and specs is not None:
                     await self._forget(before, specs)
                 before = specs
                 await changed.wait()
+
+    @asynccontextmanager
+    async def _listening(self) -> AsyncIterator[None]:
+        """Listen on the API's socket. The agent accepts nobody: it starts the process that does."""
+        path = self._config.run_directory / API_SOCKET
+        with socket.socket(socket.AF_UNIX) as listening:
+            try:
+                path.parent.mkdir(parents=True, exist_ok=True)
+                path.unlink(missing_ok=True)
+                listening.bind(str(path))
+                path.chmod(0o600)
+                listening.listen()
+                self._api_socket = listening
+            except OSError as error:
+                self._state.events.emit("listener_failed", listener=API_SOCKET, reason=str(error))
+            yield
+
+    async def _until_web_is_wanted(self) -> None:
+        """Wait for a Listener, or for a client on the socket."""
+        loop, has_client = asyncio.get_running_loop(), asyncio.Event()
+
+        def on_client() -> None:
+            has_client.set()
+            self._web_wanted.set()
+
+        with ExitStack() as stack:
+            if self._api_socket is not None:
+                loop.add_reader(self._api_socket, on_client)
+                stack.callback(loop.remove_reader, self._api_socket)
+            while not (has_client.is_set() or (self._state.specs and self._state.specs.listeners)):
+                self._web_wanted.clear()
+                await self._web_wanted.wait()
 
     async def _forget(self, before: Specs, specs: Specs) -> None:
         """Delete the records of deleted objects, so that a new one of that name starts afresh."""
@@ -80,6 +113,8 @@ class Sidecars:
     async def _keep(self, module: str, wake: asyncio.Event) -> None:
         clock, pause = self._state.clock, 0.0
         while True:
+            if module == WEB:
+                await self._until_web_is_wanted()
             began = clock.now()
             try:
                 await self._attend(module, wake)
@@ -92,19 +127,27 @@ class Sidecars:
             await clock.sleep(pause)
 
     async def _attend(self, module: str, wake: asyncio.Event) -> None:
-        """Start the process and serve it. Raises when it ends or hangs."""
+        """Start the process and serve it. Raises when it hangs, or ends before it is done."""
+        fd = self._api_socket.fileno() if self._api_socket and module == WEB else None
+        self._informed.discard(module)
         ours, theirs = socket.socketpair()
         with ours:
             with theirs:
                 process = await asyncio.create_subprocess_exec(
-                    sys.executable, "-m", module, stdin=theirs.fileno(), start_new_session=True
+                    sys.executable,
+                    "-m",
+                    module,
+                    stdin=theirs.fileno(),
+                    start_new_session=True,
+                    pass_fds=() if fd is None else (fd,),
                 )
             try:
                 reader, writer = await asyncio.open_connection(sock=ours.dup(), limit=LINE_LIMIT)
                 try:
                     async with asyncio.TaskGroup() as tasks:
-                        tasks.create_task(self._inform(writer, wake))
-                        tasks.create_task(self._answer(reader, writer))
+                        informing = tasks.create_task(self._inform(module, fd, writer, wake))
+                        await self._answer(module, reader, writer, wake)
+                        informing.cancel()
                 finally:
                     writer.transport.abort()
             finally:
@@ -112,24 +155,44 @@ class Sidecars:
                     process.kill()
                     await asyncio.wait_for(process.wait(), 1.0)
 
-    async def _inform(self, writer: asyncio.StreamWriter, wake: asyncio.Event) -> None:
+    async def _inform(
+        self, module: str, fd: int | None, writer: asyncio.StreamWriter, wake: asyncio.Event
+    ) -> None:
         specs, outlook = None, None
         while True:
             wake.clear()
-            snapshot = self._state.snapshot()
+            snapshot = self._state.snapshot() if module == NOTICES else None
             if snapshot is not None and (now := self._outlook(snapshot)) != outlook:
                 outlook = now
                 writer.write(json_lines.encode({"outlook": now.model_dump(mode="json")}))
-            if snapshot is not None and snapshot.specs is not specs:
-                specs = snapshot.specs
-                setup = self._setup(specs).model_dump(mode="json", by_alias=True)
+            # The API is also for a cluster without specs, and for one without a quorum.
+            is_known = snapshot is not None or module == WEB
+            if is_known and (module not in self._informed or self._state.specs is not specs):
+                self._informed.add(module)
+                specs = self._state.specs
+                setup = self._setup(specs, fd).model_dump(mode="json", by_alias=True)
                 writer.write(json_lines.encode({"setup": setup}))
             await writer.drain()
+            if module == WEB:
+                await self._save_listeners()
             await wait_for(self._state, wake, LOOK_S)
             await self._state.clock.sleep(SETTLE_S)
 
-    def _setup(self, specs: Specs) -> Setup:
+    async def _save_listeners(self) -> None:
+        state = self._state
+        with suppress(StoreError):  # tried again at the next look
+            for name, status in tuple(self._unsaved.items()):
+                if state.specs is not None and name in state.specs.listeners:
+                    put = Put(state.keys.listener_status(state.me, name), status.to_bytes())
+                    await state.store.commit(Transaction((), (put,)))
+                if self._unsaved[name] is status:
+                    del self._unsaved[name]
+
+    def _setup(self, specs: Specs | None, api_socket: int | None) -> Setup:
+        if specs is None:
+            return Setup(config=self._config, revision=0, api_socket=api_socket)
         return Setup(
+            api_socket=api_socket,
             config=self._config,
             revision=specs.revision,
             listeners={name: one.spec for name, one in specs.listeners.items()},
@@ -153,9 +216,28 @@ class Sidecars:
             unstored=self._journal.unstored(UNSTORED_AFTER_S),
         )
 
-    async def _answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _answer(
+        self,
+        module: str,
+        reader: asyncio.StreamReader,
+        writer: asyncio.StreamWriter,
+        wake: asyncio.Event,
+    ) -> None:
+        """Answer the process until it says that it is done."""
+
+        def anew() -> str:
+            self._informed.discard(module)
+            wake.set()
+            return "anew"
+
+        def listening(name: str, url: str, error: str) -> None:
+            self._unsaved[name] = ListenerStatus(url=url, error=error)
+            wake.set()
+
         answers: Mapping[str, Callable[..., object]] = {
             "alive": lambda: None,
+            "anew": anew,
+            "listening": listening,
             "emit": self._emit,
             "notified": self._journal.mark_notified,
             "serving": self._serving,
@@ -164,6 +246,8 @@ class Sidecars:
         while True:
             async with asyncio.timeout(SILENT_S):
                 question = await json_lines.receive(reader)
+                if question["ask"] == "done":
+                    return
                 answer = answers[question.pop("ask")](**question)
                 writer.write(json_lines.encode({"answer": answer}))
                 await writer.drain()
