@@ -10,6 +10,8 @@ ROOT = Path(__file__).parents[1]
 PACKAGES = ("specs", "reconciler", "clusterctl")
 # Import names that differ from the package's name, and parts of a package that pins them.
 NAMES = {
+    "argon2": "argon2-cffi",
+    "pam": "python-pam",
     "dbus_fast": "dbus-fast",
     "dns": "dnspython",
     "grpc": "grpcio",
