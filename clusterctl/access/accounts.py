@@ -195,6 +195,7 @@ class Accounts:
         account = await self.get(kind, name)
         along: list[Put | Delete] = [await self._auditor.entry("remove", f"{kind}/{name}")]
         if kind == "user":
+            along.append(Delete(self._vault.key("drafts", digest(name)), prefix=True))
             along.append(Delete(sessions_of(self._vault, name), prefix=True))
         key = self._vault.key(f"{kind}s", name)
         await self._vault.change(key, StoredAccount, lambda _: None, along)

@@ -30,7 +30,17 @@ async def plan_specs(visit: Visit, request: Request) -> Plan:
         def check() -> None:
             given, types = request.given, visit.types
             check_given(visit.caller, given, load_stored(stored, types))
-            permit(visit, propose(given, stored, types, source=request.source, prune=request.prune))
+            permit(
+                visit,
+                propose(
+                    given,
+                    stored,
+                    types,
+                    source=request.source,
+                    prune=request.prune,
+                    remove=request.remove,
+                ),
+            )
 
         await asyncio.to_thread(check)
         request = replace(request, if_revision=stored.revision)

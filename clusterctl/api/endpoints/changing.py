@@ -1,6 +1,7 @@
 """Takes operations and specs: first for their plan, then to carry them out."""
 
 import asyncio
+from dataclasses import replace
 from typing import Any
 
 from pydantic import Field
@@ -8,16 +9,17 @@ from pydantic import Field
 from clusterctl.access.roles import ANY_GROUP, Role
 from clusterctl.access.vault import digest
 from clusterctl.api.action_plan import ActionPlan
-from clusterctl.api.actions import Action, Submitted, plan_action, submit
+from clusterctl.api.actions import Action, Submitted, plan_action, require_object, submit
 from clusterctl.api.applying import apply_specs, plan_specs
 from clusterctl.api.endpoint import Endpoint
 from clusterctl.api.visit import Visit
 from clusterctl.changes import guard_half
+from clusterctl.objects import parse_ref
 from clusterctl.planning.outage import read_estimates
 from clusterctl.planning.plan import Plan, Request, interruptions, stale
 from clusterctl.render.plan import plan_json
 from specs.document import Model
-from specs.load import load
+from specs.load import ObjectRef, load
 from specs.sources import Source
 
 _EXAMPLE = "{apiVersion: clusterctl/v1, kind: Group, metadata: {name: db}, spec: {servers: [n1]}}"
@@ -34,6 +36,9 @@ class Specs(Model):
 
     yaml: str = Field(default="", examples=[_EXAMPLE])
     files: dict[str, str] = Field(default_factory=dict)
+    remove: tuple[str, ...] = Field(
+        default=(), max_length=10_000, description="Objects to delete, as KIND/NAME."
+    )
     source: str = Field(default="cli", pattern=r"^[!-~]{1,200}$")
     prune: bool = False
     force: bool = False
@@ -106,9 +111,17 @@ async def _plan(visit: Visit, body: Specs) -> Plan:
         return body.files[path].encode()
 
     visit.require(Role.EDITOR, ANY_GROUP)
-    given = await asyncio.to_thread(load, [Source("yaml", body.yaml.encode(), read)], visit.types)
+    # An empty text is an error, or pruning would take it for the wish to remove everything.
+    only_removes = body.remove and not (body.yaml or body.prune)
+    sources = [] if only_removes else [Source("yaml", body.yaml.encode(), read)]
+    given = await asyncio.to_thread(load, sources, visit.types)
+    refs, cluster = list(map(parse_ref, body.remove)), (await visit.view()).cluster
+    for ref in refs:
+        if str(ref) not in cluster.stored.objects:
+            require_object(cluster, ref)
+    remove = frozenset(ObjectRef(ref.kind, ref.name) for ref in refs)
     request = Request(given, body.source, body.prune, body.force, body.stop, body.if_revision)
-    return await plan_specs(visit, request)
+    return await plan_specs(visit, replace(request, remove=remove))
 
 
 def _digest(made: Plan) -> str:

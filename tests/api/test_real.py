@@ -1,0 +1,137 @@
+"""Logins against real PAM and a real provider, and generated requests. All long."""
+
+import asyncio
+import shutil
+import sys
+import time
+from pathlib import Path
+from typing import Any
+
+import httpx2
+import pytest
+
+from clusterctl.access.accounts import NewToken, NewUser
+from clusterctl.access.audit import read_audit
+from tests.api.conftest import V1, World
+from tests.api.given import PASSWORD, log_in, served, site_of
+from tests.clusterctl.conftest import WALL
+from tests.notices.given import secret
+
+pytestmark = [pytest.mark.long, pytest.mark.timeout(400)]
+SETUP = "packaging/tools/setup.sh long installs it"
+WRAPPER = next(Path("/usr/lib").glob("*/libpam_wrapper.so"), None)
+
+
+@pytest.mark.skipif(WRAPPER is None, reason=f"needs libpam-wrapper: {SETUP}")
+async def test_pam_checks_password_and_account(world: World) -> None:
+    """The wrapper only makes the system's libpam read another folder."""
+    cluster = world.cluster
+    users = "ann:a:clusterctl\nbob:b:elsewhere\ndaemon:d:clusterctl\neve:e:clusterctl\n"
+    module = f"{WRAPPER.parent}/pam_wrapper/pam_matrix.so passdb={cluster.file('users', users)}"
+    cluster.file("pam/clusterctl", f"auth required {module}\naccount required {module}\n")
+    cluster.monkeypatch.setenv("LD_PRELOAD", str(WRAPPER))
+    cluster.monkeypatch.setenv("PAM_WRAPPER", "1")
+    cluster.monkeypatch.setenv("PAM_WRAPPER_SERVICE_DIR", str(cluster.directory / "pam"))
+    for name in ("ann", "bob"):
+        await world.accounts.add_user(NewUser(name=name, login="pam"))
+    client = await world.client(
+        login={"pam": {}, "roles": [{"memberOf": "daemon", "role": "operator"}]}
+    )
+    tries = (("ann", "a"), ("ann", "x"), ("bob", "b"), ("eve", "e"), ("daemon", "d"))
+    assert [await log_in(client, *one) for one in tries] == [200, 401, 401, 401, 200]
+    assert (await client.post(f"{V1}/confirm", json={"password": "d"})).json()["role"] == "operator"
+    without_pam = await world.same_on(world.site, client)
+    assert (await without_pam.get(f"{V1}/me")).status_code == 401
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+async def test_a_provider_logs_in_with_clocks_an_hour_apart(world: World) -> None:
+    provider = pytest.importorskip("oidc_provider_mock", reason=SETUP)
+    world.cluster.monkeypatch.setenv("AUTHLIB_INSECURE_TRANSPORT", "1")
+    await world.accounts.add_user(NewUser(name="bob@x.test", role="admin", password=PASSWORD))
+    browser = await world.stack.enter_async_context(httpx2.AsyncClient(timeout=30))
+    with provider.run_server_in_thread(require_nonce=True) as server:
+        issuer, place = (
+            f"http://127.0.0.1:{server.server_port}",
+            secret(world.cluster.directory, "s"),
+        )
+        oidc = {"issuer": issuer, "clientId": "clusterctl", "clientSecretFrom": place}
+        login = {"oidc": oidc, "roles": [{"memberOf": "ops", "role": "operator"}]}
+        for ahead_s, claims, status in (
+            (3700, {}, 303),
+            (0, {"groups": ["sales"]}, 401),
+            (0, {"email_verified": False}, 401),
+            (0, {"email": "bob@x.test"}, 401),
+            (-3600, {}, 303),
+        ):
+            usual = {"email": "ann@x.test", "email_verified": True, "groups": ["ops"]}
+            await browser.put(f"{issuer}/users/1", json=usual | claims)
+            site = world.server("n1", time.time() - WALL + ahead_s)
+            client, stranger = [await world.client(on=site, login=login) for _ in range(2)]
+            there = (await client.get("/login/oidc?next=/groups")).headers["location"]
+            back = (await browser.post(there, data={"sub": "1"})).headers["location"]
+            await stranger.get("/login/oidc")
+            assert (await stranger.get(back)).status_code == 401
+            assert (answer := await client.get(back)).status_code == status, answer.text[-1200:]
+        assert answer.headers["location"] == "/groups"
+        assert (await client.get(f"{V1}/me")).json()["role"] == "operator"
+    server.server_close()
+    assert (await client.get("/login/oidc")).status_code == 503
+
+
+def test_an_id_token_must_be_for_this_login() -> None:
+    from joserfc import jwk, jwt
+
+    from clusterctl.access.oidc import Flow, NotLoggedIn, OidcSpec, digest
+
+    spec = OidcSpec(
+        issuer="http://127.0.0.1",
+        client_id="us",
+        client_secret_from={"file": "/s"},
+        name_claim="sub",
+    )
+    key, other = (jwk.ECKey.generate_key(parameters={"kid": "1"}) for _ in range(2))
+    right = {"iss": spec.issuer, "aud": ["us"], "sub": "ann", "iat": WALL, "exp": WALL + 60}
+
+    def identity(signer: Any = key, **claims: Any) -> Any:
+        claims = right | {"nonce": digest("nonce", "s")} | claims
+        token = jwt.encode({"alg": "ES256", "kid": "1"}, claims, signer)
+        return Flow(spec, "s", "").identity(token, jwk.KeySet([key]), WALL)
+
+    assert [identity(auth_time=WALL - age).is_fresh for age in (5, 900)] == [True, False]
+    wrong = {
+        "signer": other,
+        "iss": "x",
+        "aud": "x",
+        "azp": "x",
+        "nonce": "x",
+        "exp": 1,
+        "sub": "a:b",
+    }
+    for name, value in wrong.items():
+        with pytest.raises(NotLoggedIn):
+            identity(**{name: value})
+
+
+async def test_generated_requests_get_no_server_error(world: World) -> None:
+    program = shutil.which("schemathesis", path=Path(sys.executable).parent)
+    if program is None:
+        pytest.skip(f"needs schemathesis: {SETUP}")
+    token = await world.accounts.create_token(NewToken(name="fuzzer", role="admin"))
+    world.cluster.monkeypatch.setattr("clusterctl.access.limits.RateLimit.take", lambda *_: None)
+    world.cluster.monkeypatch.setattr("clusterctl.commands.resume.ENDS_WITHIN_S", 0.01)
+    site = site_of(world.cluster.state, timeout_s=2.0)
+    options = (
+        "--checks not_a_server_error,response_schema_conformance,content_type_conformance"
+        " --phases examples,coverage,fuzzing --max-examples 25 --seed 1 --request-timeout 60"
+        f" --suppress-health-check all --no-shrink --exclude-path {V1}/watch"
+    )
+    async with served(site, serve=["api"]) as url:
+        words = ("run", f"{url}{V1}/openapi.json", "-H", f"Authorization: Bearer {token}")
+        process = await asyncio.create_subprocess_exec(
+            program, *words, *options.split(), cwd=world.cluster.directory
+        )
+        assert await process.wait() == 0
+    assert {"add", "apply", "move"} <= {
+        one.action for one in await read_audit(site.vault, "token:fuzzer")
+    }
