@@ -101,7 +101,7 @@ missing_packages() {
   done
   # What resource agents need, and the services that `create` makes groups of.
   for pair in apache2:apache2-bin rsync:rsync wget:wget modprobe:kmod \
-    haproxy:haproxy mariadbd:mariadb-server tgtd:tgt; do
+    haproxy:haproxy curl:curl mariadbd:mariadb-server tgtd:tgt; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
 }
