@@ -69,6 +69,9 @@ async def apply_specs(
     async def work(attempt: Attempt) -> str:
         plan = await planner()
         _permit_plan(visit, plan)
+        followed = plan.records.sync_status
+        if followed is not None and followed.source == plan.request.source:
+            visit.require(Role.ADMIN)  # the name of that source would get round a review in git
         if plan.proposal.removed or any(n.startswith("Listener/") for n in plan.proposal.texts):
             await visit.require_password()  # a Listener says who may log in
         changed = " ".join(f"{MARKS[one.kind]}{short(one.ref)}" for one in plan.proposal.changes)

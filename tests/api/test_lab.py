@@ -51,7 +51,8 @@ def test_the_socket_answers_without_a_listener(lab: LabUnderTest) -> None:
 def test_the_command_serves_a_console_that_applies_a_listener(lab: LabUnderTest) -> None:
     ctl("apply", str(SOURCE / "examples/01-web"))
     with client_for(lab) as client:
-        assert (url := enter(client)).startswith("http://127.0.0.1:")
+        url = enter(client)
+        assert url.startswith("http://127.0.0.1:")
         assert enter(client) == url
         listener = document("Listener", "console", "{network: private, serve: [console, groups]}")
         client.post(f"{url}{V1}/apply", json={"yaml": listener}).raise_for_status()
