@@ -95,6 +95,7 @@ missing_packages() {
     nfs-ganesha libsqliteodbc odbc-postgresql tdsodbc; do
     dpkg -s $package >/dev/null 2>&1 || printf '%s ' $package
   done
+  [ -e /usr/share/doc/libpam-wrapper ] || printf 'libpam-wrapper '
   [ -d /usr/share/tomcat10 ] || printf 'tomcat10-common '
   have ganesha.nfsd || printf 'nfs-ganesha nfs-ganesha-vfs '
   for pair in libvirtd:libvirt-daemon-system virsh:libvirt-clients qemu-system-x86_64:qemu-system-x86 \
@@ -103,7 +104,7 @@ missing_packages() {
   done
   # What resource agents need, and the services that `create` makes groups of.
   for pair in apache2:apache2-bin rsync:rsync wget:wget modprobe:kmod \
-    haproxy:haproxy curl:curl mariadbd:mariadb-server tgtd:tgt; do
+    haproxy:haproxy mariadbd:mariadb-server tgtd:tgt; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
 }
@@ -194,6 +195,10 @@ if [ "$wish" = long ] && ! "$venv/bin/python" -c 'import pg8000, pymysql, oracle
   [ "$(uname -m)" != x86_64 ] || drivers=$drivers,db2
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
     -e "$root[$drivers]" || die "pip could not install the extras named in pyproject.toml"
+fi
+if [ "$wish" = long ] && [ ! -x "$venv/bin/schemathesis" ]; then
+  "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
+    'schemathesis>=4.30,<5' 'oidc-provider-mock>=0.4,<0.5' || die "pip could not install schemathesis"
 fi
 if [ "$wish" = bench ] && ! "$venv/bin/python" -c 'import pg8000' 2>/dev/null; then
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
