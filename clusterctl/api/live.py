@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Hashable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, TypeVar, cast
 
 from clusterctl.access.roles import ANY_GROUP, Caller, Role
@@ -217,7 +217,7 @@ class Live:
     def __init__(
         self, connection: Connection, types: TypeCatalogue, on_silence: Callable[[bool], None]
     ) -> None:
-        self._start = lambda: _Follower(connection, types, on_silence)
+        self._start = partial(_Follower, connection, types, on_silence)
         self._clock = connection.clock
         self._follower: _Follower | None = None
 

@@ -41,8 +41,10 @@ class Quorum(NoFaults):
     is_lost = False
 
     def fate(self, operation: str, key: str) -> Fate:
+        if self.is_lost and (operation, key) == ("list", KEYS.root):  # as a watch begins
+            return Fate(error=NoLeader("no leader"))
         if self.is_lost and operation != "unconfirmed":
-            raise NoLeader("no leader")
+            raise NoLeader("no leader")  # at once, where a real store tries until its time-out
         return FINE
 
     def watch_cut(self, prefix: str) -> str | None:

@@ -123,7 +123,7 @@ def event_of(record: EventRecord) -> Event:
 async def get_status(visit: Visit) -> Status:
     """Show the whole cluster, and what needs attention."""
     view, name = await visit.view(), visit.connection.settings.cluster
-    worse = {} if view.stale_since is None else {"state": "critical"}
+    worse: dict[str, Any] = {} if view.stale_since is None else {"state": "critical"}
     return view.memo(Status, lambda: Status(**view.health.to_json(name) | seen(view) | worse))
 
 
