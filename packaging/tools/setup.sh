@@ -95,6 +95,7 @@ missing_packages() {
     nfs-ganesha libsqliteodbc odbc-postgresql tdsodbc; do
     dpkg -s $package >/dev/null 2>&1 || printf '%s ' $package
   done
+  [ -e /usr/share/doc/libpam-wrapper ] || printf 'libpam-wrapper '
   [ -d /usr/share/tomcat10 ] || printf 'tomcat10-common '
   have ganesha.nfsd || printf 'nfs-ganesha nfs-ganesha-vfs '
   for pair in libvirtd:libvirt-daemon-system virsh:libvirt-clients qemu-system-x86_64:qemu-system-x86 \
@@ -194,6 +195,10 @@ if [ "$wish" = long ] && ! "$venv/bin/python" -c 'import pg8000, pymysql, oracle
   [ "$(uname -m)" != x86_64 ] || drivers=$drivers,db2
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
     -e "$root[$drivers]" || die "pip could not install the extras named in pyproject.toml"
+fi
+if [ "$wish" = long ] && [ ! -x "$venv/bin/schemathesis" ]; then
+  "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
+    'schemathesis>=4.30,<5' 'oidc-provider-mock>=0.4,<0.5' || die "pip could not install schemathesis"
 fi
 if [ "$wish" = bench ] && ! "$venv/bin/python" -c 'import pg8000' 2>/dev/null; then
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
