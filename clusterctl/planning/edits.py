@@ -2,13 +2,12 @@
 of another person is noticed, and can be merged."""
 
 from collections.abc import Iterator, Mapping
-from dataclasses import replace
 from difflib import SequenceMatcher, unified_diff
 from typing import Self
 
 from pydantic import BaseModel, Field
 
-from reconciler.spec_revisions import StoredObject, source_of
+from reconciler.spec_revisions import StoredObject
 from specs.load import LoadedObject, Source
 
 MOST_COMPARED_LINES = 3000
@@ -26,7 +25,12 @@ class Content(BaseModel, frozen=True, defer_build=True):
         return cls(text=item.text, files=dict(item.files)) if item else None
 
     def source(self, name: str) -> Source:
-        return replace(source_of(name, StoredObject(self.text, "", "", self.files)), stored=False)
+        return Source(name, self.text.encode(), self._read)
+
+    def _read(self, path: str) -> bytes:
+        if path not in self.files:
+            raise ValueError("there is no file beside this text: write the script as text")
+        return self.files[path].encode()
 
 
 class Edit(BaseModel, frozen=True, defer_build=True):

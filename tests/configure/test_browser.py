@@ -34,8 +34,10 @@ async def press(page: Any, name: str) -> None:
     await settled(page)
 
 
-async def sees(page: Any, text: str) -> None:
-    await page.get_by_text(text).first.wait_for()
+async def sees(page: Any, text: str, within: str = "main") -> None:
+    from playwright.async_api import expect
+
+    await expect(page.locator(within)).to_contain_text(text, use_inner_text=True)
 
 
 async def log_in(page: Any) -> None:

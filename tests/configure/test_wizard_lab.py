@@ -5,20 +5,18 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from clusterctl.api.site import Site
-from clusterctl.connection import CliContext, connected, discover_types
 from clusterctl.lab import plan
-from tests.api.given import login_url, served
 from tests.configure import test_browser
 from tests.configure.test_browser import press, sees, settled
 from tests.console.chromium import Chromium, findings, screenshot
-from tests.integration.lab_under_test import LabUnderTest, missing
+from tests.integration.lab_under_test import LabUnderTest, clusterctl, missing
 
 pytestmark = [
     pytest.mark.long,
@@ -43,6 +41,7 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LabUnderTes
     try:
         subprocess.run([sys.executable, "-c", UP, made.directory], check=True, timeout=200)
         monkeypatch.setenv("CLUSTERCTL_CONTEXT", str(made.directory / "context.yaml"))
+        monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
         files = [f"/etc/clusterctl/secrets/bmc-{node.name}" for node in made.plan.servers]
         for node in made.plan.servers:
             shutil.copy(made.plan.password_file(node.name), tmp_path / f"bmc-{node.name}")
@@ -50,6 +49,14 @@ def lab(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LabUnderTes
         yield made
     finally:
         made.down()
+
+
+@contextmanager
+def console() -> Iterator[str]:
+    try:
+        yield clusterctl("console", "--print-url").stdout.strip()
+    finally:
+        clusterctl("console", "--stop")
 
 
 @dataclass
@@ -72,11 +79,11 @@ class Walk:
 
     async def servers_and_networks(self) -> None:
         await self.press("Wizard", "Add them with their addresses")
-        await self.look("servers", "10.77.2.13/24")
+        await self.look("servers", self.lab.plan.server("n3").addresses["public"] + "/24")
         await self.press("Continue", "Change networks and timing")
         await self.input("timing.profile").select_option("wan")  # the browser takes its share
         await self.press("Save to the draft", "Review and apply it now", "Apply")
-        await self.page.get_by_text("public: heard").nth(5).wait_for()
+        await self.page.get_by_text("private: heard").nth(5).wait_for()
         await self.look("networks", "hears every live server")
 
     async def fencing(self) -> None:
@@ -133,8 +140,8 @@ class Walk:
         await self.press("Apply")
         await self.clients_reach("n1")
         await self.confirm("Move the group")
-        await sees(self.page.locator("#move"), "web went from n1 to n2")
-        await sees(self.page.locator("#power"), "not tested")
+        await sees(self.page, "web went from n1 to n2", "#move")
+        await sees(self.page, "not tested", "#power")
         await self.confirm("Switch n2 off")
         await self.look("failover", "web went from n2 to n1")
         assert self.lab.bmc("n2", "status").endswith("off")
@@ -145,17 +152,15 @@ class Walk:
 
 
 async def test_from_an_empty_cluster_to_a_failover(lab: LabUnderTest, chromium: Chromium) -> None:
-    async with connected(CliContext()) as connection:
-        assert await connection.repository.head() is None
-        first, second = (Site(connection, discover_types(), "desk") for _ in "12")
-        async with served(first) as url:
-            walk = Walk(await chromium.open(await login_url(first, url)), lab)
-            await walk.servers_and_networks()
-            await walk.fencing()
-            await walk.group()
-            await walk.page.close()
-        async with served(second) as url:  # another console, browser and session
-            walk.page = await chromium.open(await login_url(second, url))
-            await walk.resources_and_monitors()
-            await walk.failover()
+    assert "no specs were ever applied" in clusterctl("history").stderr
+    with console() as url:
+        walk = Walk(await chromium.open(url), lab)
+        await walk.servers_and_networks()
+        await walk.fencing()
+        await walk.group()
+        await walk.page.close()
+    with console() as url:  # another process and another session
+        walk.page = await chromium.open(url)
+        await walk.resources_and_monitors()
+        await walk.failover()
     assert walk.found == []

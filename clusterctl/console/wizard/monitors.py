@@ -38,13 +38,13 @@ def _probes(resource: Resource, types: TypeCatalogue) -> Iterator[dict[str, Any]
         yield {"type": "tcp", "addresses": [served.address], "port": served.port}
     if spec.type in _BY_TYPE:
         yield {"type": _BY_TYPE[spec.type], **own}
+    for name in types.names("monitor"):
+        if getattr(types.monitor_model(name), "watches", None) == spec.type:
+            yield {"type": name, **own}
     if spec.system_unit:
         yield {"type": "service", **own}
     if spec.has_main_process:
         yield {"type": "process", **own}
-    for name in types.names("monitor"):
-        if getattr(types.monitor_model(name), "watches", None) == spec.type:
-            yield {"type": name, **own}
     if any(use.is_mount_point for use in spec.uses()):
         yield {"type": "disk", **own}
 

@@ -107,5 +107,5 @@ def shared_networks(addresses: Mapping[str, Sequence[str]], store: Sequence[str]
             hosts[str(address.network)].setdefault(server, str(address.ip))
     shared = [cidr for cidr, found in hosts.items() if len({*found.values()}) == len(addresses)]
     shared.sort(key=lambda cidr: ({*store}.isdisjoint(hosts[cidr].values()), cidr))
-    names = {1: "private", 2: "public"}
+    names = {1: "private", 2: "public" if len(shared) == 2 else "net2"}
     return {names.get(number, f"net{number}"): cidr for number, cidr in enumerate(shared, 1)}
