@@ -182,6 +182,7 @@ class EtcdStore:
         page = await self._page(wire, budget_s, start=key.encode(), end=None)
         if not page.items or page.items[0].lease != lease:
             raise AttemptFailed(Kind.LEASE_LOST, f"{key} is gone, lease {lease:x} holds it no more")
+        wire.confirmed = asyncio.get_running_loop().time(), page.header.revision
 
     async def revoke(self, lease: int, *, timeout_s: float = 2.0) -> None:
         async def send(wire: Wire, budget_s: float) -> None:

@@ -80,6 +80,10 @@ class Watch:
         self._timing = timing
         self._known: dict[str, int] = {}
         self._revision = 0
+        self._heard_at = 0.0
+        self._answered_revision = (
+            0  # of the whole store, at the stream's last progress notification
+        )
         self._begin_at_known = False
         self._relist_at = 0.0
         self._backoff_s = _FIRST_BACKOFF_S
@@ -146,12 +150,17 @@ class Watch:
             ahead = False  # only the confirmation has arrived, and the watch begins in the future
             try:
                 await self._within(stream.open())
+                self._heard_at, self._answered_revision = loop.time(), 0
                 while True:
                     reader = reader or asyncio.ensure_future(stream.read())
                     await self._until_heard(stream, reader, endpoint, ahead=ahead)
-                    answer, reader = reader.result(), None
-                    yield self._accept(answer)
-                    ahead = answer.created and begin > self._revision
+                    if reader.done():
+                        answer, reader = reader.result(), None
+                        yield self._accept(answer)
+                        self._heard_at = loop.time()
+                        ahead = answer.created and begin > self._revision
+                    else:
+                        yield WatchBatch(self._revision)
                     if own.down_since is None and loop.time() >= return_at:
                         raise _OwnMemberIsBack
             finally:
@@ -170,8 +179,9 @@ class Watch:
         *,
         ahead: bool,
     ) -> None:
+        """Wait for an answer, or for a renewal which shows that the stream has missed nothing."""
         loop = asyncio.get_running_loop()
-        silent_since = loop.time()
+        silent_since = self._heard_at
         while True:
             if loop.time() >= self._relist_at:
                 raise _ListAgain
@@ -182,12 +192,24 @@ class Watch:
             await asyncio.wait({reader}, timeout=pause_s)
             if reader.done():
                 return
+            confirmed_at = self._confirmed_at(endpoint)
+            if confirmed_at > silent_since:
+                self._heard_at = confirmed_at
+                return
             silent_s = loop.time() - silent_since
             if ahead and silent_s >= 2 * self._timing.progress_s:
                 raise _Unanswered
             if silent_s >= self._patience_s(endpoint):
                 raise AttemptFailed(Kind.UNKNOWN, f"silent for {silent_s:.1f} s")
-            await self._within(stream.ask_progress())
+            if loop.time() - confirmed_at > 2.5 * every_s:  # else the next renewal is about to tell
+                await self._within(stream.ask_progress())
+
+    def _confirmed_at(self, endpoint: Endpoint) -> float:
+        """Return when a renewal at this member showed that nothing was written since the stream's
+        last answer. It never has, if something was."""
+        at, revision = endpoint.wire().confirmed
+        is_current = revision == self._answered_revision and endpoint.down_since is None
+        return at if is_current else float("-inf")
 
     def _patience_s(self, endpoint: Endpoint) -> float:
         # Other calls have failed at this member already, so give up sooner.
@@ -210,6 +232,7 @@ class Watch:
             if "permission denied" in answer.cancel_reason:
                 raise AttemptFailed(Kind.DENIED, answer.cancel_reason)
             raise AttemptFailed(Kind.UNKNOWN, answer.cancel_reason or "cancelled by the member")
+        self._answered_revision = 0 if answer.created or answer.changes else answer.header.revision
         changes: list[Change] = []
         for revision, key, stored in answer.changes:
             if revision <= self._revision:

@@ -121,6 +121,8 @@ class Wire:
         else:
             tls = grpc.ssl_channel_credentials(credentials.ca, credentials.key, credentials.cert)
             self._channel = grpc.aio.secure_channel(target, tls, options=_OPTIONS)
+        # When this member last confirmed a session (the loop's time), and the revision then.
+        self.confirmed = (float("-inf"), 0)
         self._kv: Any = rpc.KVStub(self._channel)
         self._lease: Any = rpc.LeaseStub(self._channel)
         self._watch: Any = rpc.WatchStub(self._channel)
