@@ -165,10 +165,12 @@ class AgentLoops:
 
     def group_of(self, resource: str) -> str:
         """Return the group of a resource that runs here or is in the specs, or ""."""
+        known = self.state.specs.resources.get(resource) if self.state.specs else None
+        if known and (usual := self.runners.get(known.spec.group)) and resource in usual.slots:
+            return known.spec.group
         for group, runner in self.runners.items():
             if resource in runner.slots:
                 return group
-        known = self.state.specs.resources.get(resource) if self.state.specs else None
         return known.spec.group if known else ""
 
     def _set_wants(self, wants: Mapping[str, LocalWant]) -> None:

@@ -38,7 +38,7 @@ class _Host:
         """No simulated server has units."""
         return {}
 
-    async def addresses(self) -> list[Any]:
+    async def followed_addresses(self) -> list[Any]:
         return []
 
 

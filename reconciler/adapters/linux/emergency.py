@@ -45,7 +45,7 @@ async def kill_list(
     for resource, machine in domains.claims().items():
         if (pid := domains.pid(machine.domain)) and (start := start_of(pid)):
             entries.append({**kill_process(pid, start), **terms_of(resource), "holder": False})
-    for held in await host.network.addresses():
+    for held in await host.network.followed_addresses():
         if held.owner is not None:
             address = kill_address(f"{held.address}/{held.prefix}", held.interface)
             entries.append({**address, **terms_of(held.owner)})

@@ -50,6 +50,8 @@ class LinuxNetwork:
         self._sender: socket.socket | None = None
         self._notices: socket.socket | None = None
         self._is_closed = False
+        self._changes = 0  # counts the kernel's notices and our own records
+        self._followed: tuple[int, tuple[HeldAddress, ...]] = (-1, ())
         self._links_seen = LinkStates()
         self._waiters: set[asyncio.Future[None]] = set()
         self._away: dict[asyncio.Future[None], str] = {}  # waiters in `back`, and their interfaces
@@ -68,6 +70,13 @@ class LinuxNetwork:
 
     async def addresses(self) -> tuple[HeldAddress, ...]:
         return await self._in_thread(self._list)
+
+    async def followed_addresses(self) -> tuple[HeldAddress, ...]:
+        """As `addresses`, for who asks every second: the kernel is asked only after a change."""
+        self._listen()
+        if self._followed[0] != (changes := self._changes):
+            self._followed = changes, await self.addresses()
+        return self._followed[1]
 
     async def interface_for(self, address: str) -> str | None:
         found = await self._subnet(address, None)
@@ -161,6 +170,7 @@ class LinuxNetwork:
         asyncio.get_running_loop().add_reader(self._notices, self._on_notice, self._notices)
 
     def _on_notice(self, notices: socket.socket) -> None:
+        self._changes += 1
         back: set[int] = set()
         try:
             while True:
@@ -255,6 +265,7 @@ class LinuxNetwork:
         return self._records
 
     def _record(self, address: str, ownership: dict[str, Any] | None) -> None:
+        self._changes += 1
         path = self._directory / f"{address.replace(':', '_')}.json"
         if ownership is None:
             self._known().pop(address, None)
