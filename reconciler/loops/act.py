@@ -22,6 +22,7 @@ from reconciler.decide.actions import (
     Write,
 )
 from reconciler.decide.decide import decide, decide_in_steps, decide_locally
+from reconciler.decide.local.quiet import follows_calmly, is_quiet
 from reconciler.decide.records import OLDEST_SCHEMA, Coordinator
 from reconciler.decide.servers.expiry import must_hold
 from reconciler.decide.servers.membership import common_schema
@@ -47,6 +48,8 @@ TELL_S = 1.0
 meanwhile."""
 
 LOOK_AGAIN_S = 1.0
+QUIET_S = 5.0
+"""A decision is made anew after this time, even if none of its inputs has changed."""
 RESET_AGAIN_S = 5.0
 COMMIT_TIMEOUT_S = 2.0
 
@@ -61,6 +64,26 @@ async def _at_once(limit_s: float) -> None:
     del limit_s
 
 
+class Quiet:
+    """Remembers that a loop's last decision holds until an input changes or the proof gets old."""
+
+    def __init__(self, state: AgentState) -> None:
+        self._state = state
+        self._inputs: object = None
+        self._until = float("-inf")
+
+    def lasts(self) -> bool:
+        """Return whether the decision can be spared. If not, it must be made right now."""
+        before, self._inputs = self._inputs, self._state.calm_inputs()
+        if before is None or before != self._inputs:
+            self._until = float("-inf")
+        return self._state.clock.now() < self._until
+
+    def note(self, snapshot: Snapshot, decision: Decision) -> None:
+        if is_quiet(snapshot, decision):
+            self._until = snapshot.now + QUIET_S
+
+
 class LocalLoop:
     """Tells the group runners what to do, and resets the machine if necessary."""
 
@@ -73,6 +96,7 @@ class LocalLoop:
         self._state, self._set_wants, self._act = state, set_wants, act_on_machine
         self._acting: asyncio.Task[None] | None = None
         self._wake = state.new_wake()
+        self._quiet = Quiet(state)
         self._refused_at = float("-inf")
         self.prepare: Callable[[Mapping[str, str]], None] = lambda _: None
         self.until_stored: Callable[[float], Awaitable[None]] = _at_once
@@ -80,10 +104,13 @@ class LocalLoop:
     async def run(self) -> None:
         while True:
             self._wake.clear()
-            snapshot = self._state.snapshot()
+            snapshot = None if self._quiet.lasts() else self._state.snapshot()
             if snapshot is not None:
                 decision = decide_locally(snapshot)
-                self._hold(must_hold(snapshot), snapshot.peers.holds)
+                if must_hold(snapshot) != snapshot.peers.holds:
+                    self._state.peers.hold(not snapshot.peers.holds)
+                else:
+                    self._quiet.note(snapshot, decision)
                 self._set_wants(decision.local)
                 self.prepare(decision.prepare)
                 took_s = self._state.clock.now() - snapshot.now
@@ -95,7 +122,7 @@ class LocalLoop:
                     elif isinstance(effect, ActOnMachine | ForgetMachineActions):
                         self._begin(effect)
                 await rest_after(self._state, took_s)
-            await wait_for(self._state, self._wake, LOOK_AGAIN_S / 4)
+            await until_next_look(self._state, self._wake, LOOK_AGAIN_S / 4)
 
     def _begin(self, effect: ActOnMachine | ForgetMachineActions) -> None:
         """Start an action on the machine, at most one at a time.
@@ -111,10 +138,6 @@ class LocalLoop:
                 await self._act(effect)
         except Exception as error:  # noqa: BLE001 - the other groups still need this agent
             self._state.events.emit("effect_failed", effect="machine", error=repr(error))
-
-    def _hold(self, wanted: bool, held: bool) -> None:
-        if wanted != held:
-            self._state.peers.hold(wanted)
 
     async def _reset(self, effect: ResetSelf) -> None:
         """Reset the machine.
@@ -142,14 +165,15 @@ class CoordinationLoop:
     ) -> None:
         self._state, self._start_effects = state, start_effects
         self._settled = Settled()
+        self._quiet = Quiet(state)
         self._wake = state.new_wake()
 
     async def run(self) -> None:
         while True:
             self._wake.clear()
-            snapshot = self._state.snapshot()
+            snapshot = None if self._quiet.lasts() else self._state.snapshot()
             if snapshot is None:
-                await wait_for(self._state, self._wake, LOOK_AGAIN_S)
+                await until_next_look(self._state, self._wake, LOOK_AGAIN_S)
                 continue
             if len(snapshot.specs.groups) <= GROUPS_AT_ONCE:
                 decision = decide(snapshot)
@@ -162,8 +186,10 @@ class CoordinationLoop:
                     continue
                 await self._state.clock.sleep(self._state.jitter(0.05))
                 continue
+            if follows_calmly(snapshot):
+                self._quiet.note(snapshot, decision)
             await rest_after(self._state, self._state.clock.now() - snapshot.now)
-            until = LOOK_AGAIN_S
+            until = self._state.next_look(LOOK_AGAIN_S)
             if decision.wake_at is not None:
                 until = min(until, max(0.0, decision.wake_at - self._state.clock.now()))
             await wait_for(self._state, self._wake, until)
@@ -317,6 +343,11 @@ async def wait_for(state: AgentState, event: asyncio.Event, seconds: float) -> N
         await event.wait()
     finally:
         forget()
+
+
+async def until_next_look(state: AgentState, event: asyncio.Event, period_s: float) -> None:
+    """Wait until the event is set, or a regular look is due; see `AgentState.next_look`."""
+    await wait_for(state, event, state.next_look(period_s))
 
 
 def _detached(snapshot: Snapshot) -> Snapshot:

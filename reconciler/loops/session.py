@@ -192,7 +192,7 @@ class SessionLoop:
             self._lost("this server's session was removed, or another incarnation has taken it")
             return
         await self._publish_facts(snapshot, own, stored)
-        await self._rest(timing.session_renewal)
+        await self._rest(state.next_look(timing.session_renewal))
 
     async def _rest(self, duration_s: float) -> None:
         """Wait until the next renewal.

@@ -104,6 +104,10 @@ class AgentState:
         self.on_decision: Callable[..., Callable[..., None]] = lambda *_: lambda _: None
         self.on_inquiry: Callable[[], None] = lambda: None
         self.on_update: Callable[[], None] = lambda: None  # programs may have come and gone
+        # Turns the period of a regular look into the time until the next one, which is no longer.
+        # An agent lets them fall together, because a wake-up costs more than most looks.
+        self.next_look: Callable[[float], float] = lambda period_s: period_s
+        self._woken = 0
         self._wakes: list[asyncio.Event] = []
         self._spec_wakes: list[asyncio.Event] = []
         self.cache = StoreCache(keys, store, clock, events, self.wake, self._on_record)
@@ -125,6 +129,7 @@ class AgentState:
         return event
 
     def wake(self) -> None:
+        self._woken += 1
         for event in self._wakes:
             event.set()
 
@@ -229,6 +234,21 @@ class AgentState:
             "local_power_ons": self.local_power_ons,
         }
         return {name: MappingProxyType(table) for name, table in tables.items()}
+
+    def calm_inputs(self) -> object | None:
+        """Return a value that stays equal while only time passes, or None without a fresh proof.
+
+        It costs much less than `snapshot`, and notices a pause of this server just as well.
+        """
+        view, now, own = self.peers.view(), self.clock.now(), self.own_session
+        self._note_pause(view, now)
+        if self.specs is None or own is None or now >= own.valid_until:
+            return None
+        if self.proof_at <= max(self.stood_still_at, now - self.specs.timing.dead_man / 2):
+            return None
+        pulse = view.holds, view.condemned, view.frozen, view.stretched_until
+        local = self.local_groups.copy(), self.dropped.copy(), self.machine_actions
+        return self._woken, self.cache.changes, own.incarnation, self.specs.revision, pulse, local
 
     def snapshot(self) -> Snapshot | None:
         """Return a frozen view of this moment, or None while there are no specs to decide by."""

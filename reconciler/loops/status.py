@@ -18,7 +18,7 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.servers.store_life import doubt
 from reconciler.decide.snapshot import Snapshot
-from reconciler.loops.act import wait_for
+from reconciler.loops.act import until_next_look
 from reconciler.loops.group_runner import GroupRunner
 from reconciler.loops.state import AgentState
 from reconciler.ports.store import Delete, Indeterminate, Put, StoreError, Transaction, Unchanged
@@ -57,7 +57,7 @@ class StatusLoop:
                 state.events.emit("status_write_failed", error=str(error))
                 await state.clock.sleep(state.jitter(0.5))
                 continue
-            await wait_for(state, self._wake, REFRESH_S)
+            await until_next_look(state, self._wake, REFRESH_S)
             await state.clock.sleep(SETTLE_S)
 
     async def _publish(self) -> None:
@@ -176,6 +176,8 @@ class StatusLoop:
         view = state.peers.view()
         heartbeats: dict[str, dict[str, str]] = {}
         for name, peer in sorted(view.peers.items()):
+            if peer.distant and not peer.silent:
+                continue  # else the records of all servers would grow with their square
             heartbeats[name] = {
                 path: "heard" if seen.heard_at is not None and seen.missed < 2 else "silent"
                 for path, seen in sorted(peer.paths.items())

@@ -52,6 +52,7 @@ class StoreCache:
         }
         self.clock_offsets: dict[str, float] = {}  # seconds that another server's clock is ahead
         self.revision = 0
+        self.changes = 0  # counts whatever may have changed a record
         self.store_id = ""
         self.fresh_at = float("-inf")
         # When a session was seen to end, and since when no session can have come and gone unseen.
@@ -116,6 +117,7 @@ class StoreCache:
         self.put(key, item, revision)
 
     def put(self, key: str, item: KeyValue | None, revision: int) -> None:
+        self.changes += 1
         path = self._keys.parse(key)
         if path[0] == "status":
             self._put_status(key, path, item)

@@ -1,0 +1,31 @@
+"""Says for how long time alone cannot change what a server decides about its own groups.
+
+`loops.act` looks as often as ever, but spares itself the decision while this holds and no input has
+changed. A rule of `decide_locally` that depends on the time in a new way adds its case here.
+"""
+
+from reconciler.decide.actions import Decision, Want
+from reconciler.decide.servers.membership import session_proven
+from reconciler.decide.servers.store_life import doubt
+from reconciler.decide.snapshot import Snapshot
+
+
+def is_quiet(snapshot: Snapshot, decision: Decision) -> bool:
+    """Return whether the decision stays the same for as long as the session's proof stays fresh."""
+    slot, pulse = snapshot.fence_slot, snapshot.peers
+    is_busy = decision.effects or decision.prepare or decision.own_writes or decision.wake_at
+    is_timed = snapshot.me in snapshot.holds or snapshot.now < pulse.stretched_until
+    return (
+        not (is_busy or is_timed)
+        and (slot is None or slot.record.closed)
+        and session_proven(snapshot)
+        and doubt(snapshot) is None
+        and all(want.want is Want.RUN for want in decision.local.values())
+    )
+
+
+def follows_calmly(snapshot: Snapshot) -> bool:
+    """Return whether another server coordinates, and nothing hints that it may need a deputy."""
+    holder = snapshot.coordinator
+    peer = snapshot.peers.peers.get(holder.record.server) if holder else None
+    return peer is not None and not (peer.suspect or peer.silent or peer.sees_silent)
