@@ -172,6 +172,13 @@ class ClusterSpec(Model):
         max_length=8,
         default_text="networks only",
     )
+    heartbeat_neighbours: Annotated[int, Field(ge=2, le=32, multiple_of=2)] | None = live_field(
+        "For large clusters: while nothing changes, each server exchanges heartbeats with only "
+        "this many others, an even number. A failover then takes a few heartbeats longer.",
+        default=None,
+        example=6,
+        default_text="all servers",
+    )
     timing: TimingSpec = live_field(
         "Heartbeats, challenge, session and dead-man.", default_factory=TimingSpec
     )

@@ -1,0 +1,20 @@
+"""What `heartbeatNeighbours` means for fence devices. For heartbeats see `pulse.neighbours`."""
+
+from collections.abc import Collection
+
+from reconciler.decide.snapshot import Specs
+from reconciler.pulse.ring import nearest
+
+ALARM_INTERVALS = 6
+"""How many heartbeats later than its neighbours another server may call a server silent."""
+
+
+def near(specs: Specs, server: str, others: Collection[str]) -> list[str]:
+    """Return those of the others that test and use the server's fence devices, in their order.
+
+    A BMC takes only a few sessions, and a dead one must not be tried by hundreds of servers before
+    the next level is.
+    """
+    count = specs.cluster.spec.heartbeat_neighbours
+    chosen = nearest(server, others, count) if count else set(others)
+    return [name for name in others if name in chosen or name == server]

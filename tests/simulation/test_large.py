@@ -1,0 +1,38 @@
+"""A hundred servers on the real loops. Heartbeats are the simulator's model, in which all hear all;
+`tests/pulse/test_neighbours.py` shows that pulses with neighbours come to the same."""
+
+from dataclasses import replace
+
+import pytest
+
+from reconciler.pulse.ring import nearest
+from tests.simulation.cluster import SimCluster
+from tests.simulation.play import play, until
+from tests.simulation.scenarios import all_up, expect, isolate
+
+NEIGHBOURS = 2
+
+
+async def _loses_a_neighbourhood(cluster: SimCluster) -> None:
+    whole = cluster.specs.cluster
+    spec = whole.spec.model_copy(update={"heartbeat_neighbours": NEIGHBOURS})
+    cluster.specs = replace(cluster.specs, cluster=whole.model_copy(update={"spec": spec}))
+    await all_up(cluster)
+    for name in sorted(
+        {"n1", cluster.coordinator() or "n1", *nearest("n1", cluster.names, NEIGHBOURS)}
+    ):
+        cluster.set_power(name, False)
+    isolate(cluster, "n2")
+
+    def has_moved() -> bool:
+        return cluster.is_converged() and not {"n1", "n2"} & set(map(cluster.owner, "ab"))
+
+    await until(cluster, has_moved, "both groups elsewhere", within_s=10.0)
+    tested = [len(agent.tests.results) for agent in cluster.agents.values()]
+    expect(max(tested) == NEIGHBOURS + 1, "each server tests its own and its neighbours' devices")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("servers", [11, 100])
+def test_groups_outlive_the_coordinator_a_neighbourhood_and_a_cut(servers: int) -> None:
+    assert play(1, _loses_a_neighbourhood, servers).violation is None
