@@ -45,6 +45,9 @@ def _newer_part(specs: SpecSet, ref: ObjectRef, known_types: frozenset[str]) -> 
     """Name what older agents do not know of this object, or return ""."""
     if ref.kind not in _OLDER_KINDS:
         return f"kind {ref.kind}"
+    if ref.kind == "Cluster" and specs.cluster is not None:
+        is_used = "heartbeat_neighbours" in specs.cluster.spec.model_fields_set
+        return "field heartbeatNeighbours" if is_used else ""
     if ref.kind == "Group":
         return "mode: ask" if specs.groups[ref.name].spec.failover.mode == "ask" else ""
     if ref.kind not in ("Resource", "Monitor"):

@@ -7,6 +7,7 @@ from reconciler.decide.device_identity import typed_guid
 from reconciler.decide.fencing.execution import delay_s, time_to_silence_s
 from reconciler.decide.fencing.identities import Finding, is_drilled, learnt, owner_of
 from reconciler.decide.records import Drill, FencingTest, Identity, Session
+from reconciler.decide.servers.neighbours import near
 from reconciler.decide.snapshot import Stored
 from reconciler.loops.fence import reports_off_wrongly
 from reconciler.loops.state import AgentState
@@ -39,7 +40,7 @@ class SelfTests:
         state = self._state
         while True:
             await state.clock.sleep(state.jitter(LOOK_S))
-            servers = state.specs.servers if state.specs else {}
+            servers = near(state.specs, state.me, state.specs.servers) if state.specs else []
             known = {(name, level) for name in servers for level in range(len(self._levels(name)))}
             for gone in set(self.results) - known:
                 del self.results[gone]

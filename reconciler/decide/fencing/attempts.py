@@ -5,6 +5,7 @@ Each server that is online tries each level once, one right after the other; the
 
 from reconciler.decide.fencing.boots import boots_of
 from reconciler.decide.servers.membership import Standing, session_of, slot_open, standing
+from reconciler.decide.servers.neighbours import near
 from reconciler.decide.snapshot import Snapshot
 
 RETRY_FIRST_S = 5.0
@@ -20,6 +21,7 @@ def executors(snapshot: Snapshot, victim: str) -> list[str]:
         for name in sorted(snapshot.specs.servers)
         if name not in (victim, snapshot.me) and standing(snapshot, name) is Standing.ONLINE
     ]
+    others = near(snapshot.specs, victim, others)
     return others if victim == snapshot.me else [snapshot.me, *others]
 
 

@@ -29,6 +29,7 @@ from reconciler.decide.servers.membership import (
     slot_open,
     unreadable,
 )
+from reconciler.decide.servers.neighbours import ALARM_INTERVALS
 from reconciler.decide.servers.pause import is_spared
 from reconciler.decide.snapshot import LocalFence, Snapshot, Specs, Stored
 from specs.guid import same_guid
@@ -266,7 +267,8 @@ def time_to_silence_s(specs: Specs, server: str) -> float:
     path counts."""
     timing = specs.timing
     slowest = max(timing.heartbeat_interval, delay_s(specs, server))
-    return slowest * (timing.heartbeat_misses + 2)
+    alarm = ALARM_INTERVALS if specs.cluster.spec.heartbeat_neighbours else 0
+    return slowest * (timing.heartbeat_misses + 2 + alarm)
 
 
 def not_wanted(intent: FenceIntent, peers: PeersView) -> str | None:
