@@ -36,6 +36,7 @@ from reconciler.adapters.linux.runners import LinuxRunners
 from reconciler.adapters.linux.shutdown import shut_down
 from reconciler.adapters.peers.pulse_peers import PulsePeers
 from reconciler.adapters.power import RegisteredPower
+from reconciler.adapters.ticks import until_tick
 from reconciler.binding import LeftoverDriver, bind
 from reconciler.config import DEFAULT_CONFIG, AgentConfig, load_config
 from reconciler.config_sync.archive import ConfigArchive
@@ -133,6 +134,7 @@ class Agent:
             local_state=FileLocalState(config.state_directory, config.run_directory),
             rng=random.SystemRandom(),
         )
+        self.state.next_look = lambda period_s: until_tick(self.clock.now(), period_s)
         self.posts = Posts(self.state)
         ports = AgentPorts(
             version=VERSION,
@@ -210,7 +212,7 @@ class Agent:
         what it says. Not at once, for a single wrong endpoint is no reason to end."""
         seen = 0
         while True:
-            await self.clock.sleep(1.0)
+            await self.clock.sleep(self.state.next_look(1.0))
             fresh = self.clock.now() - self.state.cache.fresh_at < REPLACED_AFTER_S
             seen = seen + 1 if self.store.is_replaced and not fresh else 0
             if seen >= REPLACED_AFTER_S:

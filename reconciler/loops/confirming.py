@@ -6,7 +6,7 @@ Nothing is written: the store only compares this server's records with its own.
 import asyncio
 
 from reconciler.decide.local.confirmation import Claim, claims, confirm_within
-from reconciler.loops.act import wait_for
+from reconciler.loops.act import until_next_look
 from reconciler.loops.state import AgentState
 from reconciler.ports.store import StoreError, Transaction, Unchanged
 
@@ -32,7 +32,7 @@ class ConfirmLoop:
         while True:
             self._wake.clear()
             if not state.peers.view().asks:
-                await wait_for(state, self._wake, LOOK_S)
+                await until_next_look(state, self._wake, LOOK_S)
                 continue
             snapshot = state.snapshot()
             found = claims(snapshot, state.keys) if snapshot is not None else ()

@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 
 from reconciler.decide.snapshot import Snapshot
-from reconciler.loops.act import wait_for
+from reconciler.loops.act import until_next_look
 from reconciler.loops.state import AgentState
 from reconciler.plugin import ResourceType
 from specs.resource import Resource
@@ -50,7 +50,7 @@ class FollowLoop:
                     self._revision = snapshot.specs.revision
                     await self._compare(self._wanted(snapshot))
                 wake = self._wake if self._tasks else self._new_specs
-                await wait_for(self._state, wake, LOOK_EVERY_S)
+                await until_next_look(self._state, wake, LOOK_EVERY_S)
         finally:
             for _, task in self._tasks.values():
                 task.cancel()

@@ -124,7 +124,7 @@ class MonitorRun:
             if since is None:
                 self._grace_began = None
                 self._note_offline()
-                await clock.sleep(LOOK_EVERY_S)
+                await clock.sleep(self._state.next_look(LOOK_EVERY_S))
                 continue
             due = max(self._not_before, since + self._delay_s)
             if clock.now() >= due:
@@ -144,7 +144,8 @@ class MonitorRun:
                     await clock.sleep(max(0.0, min(began + WOKEN_GAP_S, until) - clock.now()))
                     return clock.now() < until
                 self._alarm.clear()
-                await wait_for(self._state, self._alarm, min(until - clock.now(), LOOK_EVERY_S))
+                look_s = self._state.next_look(LOOK_EVERY_S)
+                await wait_for(self._state, self._alarm, min(until - clock.now(), look_s))
         finally:
             if watch is not None:
                 watch.cancel()

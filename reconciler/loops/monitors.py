@@ -48,7 +48,7 @@ class MonitorLoop:
         try:
             while True:
                 self._follow_specs()
-                await self._state.clock.sleep(LOOK_EVERY_S)
+                await self._state.clock.sleep(self._state.next_look(LOOK_EVERY_S))
         finally:
             tasks = [task for _, task in self._tasks.values()]
             for task in tasks:

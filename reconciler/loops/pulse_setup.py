@@ -25,7 +25,7 @@ from reconciler.decide.local.confirmation import confirm_within, may_freeze
 from reconciler.decide.records import Session
 from reconciler.decide.servers.expiry import longest_deadlines
 from reconciler.decide.snapshot import Specs
-from reconciler.loops.act import wait_for
+from reconciler.loops.act import until_next_look
 from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
 from reconciler.pulse.packet import key_id
@@ -70,16 +70,16 @@ class PulseSetup:
         """Configure the pulse again whenever the file with the cluster's keys is replaced."""
         path, seen = self._config.cluster_key_file, (0, 0)
         while True:
-            await self._state.clock.sleep(KEYS_LOOK_S)
+            await self._state.clock.sleep(self._state.next_look(KEYS_LOOK_S))
             specs = self._state.specs
             try:
                 entry = path.stat()
+                if specs is None or (entry.st_mtime_ns, entry.st_ino) == seen:
+                    continue
                 known = json.loads(path.read_text())["keys"]
                 names = tuple(key_id(bytes.fromhex(key)).hex() for key in known)
             except (OSError, ValueError, KeyError, TypeError):
                 continue  # the pulse keeps its keys; `pulse_not_configured` reports it
-            if specs is None or (entry.st_mtime_ns, entry.st_ino) == seen:
-                continue
             self.configure(specs)
             try:
                 await self._peers.ready()
@@ -114,6 +114,7 @@ class PulseSetup:
                 dead_man=self._deadline,
                 session_ttl=timing.session_ttl,
                 confirm_within=confirm_within(timing),
+                neighbours=specs.cluster.spec.heartbeat_neighbours or 0,
                 paths={
                     **heartbeat_paths(
                         self._state.me, networks, addresses, self._config.heartbeat_port
@@ -163,7 +164,7 @@ class PulseSetup:
                 if self._dead_man(specs.timing.dead_man) != self._deadline:
                     self.configure(specs)
                 self._arm_watchdog(specs)
-            await wait_for(self._state, wake, KILL_LIST_EVERY_S)
+            await until_next_look(self._state, wake, KILL_LIST_EVERY_S)
             await self._state.clock.sleep(0.1)
 
     def _arm_watchdog(self, specs: Specs) -> None:
@@ -197,11 +198,12 @@ class PulseSetup:
         A longer one must wait, as in `_dead_man`. An open watchdog must be fed until the next boot,
         even if the spec does not want it any more.
         """
-        promise, bound = self._promise(), self._bound()
+        promise = self._promise()
         promised = promise.watchdog_s if promise else 0.0
         if wanted is None:
             fed = promised or self._peers.status().watchdog_s
             return fed if self._watchdog.is_open else 0.0
+        bound = self._bound()
         return min(
             wanted.timeout, promised or wanted.timeout, bound[1] if bound else wanted.timeout
         )
@@ -224,7 +226,7 @@ class PulseSetup:
                 await self._state.clock.sleep(pause)
                 await self._announce(new)
             known = thawed
-            await wait_for(self._state, wake, KILL_LIST_EVERY_S)
+            await until_next_look(self._state, wake, KILL_LIST_EVERY_S)
 
     async def _announce(self, groups: set[str]) -> None:
         network = self._host.network
@@ -250,5 +252,5 @@ class PulseSetup:
             if entries is not None and entries != registered:
                 self._peers.register(entries)
                 registered = entries
-            await wait_for(self._state, wake, KILL_LIST_EVERY_S)
+            await until_next_look(self._state, wake, KILL_LIST_EVERY_S)
             await self._state.clock.sleep(0.1)

@@ -11,7 +11,7 @@ from dataclasses import replace
 from reconciler.decide.local.circumstances import RECOVER, START, circumstances, script_variables
 from reconciler.decide.local.standby_scripts import STANDBY_START, is_due, standby_action
 from reconciler.decide.snapshot import Snapshot, Specs
-from reconciler.loops.act import wait_for
+from reconciler.loops.act import until_next_look
 from reconciler.loops.recovery_script import RunScript
 from reconciler.loops.state import AgentState
 from reconciler.plugin import ResourceType
@@ -49,7 +49,7 @@ class StandbyLoop:
                     self._look(self._state.snapshot())
                 self._first = self._first and self._state.specs is None
                 wake = self._wake if busy else self._new_specs
-                await wait_for(self._state, wake, LOOK_EVERY_S)
+                await until_next_look(self._state, wake, LOOK_EVERY_S)
         finally:
             for task in self._tasks.values():
                 task.cancel()

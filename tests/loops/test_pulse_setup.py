@@ -121,7 +121,7 @@ async def test_an_empty_kill_list_replaces_that_of_the_agent_before(
     peers: Any = setup._peers
     peers.register = told.set_result
     state: Any = setup._state
-    state.new_wake = asyncio.Event
+    state.new_wake, state.next_look = asyncio.Event, float
     state.clock = SimpleNamespace(sleep=asyncio.sleep)
     loop = asyncio.create_task(setup.keep_kill_list())
     async with asyncio.timeout(10):
