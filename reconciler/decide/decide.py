@@ -8,6 +8,7 @@ decisions, byte for byte.
 from collections.abc import Callable, Generator
 from dataclasses import replace
 from functools import partial
+from itertools import filterfalse
 
 from reconciler.decide.actions import (
     AskMembers,
@@ -94,6 +95,8 @@ def decide_in_steps(snapshot: Snapshot, settled: Settled | None = None) -> Steps
     """Decide, with a pause before each group's plan. `settled` spares those that need none."""
     snapshot = with_memo(snapshot)
     keys = Keys(snapshot.specs.cluster.metadata.name)
+    if settled:
+        settled.follow_owners(snapshot)
     mine = role(snapshot)
     if unreadable(snapshot, keys.coordinator, keys.fence_slot) is not None:
         mine = Role.NONE  # somebody newer may decide, or be fencing us
@@ -213,8 +216,8 @@ def _plan_groups(
     many writes it may have."""
     keys = Keys(known.specs.cluster.metadata.name)
     planned = Owners(known)  # all groups are planned together: later ones know of earlier grants
-    places, order = places_of(known), planning_order(known)
-    for name in settled.unsettled(known, order) if settled else order:
+    places = places_of(known)
+    for name in settled.unsettled(known) if settled else planning_order(known, known.specs.groups):
         if len(writes) >= WRITES_PER_DECISION:
             break  # the next decision follows at once
         yield base
@@ -314,7 +317,7 @@ def _group(
 def _without_specs(known: Snapshot, keys: Keys) -> list[Write]:
     """Return the writes for groups that were deleted."""
     writes: list[Write] = []
-    for name in sorted(known.ownerships.keys() - known.specs.groups.keys()):
+    for name in sorted(filterfalse(known.specs.groups.__contains__, known.ownerships)):
         if len(writes) >= WRITES_PER_DECISION:
             break
         known_case = unreadable_case(known, keys, name) is None and waiting(known) is None

@@ -23,6 +23,12 @@ def with_memo(snapshot: Snapshot) -> Snapshot:
     return snapshot
 
 
+def give_answer(snapshot: Snapshot, rule: Callable[[Snapshot], _Answer], answer: _Answer) -> None:
+    """Spare a memoized rule its work, because the caller has kept its answer up to date."""
+    if snapshot.memo is not None:
+        snapshot.memo[rule, ()] = answer
+
+
 def memoized(
     rule: Callable[[Snapshot, *_Arguments], _Answer],
 ) -> Callable[[Snapshot, *_Arguments], _Answer]:
@@ -30,7 +36,7 @@ def memoized(
 
     @wraps(rule)
     def ask(snapshot: Snapshot, /, *arguments: *_Arguments) -> _Answer:
-        memo, key = snapshot.memo, (rule, arguments)
+        memo, key = snapshot.memo, (ask, arguments)
         if memo is None:
             return rule(snapshot, *arguments)
         if key not in memo:

@@ -6,14 +6,20 @@ any case. Leaving a group out can only delay a write: it never grants anything. 
 moves a healthy group for a new reason adds its input here.
 """
 
-from reconciler.decide.memo import memoized
+from typing import Any
+
+from reconciler.decide.changes import Changes
+from reconciler.decide.memo import give_answer, memoized
 from reconciler.decide.operations.recovery_lock import group_of
 from reconciler.decide.operations.steps import open_operations
-from reconciler.decide.ownership.case import GroupCase, GroupPlan, stuck_epochs
+from reconciler.decide.ownership.case import GroupCase, GroupPlan
 from reconciler.decide.ownership.placement import availability
+from reconciler.decide.ownership.relations import planning_order
+from reconciler.decide.records import GroupStatus, Ownership
 from reconciler.decide.servers.health import illness_of
+from reconciler.decide.servers.membership import own_groups, owned_by
 from reconciler.decide.servers.pause import pause_of_group
-from reconciler.decide.snapshot import Snapshot, Specs
+from reconciler.decide.snapshot import Snapshot, Specs, Stored
 
 TRUST_S = 5.0
 
@@ -26,24 +32,59 @@ class Settled:
         self._common: object = None
         self._until = float("-inf")
         self._servers: dict[str, object] = {}
-        self._groups: dict[str, tuple[str, object]] = {}  # owner and inputs
+        self._of_servers: list[Changes[str, Any]] = [Changes() for _ in range(5)]
+        self._open: set[str] = set()  # the groups that are not settled
+        self._owned: dict[str | None, dict[str, Stored[Ownership]]] = {}
+        self._ownerships: Changes[str, Stored[Ownership]] = Changes()
+        self._releases: Changes[str, Stored[Any]] = Changes()
+        self._verdicts: Changes[str, Stored[Any]] = Changes()
+        self._statuses: Changes[tuple[str, str], GroupStatus] = Changes()
 
-    def unsettled(self, snapshot: Snapshot, order: list[str]) -> list[str]:
+    def follow_owners(self, snapshot: Snapshot) -> None:
+        """Begin a decision: answer `owned_by` from the ownership records that have changed."""
+        for name, before in self._ownerships.take(snapshot.ownerships).items():
+            self._open.add(name)
+            if before is not None:
+                del self._owned[before.record.owner][name]
+                if not self._owned[before.record.owner]:
+                    del self._owned[before.record.owner]
+            if (stored := snapshot.ownerships.get(name)) is not None:
+                self._owned.setdefault(stored.record.owner, {})[name] = stored
+        give_answer(snapshot, owned_by, self._owned)
+        give_answer(snapshot, own_groups, set(self._owned.get(snapshot.me, ())))
+
+    def unsettled(self, snapshot: Snapshot) -> list[str]:
         """Forget what has changed, and return the groups that must be planned, in order."""
-        common = (snapshot.unreadable, snapshot.store_life, stuck_epochs(snapshot))
+        statuses, groups = self._statuses.take(snapshot.group_status), snapshot.specs.groups
+        both = (*statuses.values(), *map(snapshot.group_status.get, statuses))
+        common = (snapshot.unreadable, snapshot.store_life)
         is_same = snapshot.specs is self._specs and common == self._common
-        if not is_same or snapshot.now >= self._until:
+        if not is_same or snapshot.now >= self._until or any(one and one.stuck for one in both):
             self._specs, self._common, self._until = snapshot.specs, common, snapshot.now + TRUST_S
-            self._servers, self._groups = {}, {}
-        changed = {name for name, was in self._servers.items() if was != _of_server(snapshot, name)}
-        asked = _asked_for(snapshot)
-        self._groups = {
-            name: was
-            for name, was in self._groups.items()
-            if was[0] not in changed and name not in asked
-            if was[1] == _of_group(snapshot, name, was[0])
-        }
-        return [name for name in order if name not in self._groups]
+            self._servers, self._open = {}, set(groups)
+        for name in self._servers_with_news(snapshot) & self._servers.keys():
+            if self._servers[name] != _of_server(snapshot, name):
+                del self._servers[name]
+                self._open.update(self._owned.get(name, ()))
+        self._open.update(
+            (group for _, group in statuses),
+            self._releases.take(snapshot.releases),
+            self._verdicts.take(snapshot.verdicts),
+            _asked_for(snapshot),
+        )
+        self._open = {name for name in self._open if name in groups}
+        return planning_order(snapshot, self._open)
+
+    def _servers_with_news(self, snapshot: Snapshot) -> set[str]:
+        """Return the servers that may have ceased to be available and well."""
+        peers, slot = snapshot.peers.peers, snapshot.fence_slot
+        boots = {name: peer.boot_id or "" for name, peer in peers.items()}
+        tables = snapshot.sessions, snapshot.fences, snapshot.cordons, snapshot.holds, boots
+        return {snapshot.me, slot.record.victim if slot else ""}.union(
+            *(one.take(table) for one, table in zip(self._of_servers, tables, strict=True)),
+            (name for name, peer in peers.items() if peer.suspect or peer.silent),
+            (name for name in self._servers if illness_of(snapshot, name)),
+        )
 
     def note(self, case: GroupCase, plan: GroupPlan) -> None:
         """Take note of a plan that led to no write."""
@@ -55,7 +96,7 @@ class Settled:
         is_held_back = name in _asked_for(snapshot) or pause_of_group(snapshot, name) is not None
         if not is_held_back and _stands_alone(case):
             self._servers[owner] = _of_server(snapshot, owner)
-            self._groups[name] = owner, _of_group(snapshot, name, owner)
+            self._open.discard(name)
 
 
 _NOTHING = GroupPlan()
@@ -78,12 +119,3 @@ def _asked_for(snapshot: Snapshot) -> set[str]:
 def _of_server(snapshot: Snapshot, server: str) -> object:
     session, fence = snapshot.sessions.get(server), snapshot.fences.get(server)
     return availability(snapshot, server), illness_of(snapshot, server), session, fence
-
-
-def _of_group(snapshot: Snapshot, group: str, owner: str) -> object:
-    return (
-        snapshot.ownerships.get(group),
-        snapshot.releases.get(group),
-        snapshot.verdicts.get(group),
-        snapshot.group_status.get((owner, group)),
-    )

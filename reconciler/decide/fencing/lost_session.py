@@ -6,7 +6,7 @@ Called by `plan`, which ends them.
 
 from reconciler.decide.memo import memoized
 from reconciler.decide.servers.expiry import STOP
-from reconciler.decide.servers.membership import Standing, is_deaf, standing
+from reconciler.decide.servers.membership import Standing, is_deaf, session_of, standing
 from reconciler.decide.snapshot import Snapshot
 from specs.timing_rules import STORE_CALL_S
 
@@ -17,7 +17,8 @@ def deserting(snapshot: Snapshot) -> list[str]:
     without one: because of `onStoreLoss: stop`, or because they hear too few others and therefore
     end what they run. A new boot is left out: it runs nothing of the group, and reports that
     itself."""
-    if all(standing(snapshot, s) is not Standing.STORE_ISOLATED for s in snapshot.peers.peers):
+    away = (name for name in snapshot.peers.peers if session_of(snapshot, name) is None)
+    if all(standing(snapshot, name) is not Standing.STORE_ISOLATED for name in away):
         return []
     found = set()
     for name, stored in snapshot.ownerships.items():

@@ -176,9 +176,9 @@ def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> F
         name
         for name in sorted(snapshot.specs.servers)
         if name != snapshot.me
+        and _is_suspect(snapshot, name)
         and standing(snapshot, name) in (Standing.SUSPECT, Standing.SILENT, Standing.OFFLINE)
         and matters(snapshot, name)
-        and _is_suspect(snapshot, name)
         and not is_spared(snapshot, name)
         and not (cold and snapshot.peers.peers[name].heard_at is None)
     ]

@@ -29,6 +29,7 @@ from reconciler.decide.servers.expiry import STOP, broken_terms
 from reconciler.decide.servers.membership import (
     hears_majority,
     named_in_slot,
+    own_groups,
     proven_off,
     session_proven,
     unreadable,
@@ -127,8 +128,7 @@ def plan_local(snapshot: Snapshot, keys: Keys) -> LocalPlan:
     wants: dict[str, LocalWant] = {}
     releases: list[Write] = []
     effects: list[Effect] = []
-    mine = {g for g, s in snapshot.ownerships.items() if s.record.owner == snapshot.me}
-    for group in sorted(mine | set(snapshot.local_groups)):
+    for group in sorted(own_groups(snapshot) | set(snapshot.local_groups)):
         local = snapshot.local_groups.get(group)
         if unreadable(snapshot, keys.group(group), keys.release(group)) is not None:
             continue  # what runs goes on by the last decision; nothing is started or given up

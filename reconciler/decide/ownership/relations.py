@@ -4,6 +4,7 @@ Relations choose places, nothing else: no proof and no permit asks for them. A g
 stopped for one only if a server that fits can have it.
 """
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from reconciler.decide.mirrors.eligibility import missing_copies
@@ -47,11 +48,11 @@ def places_of(snapshot: Snapshot) -> Places:
     return places
 
 
-def planning_order(snapshot: Snapshot) -> list[str]:
+def planning_order(snapshot: Snapshot, groups: Iterable[str]) -> list[str]:
     """Return the groups in the order in which they choose their servers: leaders before their
     followers, groups that have an owner before the others, those that name no other group before
     those that do, and then by name."""
-    relations, names = snapshot.specs.relations, sorted(snapshot.specs.groups)
+    relations, names = snapshot.specs.relations, sorted(groups)
     if relations.is_empty:
         return names
 

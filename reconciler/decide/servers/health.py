@@ -10,6 +10,8 @@ from reconciler.decide.snapshot import Snapshot
 
 def illness_of(snapshot: Snapshot, server: str) -> str | None:
     """Explain why the server is unhealthy: from a fault until `resetAfter` good probes in a row."""
+    if not snapshot.specs.health_monitors:
+        return None
     for status in _reports(snapshot, server):
         if status is not None and (status.parked or status.state is MonitorState.FAULTY):
             return f"monitor {status.monitor}"

@@ -116,7 +116,7 @@ def standing(snapshot: Snapshot, server: str) -> Standing:
     if server == snapshot.me:
         return Standing.ONLINE if session is not None else Standing.STORE_ISOLATED
     peer = snapshot.peers.peers.get(server)
-    silent = agreed_silent(snapshot, server)
+    silent = peer is not None and peer.silent and agreed_silent(snapshot, server)
     suspect = peer is not None and (peer.suspect or peer.silent) and can_judge(snapshot)
     if session is None:
         fence = snapshot.fences.get(server)
@@ -219,7 +219,9 @@ def is_deaf(snapshot: Snapshot, server: str) -> bool:
     """Return whether the server's own heartbeats say that it hears no majority: its packets arrive,
     but none reach it."""
     peer, servers = snapshot.peers.peers.get(server), snapshot.specs.servers
-    unheard = len(servers.keys() & (peer.sees_silent - {server})) if peer else 0
+    if peer is None or not peer.sees_silent:
+        return False
+    unheard = len(servers.keys() & (peer.sees_silent - {server}))
     heard = len(servers) - unheard + (server not in servers)
     return heard * 2 <= len(servers)
 
@@ -231,6 +233,12 @@ def owned_by(snapshot: Snapshot) -> dict[str | None, dict[str, Stored[Ownership]
     for group, stored in snapshot.ownerships.items():
         found[stored.record.owner][group] = stored
     return dict(found)
+
+
+@memoized
+def own_groups(snapshot: Snapshot) -> set[str]:
+    """Return the groups that this server owns."""
+    return {name for name, one in snapshot.ownerships.items() if one.record.owner == snapshot.me}
 
 
 def hears_majority(snapshot: Snapshot, within_s: float = 0.0) -> bool:

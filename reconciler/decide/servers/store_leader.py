@@ -6,7 +6,7 @@ about half a second); a planned hand-over is a gap of milliseconds while nothing
 
 from collections.abc import Collection
 
-from reconciler.decide.servers.membership import Standing, slot_open, standing
+from reconciler.decide.servers.membership import Standing, owned_by, slot_open, standing
 from reconciler.decide.servers.pause import (
     pause_of,
 )
@@ -31,7 +31,7 @@ def better_leader(snapshot: Snapshot) -> str | None:
     Nothing moves while any server is in doubt, a fence is open, or ownership has just changed.
     """
     leader = next((m.server for m in snapshot.store_members if m.is_leader), None)
-    owners = {s.record.owner for s in snapshot.ownerships.values() if s.record.owner is not None}
+    owners = {owner for owner in owned_by(snapshot) if owner is not None}
     if leader not in owners or not members_known(snapshot) or slot_open(snapshot):
         return None
     voters = [m.server for m in snapshot.store_members if m.answered_at is not None]
@@ -39,9 +39,9 @@ def better_leader(snapshot: Snapshot) -> str | None:
         return None
     if any(standing(snapshot, name) is not Standing.ONLINE for name in voters):
         return None
-    if any(snapshot.now - s.seen_at < STEADY_FOR_S for s in snapshot.ownerships.values()):
-        return None
-    return without_groups(voters, owners)
+    better = without_groups(voters, owners)
+    ages = (snapshot.now - stored.seen_at for stored in snapshot.ownerships.values())
+    return better if better and min(ages) >= STEADY_FOR_S else None
 
 
 def without_groups(voters: Collection[str], owners: Collection[str]) -> str | None:
