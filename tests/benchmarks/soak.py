@@ -1,6 +1,7 @@
 """Suspicions of healthy servers while the machine is loaded: there must be none.
 
 Burns processors, writes and syncs files, and forks, one after the other, as ordinary processes.
+With `SOAK_LOAD=15` it only tops up the load of a machine that has other work; see `top_up`.
 """
 
 import json
@@ -8,11 +9,13 @@ import multiprocessing
 import os
 import time
 from collections import Counter
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
 from clusterctl.demo.story import Lab
 from tests.benchmarks import machine
+from tests.benchmarks.top_up import TopUp
 
 WORKERS = {"cpu": 4, "disk": 4, "fork": 16}
 PHASE_S = 60.0
@@ -32,11 +35,26 @@ FALSE = ("server_suspected", "fence_requested")
 def soak(lab: Lab, minutes: float) -> list[dict[str, Any]]:
     """One run for each phase: {"phase", "seconds", "events": {name: count}, "false": count}."""
     end = time.monotonic() + minutes * 60
+    if wanted := os.environ.get("SOAK_LOAD"):
+        return _beside_other_work(lab, end, float(wanted))
     runs = []
     while (left := end - time.monotonic()) > 1:
         phase = list(WORKERS)[len(runs) % len(WORKERS)]
         runs.append(_phase(lab, phase, min(PHASE_S, left)))
         print(json.dumps(runs[-1]), flush=True)
+    return runs
+
+
+def _beside_other_work(lab: Lab, end: float, load: float) -> list[dict[str, Any]]:
+    runs, began, before = [], time.time(), Counter[str]()
+    with closing(TopUp(load)) as top_up:
+        while (left := end - time.monotonic()) > 1:
+            run = top_up.hold(min(PHASE_S, left))
+            total = _events(lab, began)
+            counts, before = total - before, total
+            false = sum(counts[word] for word in FALSE)
+            runs.append({"phase": "top-up", **run, "events": dict(counts), "false": false})
+            print(json.dumps(runs[-1]), flush=True)
     return runs
 
 
@@ -73,7 +91,7 @@ def _events(lab: Lab, began: float) -> Counter[str]:
     """From the servers' own files: they do not depend on a store that is slow under load."""
     counts: Counter[str] = Counter()
     for path in (lab.directory / "servers").glob("*/state/events*.jsonl"):
-        for line in path.read_text().splitlines():
+        for line in path.read_text().split("\n")[:-1]:  # the last one may be half written
             event = json.loads(line)
             if event["name"] in COUNTED and event["at_wall"] >= began:
                 counts[event["name"]] += 1
