@@ -16,7 +16,7 @@ from reconciler.plugin import FenceType
 from specs.catalogue import TypeCatalogue
 from specs.check import errors_of
 from specs.errors import SpecErrors, SpecProblem
-from specs.guid import same_guid, says_nothing
+from specs.guid import digits, same_guid, says_nothing
 from specs.spec_set import ObjectRef, SpecSet
 from specs.yaml_text import Path
 
@@ -76,15 +76,31 @@ def mistakes(
     only mistakes that involve one of these servers, and report them there."""
     devices = {name: devices_of(specs, types, name) for name in specs.servers}
     names = sorted(specs.servers)
+    marks = {name: _marks(specs, records, devices[name], name) for name in names}
+    bearers: dict[str, list[str]] = {}
+    for name in names:
+        for mark in marks[name]:
+            bearers.setdefault(mark, []).append(name)
     for name in names if changed is None else sorted(changed):
         for number, device in enumerate(devices[name]):
             if device is not None and (wrong := device.mistake(name)) is not None:
                 yield Mistake(name, (*LEVELS, number, wrong[0]), wrong[1])
-        for other in names:
+        for other in sorted({one for mark in marks[name] for one in bearers[mark]}):
             is_told_there = changed is None or other in changed
             if other == name or (is_told_there and other > name):
                 continue
             yield from _in_common(specs, records, devices, name, other)
+
+
+def _marks(
+    specs: SpecSet, records: StoredRecords, devices: tuple[FenceType | None, ...], name: str
+) -> set[str]:
+    """Return what another server must share to be compared: an outlet, or a GUID's digits."""
+    uuid = records.identities.get(name, Identity(server=name)).uuid
+    guids = {
+        "".join(sorted(digits(one))) for one in (*typed_guids(specs.servers[name]), uuid) if one
+    }
+    return guids.union(*(device.outlets() for device in devices if device))
 
 
 def _in_common(
@@ -211,12 +227,7 @@ def _doubt_of_bmc(
 
 def _newest_test(records: StoredRecords, server: str, level: int) -> FencingTest | None:
     """Return the newest self-test of this level, made by any server."""
-    tests = (
-        test
-        for status in records.server_status.values()
-        for test in status.fencing
-        if (test.server, test.level) == (server, level)
-    )
+    tests = (test for _, test in records.tests_of.get(server, ()) if test.level == level)
     return max(tests, key=lambda test: test.at_wall, default=None)
 
 

@@ -59,7 +59,7 @@ def ears(server: str, records: StoredRecords) -> tuple[tuple[str, ...], tuple[st
     """Return (live servers that hear this one, live servers that do not), by name."""
     heard: list[str] = []
     deaf: list[str] = []
-    for reporter, status in sorted(records.server_status.items()):
+    for reporter, status in records.watchers_of.get(server, ()):
         session = records.sessions.get(reporter)
         if reporter == server or session is None or session.boot_id != status.boot_id:
             continue

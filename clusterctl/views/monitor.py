@@ -67,8 +67,8 @@ def monitor_view(name: str, records: StoredRecords) -> MonitorView:
     """Build the view of a monitor. The report of a server without a session no longer counts."""
     found = tuple(
         status if server in records.sessions else _silent(status)
-        for (server, monitor), status in sorted(records.monitor_status.items())
-        if monitor == name
+        for server in records.servers_of_monitor.get(name, ())
+        if (status := records.monitor_status[server, name])
     )
     states = {status.state for status in found}
     state = next((state for state in WORST_FIRST if state in states), MonitorState.UNKNOWN)

@@ -6,6 +6,7 @@ proof.
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from itertools import groupby
 from types import MappingProxyType
 from typing import Any
 
@@ -63,8 +64,8 @@ def unready(group: str, records: StoredRecords) -> tuple[Unready, ...]:
     owned = records.groups.get(group)
     owner = owned.owner if owned is not None else None
     found = []
-    for server, said in reports(records).items():
-        lacks = {lack: resource for resource, lack in said.lacks_of(group)}
+    for server, own in groupby(records.lacks_of.get(group, ()), key=lambda each: each[0]):
+        lacks = {lack: resource for _, resource, lack in own if _is_current(records, server)}
         texts = tuple(_text(lack, resource, records) for lack, resource in lacks.items())
         if lacks:
             found.append(Unready(group, server, tuple(lacks), texts, server == owner))
@@ -73,12 +74,13 @@ def unready(group: str, records: StoredRecords) -> tuple[Unready, ...]:
 
 def reports(records: StoredRecords) -> dict[str, ServerReadiness]:
     """Return what servers report in their present boot, by name."""
-    found = {}
-    for server, said in sorted(records.server_readiness.items()):
-        session = records.sessions.get(server)
-        if session is not None and session.boot_id == said.boot_id:
-            found[server] = said
-    return found
+    found = sorted(records.server_readiness.items())
+    return {server: said for server, said in found if _is_current(records, server)}
+
+
+def _is_current(records: StoredRecords, server: str) -> bool:
+    session = records.sessions.get(server)
+    return session is not None and session.boot_id == records.server_readiness[server].boot_id
 
 
 def _text(lack: Lack, resource: str, records: StoredRecords) -> str:
@@ -87,8 +89,9 @@ def _text(lack: Lack, resource: str, records: StoredRecords) -> str:
     text += f": {lack.detail}" if lack.detail else ""
     holders = [
         server
-        for server, said in reports(records).items()
-        if resource in said.checked and lack not in said.lacks.get(resource, ())
+        for server in records.checkers_of.get(resource, ())
+        if _is_current(records, server)
+        and lack not in records.server_readiness[server].lacks.get(resource, ())
     ]
     if not holders or lack.code in _NOT_TO_HAVE:
         return text

@@ -169,7 +169,7 @@ def server_view(
         revision=fresh.revision if fresh else 0,
         store=fresh.store if fresh else UNKNOWN,
         coordinator=records.coordinator is not None and records.coordinator.server == server,
-        groups=tuple(sorted(g for g, own in records.groups.items() if own.owner == server)),
+        groups=tuple(records.groups_on.get(server, ())),
         heartbeats={peer: dict(paths) for peer, paths in fresh.heartbeats.items()} if fresh else {},
         heard_by=heard_by,
         warnings=fresh.warnings if fresh else (),
@@ -200,7 +200,7 @@ def _state(
         return (SUSPECT, (why,)) if why else (ONLINE, ())
     if fence is not None and fence.proves_off and not _seen_after(server, fence, records):
         return FENCED, (f"{fence.outcome} by {fence.executor}",)
-    owned = sorted(g for g, own in records.groups.items() if own.owner == server)
+    owned = records.groups_on.get(server, [])
     reasons = [f"no session and not proven off; still owns {', '.join(owned)}"] if owned else []
     if fence is not None and not fence.proves_off:
         reasons.append(
@@ -225,11 +225,9 @@ def _seen_after(server: str, fence: FenceRecord, records: StoredRecords) -> bool
 
 def _tests(server: str, records: StoredRecords, now_wall: float) -> tuple[SelfTestView, ...]:
     found = []
-    for reporter, status in sorted(records.server_status.items()):
+    for reporter, test in records.tests_of.get(server, ()):
         session = records.sessions.get(reporter)
-        live = session is not None and session.boot_id == status.boot_id
-        for test in status.fencing:
-            if test.server == server:
-                age = max(0.0, now_wall - test.at_wall) if now_wall and test.at_wall else None
-                found.append(SelfTestView(reporter, test, age, live))
+        live = session is not None and session.boot_id == records.server_status[reporter].boot_id
+        age = max(0.0, now_wall - test.at_wall) if now_wall and test.at_wall else None
+        found.append(SelfTestView(reporter, test, age, live))
     return tuple(found)

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any, TypeVar
 
 from pydantic import ValidationError
@@ -15,6 +16,7 @@ from reconciler.decide.records import (
     Drill,
     FenceIntent,
     FenceRecord,
+    FencingTest,
     GroupStatus,
     Hold,
     Identity,
@@ -35,14 +37,15 @@ from reconciler.decide.records.jobs import JobRecord
 from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.notices import Delivery, ListenerStatus, PostedFailure
-from reconciler.decide.records.readiness import Inquiry, ServerReadiness
+from reconciler.decide.records.readiness import Inquiry, Lack, ServerReadiness
 from reconciler.decide.records.sync import SyncControl, Syncer, SyncStatus
 from reconciler.decide.records.table import OF_SERVERS, ON_SERVERS, RUN
 
 _R = TypeVar("_R", bound=Record)
+_T = TypeVar("_T")
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class StoredRecords:
     """All records, typed.
 
@@ -90,12 +93,62 @@ class StoredRecords:
 
     def pending_operations(self, *targets: str) -> tuple[Operation, ...]:
         """Return open operations on one of these targets, oldest first."""
-        return tuple(
-            self.operations[key]
-            for key in sorted(self.operations)
-            if self.operations[key].target in targets
-            and self.operations[key].phase in ("pending", "running")
+        keys = {key for target in targets for key in self._pending.get(target, ())}
+        return tuple(self.operations[key] for key in sorted(keys))
+
+    # Indexes, so that the view of one object does not go through the records of all.
+
+    @cached_property
+    def _pending(self) -> Mapping[str, list[str]]:
+        found = self.operations.items()
+        return _index(
+            (one.target, key) for key, one in found if one.phase in ("pending", "running")
         )
+
+    @cached_property
+    def groups_on(self) -> Mapping[str, list[str]]:
+        """The groups of each owner, sorted."""
+        return _index((one.owner, name) for name, one in sorted(self.groups.items()) if one.owner)
+
+    @cached_property
+    def servers_of_monitor(self) -> Mapping[str, list[str]]:
+        """The servers that report on each monitor, sorted."""
+        return _index((monitor, server) for server, monitor in sorted(self.monitor_status))
+
+    @cached_property
+    def watchers_of(self) -> Mapping[str, list[tuple[str, ServerStatus]]]:
+        """For each server, who reports on its heartbeats, sorted."""
+        reports = sorted(self.server_status.items())
+        return _index((peer, (by, one)) for by, one in reports for peer in one.heartbeats)
+
+    @cached_property
+    def tests_of(self) -> Mapping[str, list[tuple[str, FencingTest]]]:
+        """For each server, the self-tests of its fence devices, sorted by who made them."""
+        reports = sorted(self.server_status.items())
+        return _index((test.server, (by, test)) for by, one in reports for test in one.fencing)
+
+    @cached_property
+    def lacks_of(self) -> Mapping[str, list[tuple[str, str, Lack]]]:
+        """For each group, (server, resource, lack) as reported in any boot, sorted by server."""
+        return _index(
+            (said.checked.get(resource, ""), (server, resource, lack))
+            for server, said in sorted(self.server_readiness.items())
+            for resource, lacks in said.lacks.items()
+            for lack in lacks
+        )
+
+    @cached_property
+    def checkers_of(self) -> Mapping[str, list[str]]:
+        """The servers that have checked each resource in any boot, sorted."""
+        reports = sorted(self.server_readiness.items())
+        return _index((resource, server) for server, said in reports for resource in said.checked)
+
+
+def _index(pairs: Iterable[tuple[str, _T]]) -> dict[str, list[_T]]:
+    found: dict[str, list[_T]] = {}
+    for key, value in pairs:
+        found.setdefault(key, []).append(value)
+    return found
 
 
 class _Reader:
