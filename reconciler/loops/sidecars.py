@@ -188,6 +188,7 @@ class Sidecars:
             heard={
                 name: {p: v.heard_at is not None and v.missed < 2 for p, v in peer.paths.items()}
                 for name, peer in snapshot.peers.peers.items()
+                if peer.silent or not peer.distant
             },
             serving={g: why_not_serving(snapshot, g) is None for g in snapshot.specs.groups},
             events=self._journal.counts,
