@@ -144,6 +144,12 @@ def _unique_names(networks: tuple[NetworkSpec, ...]) -> tuple[NetworkSpec, ...]:
     return networks
 
 
+def _even(count: int) -> int:
+    if count % 2:
+        raise ValueError(f"half of them are on each side, so use {count - 1} or {count + 1}")
+    return count
+
+
 class RebootLimitSpec(Model):
     """How often a server may act on itself for the sake of monitors and groups."""
 
@@ -172,12 +178,14 @@ class ClusterSpec(Model):
         max_length=8,
         default_text="networks only",
     )
-    heartbeat_neighbours: Annotated[int, Field(ge=2, le=32, multiple_of=2)] | None = live_field(
-        "For large clusters: while nothing changes, each server exchanges heartbeats with only "
-        "this many others, an even number. A failover then takes a few heartbeats longer.",
-        default=None,
-        example=6,
-        default_text="all servers",
+    heartbeat_neighbours: Annotated[int, Field(ge=2, le=32), AfterValidator(_even)] | None = (
+        live_field(
+            "For large clusters: while nothing changes, each server exchanges heartbeats with only "
+            "this many others, an even number. A failover then takes a few heartbeats longer.",
+            default=None,
+            example=6,
+            default_text="all servers",
+        )
     )
     timing: TimingSpec = live_field(
         "Heartbeats, challenge, session and dead-man.", default_factory=TimingSpec

@@ -24,11 +24,15 @@ def measure(runs: int, servers: int = 1000, groups: int = 10_000) -> Iterator[di
         cases = {"full": calm, "change": changed, "death": death}
         steps = {name: _steps_ms(snapshot, settled) for name, snapshot in cases.items()}
         for name, took in steps.items():
-            yield {"benchmark": f"decide-{name}", "value": round(sum(took), 1)}
+            spent = {"finding what to plan": took[0], "plans and writes": sum(took[1:])}
+            yield {"benchmark": f"decide-{name}", "value": round(sum(took), 1), "spent": spent}
         began = time.process_time()
         decide_locally(death)
-        longest = max((time.process_time() - began) * 1000, *map(max, steps.values()))
-        yield {"benchmark": "decide-step", "value": round(longest, 1)}
+        longest = {name: max(took) for name, took in steps.items()}
+        longest["local"] = (time.process_time() - began) * 1000
+        because = ", ".join(f"{name} {ms:.0f}" for name, ms in longest.items())
+        value = round(max(longest.values()), 1)
+        yield {"benchmark": "decide-step", "value": value, "because": f"By decision: {because}."}
 
 
 def _steps_ms(snapshot: Snapshot, settled: Settled) -> list[float]:

@@ -1,5 +1,6 @@
 """What a server costs while nothing happens: 10 groups, all on one server, and 20 monitors."""
 
+import hmac
 import json
 import socket
 import time
@@ -53,6 +54,7 @@ def measure(lab: Lab, seconds: float = SECONDS, groups: int = GROUPS) -> list[di
     servers = {pid: s for s in place.SERVERS for pid in _processes(lab, s)}
     costs = machine.cost_of(pids, seconds)
     coordinator = place.status(lab)["coordinator"]
+    floor = echo_percent(min(seconds, 3.0), signed=True)
     runs = []
     for server in place.SERVERS:
         parts: dict[str, dict[str, float]] = {}
@@ -67,6 +69,8 @@ def measure(lab: Lab, seconds: float = SECONDS, groups: int = GROUPS) -> list[di
                 "server": server,
                 "coordinator": server == coordinator,
                 "parts": parts,
+                "spent": {name: parts[name]["cpu"] for name in COUNTED if name in parts},
+                "because": _because(parts, floor),
                 "cpu_percent": round(sum(part["cpu"] for part in counted), 2),
                 "agent_and_pulse_pss_mib": round(
                     sum(parts[name]["pss"] for name in ("agent", "pulse") if name in parts), 1
@@ -77,14 +81,29 @@ def measure(lab: Lab, seconds: float = SECONDS, groups: int = GROUPS) -> list[di
     return runs
 
 
+def _because(parts: dict[str, dict[str, float]], floor: float) -> str:
+    return (
+        f"A loop that only signs, sends, receives and checks the heartbeats takes {floor:g}. "
+        f"The agent's threads wake {parts['agent']['wakes']:.0f} times a second: for the renewal "
+        "through gRPC, the pulse's views, the kill list, and a look at each resource every 10 s."
+    )
+
+
 def _online(lab: Lab) -> int:
     """A lab's etcd has no real-time priority, and may not answer while many groups start."""
     printed = lab.clusterctl("status", "-o", "json", check=False) or "{}"
     return sum(group["phase"] == "online" for group in json.loads(printed).get("groups", ()))
 
 
-def echo_percent(seconds: float) -> float:
+def echo_percent(seconds: float, *, signed: bool = False) -> float:
     """The floor of a pulse: every 50 ms a datagram to and from two peers on two networks."""
+    key = hmac.new(bytes(32), digestmod="sha256")
+
+    def tag(data: bytes) -> bytes:
+        signing = key.copy()
+        signing.update(data)
+        return signing.digest()
+
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as link:
         link.bind(("127.0.0.1", 0))
         link.connect(link.getsockname())
@@ -92,8 +111,10 @@ def echo_percent(seconds: float) -> float:
         while time.monotonic() < end:
             time.sleep(0.05)
             for _ in range(4):
-                link.send(bytes(300))
-                link.recv(1024)
+                link.send(bytes(268) + tag(bytes(268)) if signed else bytes(300))
+                arrived = link.recv(1024)
+                if signed:
+                    hmac.compare_digest(tag(arrived[:-32]), arrived[-32:])
     return round(100 * (time.thread_time() - used) / seconds, 2)
 
 

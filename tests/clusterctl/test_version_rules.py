@@ -3,7 +3,7 @@
 import pytest
 
 from reconciler.plugin import Registry, installed
-from tests.clusterctl.conftest import FakeCluster, TestPdu
+from tests.clusterctl.conftest import SPECS, FakeCluster, TestPdu
 
 WEB = "target: group/web"
 
@@ -25,3 +25,13 @@ def test_it_is_refused_with_its_place(
     result = cluster.online().run("apply", "-f", cluster.file("new.yaml", text))
     assert result.code == 5, result.err
     assert f"new.yaml:1: the agent of n1, n2, n3 is too old for {what};" in result.err
+
+
+@pytest.mark.parametrize(
+    ("count", "code", "text"), [(6, 5, "too old for field heartbeatNeighbours"), (3, 2, "2 or 4")]
+)
+def test_neighbours_are_refused(cluster: FakeCluster, count: int, code: int, text: str) -> None:
+    specs = SPECS.replace("  networks:", f"  heartbeatNeighbours: {count}\n  networks:")
+    result = cluster.online().run("apply", "-f", cluster.file("specs.yaml", specs))
+    assert result.code == code
+    assert text in result.err

@@ -326,3 +326,19 @@ async def test_a_ports_answer_is_the_servers_own(host: LinuxHost) -> None:
         port = listener.getsockname()[1]
         assert await host.network.accepts("10.77.2.11", port, timeout_s=5)
     assert not await host.network.accepts("10.77.2.11", port, timeout_s=5)
+
+
+@BOTH
+async def test_the_addresses_of_the_kill_list_follow_every_change(
+    wire: Cable, host: LinuxHost, address: str
+) -> None:
+    async def ours() -> list[str]:
+        return [held.address for held in await host.network.followed_addresses() if held.owner]
+
+    whole = f"{address}/{24 if address == FOUR else 64}"
+    assert await ours() == []
+    await host.network.add_address(whole, INTERFACE, "web-ip", permit())
+    assert await ours() == [address]
+    wire.here.run("ip", "address", "delete", whole, "dev", INTERFACE)
+    await host.network.changed()
+    assert await ours() == []

@@ -1,9 +1,14 @@
 """The kernel's receive times, converted to our own clock."""
 
+import select
+import socket
+from contextlib import closing
+
 from hypothesis import given
 from hypothesis import strategies as st
 
-from reconciler.pulse.path import arrival
+from reconciler.pulse.path import HeartbeatPath, arrival
+from reconciler.pulse.settings import PathSettings
 
 times = st.floats(-1e9, 1e9, allow_nan=False)
 
@@ -22,3 +27,11 @@ def test_whatever_the_wall_clock_does_the_arrival_is_since_the_last_drain(
 ) -> None:
     since = now - waited
     assert since <= arrival(stamp, now, realtime, since) <= now
+
+
+def test_a_heartbeat_that_names_hundreds_of_servers_arrives_whole() -> None:
+    with closing(HeartbeatPath("a", PathSettings("127.0.0.1", 0, {}))) as path:
+        with socket.socket(type=socket.SOCK_DGRAM) as sender:
+            sender.sendto(bytes(34_000), path._socket.getsockname())
+        select.select([path], [], [], 10)
+        assert [len(datagram) for datagram, _ in path.drain(0, 0)] == [34_000]

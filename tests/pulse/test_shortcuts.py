@@ -46,3 +46,23 @@ def test_a_prepared_heartbeat_is_signed_and_checked_each_time(boot: str) -> None
         assert ring.open(datagram) == replace(beat, sequence=sequence)
     with pytest.raises(Refused, match="forged"):
         ring.open(seal(2)[:-32] + seal(1)[-32:])
+
+
+@pytest.mark.parametrize("seed", range(4))
+def test_a_repeated_heartbeat_counts_as_if_it_were_read_in_full(seed: int) -> None:
+    rng, ring = random.Random(seed), KeyRing([KEY])
+    settings = Settings("c", "n1", 0.05, 4, {"n2": ("a", "b")})
+    plain, quick = Judge(settings, "own", 0.0), Judge(settings, "own", 0.0)
+    beat, now, recorded = BEAT, 0.0, []
+    for step in range(1, 600):
+        now += rng.choice((0.12, 0.3)) if rng.random() < 0.05 else 0.01
+        if rng.random() < 0.1:
+            beat = replace(beat, store=rng.choice(("quorum", "unknown")), start=str(step // 150))
+        path = rng.choice("ab")
+        recorded.append((ring.seal(replace(beat, path=path, sequence=step)), path))
+        datagram, path = rng.choice(recorded[-9:]) if rng.random() < 0.3 else recorded[-1]
+        assert quick.judge(now) == plain.judge(now)
+        heard = plain.hear(KeyRing([KEY]).open(datagram), path, now)
+        assert quick.hear_again(*ring.read(datagram), path, now) == heard
+        assert quick.judge(now) == plain.judge(now)
+        assert replace(quick.peers["n2"], usual={}) == plain.peers["n2"]

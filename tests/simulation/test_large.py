@@ -1,11 +1,10 @@
 """A hundred servers on the real loops. Heartbeats are the simulator's model, in which all hear all;
 `tests/pulse/test_neighbours.py` shows that pulses with neighbours come to the same."""
 
-from dataclasses import replace
-
 import pytest
 
 from reconciler.pulse.ring import nearest
+from tests.decide.test_neighbours import with_neighbours
 from tests.simulation.cluster import SimCluster
 from tests.simulation.play import play, until
 from tests.simulation.scenarios import all_up, expect, isolate
@@ -14,9 +13,7 @@ NEIGHBOURS = 2
 
 
 async def _loses_a_neighbourhood(cluster: SimCluster) -> None:
-    whole = cluster.specs.cluster
-    spec = whole.spec.model_copy(update={"heartbeat_neighbours": NEIGHBOURS})
-    cluster.specs = replace(cluster.specs, cluster=whole.model_copy(update={"spec": spec}))
+    cluster.specs = with_neighbours(cluster.specs, NEIGHBOURS)
     await all_up(cluster)
     for name in sorted(
         {"n1", cluster.coordinator() or "n1", *nearest("n1", cluster.names, NEIGHBOURS)}
