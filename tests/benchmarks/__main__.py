@@ -23,6 +23,7 @@ from tests.benchmarks import (
     idle,
     kept,
     machine,
+    many_peers,
     migration,
     mirror,
     mirror_lab,
@@ -43,6 +44,7 @@ CALM = ("idle", "status", "idle-200")
 ON_THE_PAGE = (*FAULTS, "peers", "apply", *CALM, "decide")
 ALL = (*ON_THE_PAGE, "monitors", "mirror")
 BY_NAME = {
+    "many-peers": lambda _: many_peers.measure(),
     "console": console.measure,
     "migration": lambda runs: migration.measure(runs, libvirt=False),
     "migration-libvirt": lambda runs: migration.measure(runs, libvirt=True),
@@ -96,7 +98,8 @@ def _calm(names: list[str], seconds: float, runs: int) -> Iterator[Run]:
             yield from commands.measure(lab, runs)
         if "idle-200" in names:
             for run in idle.measure(lab, seconds, 200):
-                yield {"benchmark": "idle-200-cpu", "value": run["cpu_percent"]}
+                why = {word: run[word] for word in ("spent", "because")}
+                yield {"benchmark": "idle-200-cpu", "value": run["cpu_percent"], **why}
                 yield {"benchmark": "idle-200-memory", "value": run["agent_and_pulse_pss_mib"]}
 
 

@@ -36,7 +36,11 @@ MEANINGS = {
     "decide-change": "The next decision, after one group has changed.",
     "decide-death": "The next one, after a server was fenced.",
     "decide-step": "The longest part of these during which no lease can be renewed.",
-    "soak": "Suspicions of healthy servers under load.",
+    "pulse-250-calm": "One pulse among 250 servers on two networks, with six neighbours.",
+    "pulse-250-alarm": "The same after a death, while all watch all.",
+    "pulse-250-tick": "The processor time of its longest tick meanwhile.",
+    "soak": "Suspicions of healthy servers each minute under load. With `SOAK_LOAD`, spinners of "
+    "the lowest priority top other work up to that load; they compete less than other processes.",
 }
 INTRODUCTION = """# Benchmarks
 

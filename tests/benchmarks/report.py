@@ -77,6 +77,7 @@ UNITS = {
     **dict.fromkeys(("console-idle-cpu", "console-200-cpu"), "% of a core"),
     **dict.fromkeys(("console-idle-memory", "console-200-memory"), "MiB"),
     "console-wire": "KiB",
+    **dict.fromkeys(("pulse-250-calm", "pulse-250-alarm"), "% of a core"),
     "soak": "suspicions",
     "mirror-sync-seq": OF_BASE,
     "mirror-sync-fsync": OF_BASE,
@@ -122,7 +123,8 @@ def _rows(runs: Sequence[Run]) -> list[tuple[str, ...]]:
         values = [run["value"] for run in own]
         median, base = statistics.median(values), _median(runs, RATIOS.get(name, ""))
         ratio = f"{median / base:.2f} x {RATIOS[name]}" if base else ""
-        judged = outcome(GOALS.get((name, profile)), median, runs)
+        counted = sum(values) if name == "soak" else median  # one bad minute fails the hour
+        judged = outcome(GOALS.get((name, profile)), counted, runs)
         numbers = (f"{number:g}" for number in (min(values), round(median, 2), max(values)))
         unit = UNITS.get(name, "ms")
         rows.append((name + roles, profile, str(len(values)), *numbers, unit, ratio, *judged))

@@ -8,7 +8,7 @@ import pytest
 
 from clusterctl.demo.story import Outage
 from reconciler.decide.records import EventRecord
-from tests.benchmarks import faults, growth, kept, page, report
+from tests.benchmarks import faults, growth, kept, many_peers, page, report
 from tests.benchmarks.__main__ import ALL, main
 from tests.benchmarks.machine import Machine
 from tests.integration.lab_under_test import missing
@@ -64,6 +64,15 @@ def test_the_parts_of_an_outage_add_up_to_it() -> None:
     ]
     spent = faults.divide(Outage(100, 10.0, 10.1, "n1", "n2"), events, faults.MOVE, "start")
     assert spent == {"stop": 20, "grant": 30, "start": 50}
+
+
+def test_one_suspicion_fails_the_soak() -> None:
+    assert report.missed([run for n in (0, 0, 1) for run in runs_of({"soak": n})]) == ["soak"]
+
+
+@pytest.mark.long
+def test_the_benchmark_of_many_peers_runs() -> None:
+    assert [run["value"] > 0 for run in many_peers.measure(40)] == [True] * 3
 
 
 def test_the_benchmark_of_decisions_runs() -> None:
