@@ -240,10 +240,11 @@ class AgentState:
 
         It costs much less than `snapshot`, and notices a pause of this server just as well.
         """
-        view, now, own = self.peers.view(), self.clock.now(), self.own_session
-        self._note_pause(view, now)
+        now, own = self.clock.now(), self.own_session
         if self.specs is None or own is None or now >= own.valid_until:
             return None
+        view = self.peers.view()
+        self._note_pause(view, now)
         if self.proof_at <= max(self.stood_still_at, now - self.specs.timing.dead_man / 2):
             return None
         pulse = view.holds, view.condemned, view.frozen, view.stretched_until

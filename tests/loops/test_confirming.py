@@ -51,6 +51,9 @@ class Agent:
             name = KEYS.parse(key)[2]
             table[name] = type(stored)(stored.record, revision, stored.seen_at)
 
+    def next_look(self, period_s: float) -> float:
+        return period_s
+
     def new_wake(self) -> asyncio.Event:
         return asyncio.Event()
 

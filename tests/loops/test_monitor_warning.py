@@ -28,6 +28,9 @@ class State:
     def snapshot(self) -> Any:
         return SimpleNamespace(ownerships={})
 
+    def next_look(self, period_s: float) -> float:
+        return period_s
+
     def wake(self) -> None: ...
 
 

@@ -131,7 +131,7 @@ async def test_records_are_asked_for_until_the_store_answers() -> None:
     state.regained, state.away_until, state.reread_at = asyncio.Event(), 5.0, 0.0
     state.cache = SimpleNamespace(reread=reread)  # type: ignore[assignment]
     state.clock = SimpleNamespace(now=lambda: 6.0, sleep=sleep)  # type: ignore[assignment]
-    state.rng, state._wakes = random.Random(1), [read]
+    state.rng, state._wakes, state._woken = random.Random(1), [read], 0
     state.regained.set()
     loop = asyncio.create_task(RereadLoop(state).run())
     async with asyncio.timeout(10):

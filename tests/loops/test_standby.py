@@ -44,6 +44,9 @@ class World:
         self.specs: Any = None
         self.seen: Any = None
 
+    def next_look(self, period_s: float) -> float:
+        return period_s
+
     def new_wake(self) -> asyncio.Event:
         return self.wake
 

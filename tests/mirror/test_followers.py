@@ -34,6 +34,9 @@ class State:
         self.resources: dict[str, Resource] = {"data": resource_from(TEXT)}
         self.revision = 1
 
+    def next_look(self, period_s: float) -> float:
+        return period_s
+
     def new_wake(self) -> asyncio.Event:
         self.wakes.append(asyncio.Event())
         return self.wakes[-1]

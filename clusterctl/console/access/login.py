@@ -4,9 +4,6 @@ import secrets
 from typing import TYPE_CHECKING
 from urllib.parse import quote, unquote
 
-from clusterctl.console.app import failure_page
-from clusterctl.console.frame.render import local_path, render
-from clusterctl.console.frame.templates import url
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
@@ -15,6 +12,9 @@ from clusterctl.access.accounts import find_user
 from clusterctl.access.login import session_for
 from clusterctl.access.roles import NOBODY, Method, NotFound, NotLoggedIn, PasswordNeeded
 from clusterctl.api.visit import Visit, visit_of
+from clusterctl.console.app import failure_page
+from clusterctl.console.frame.render import local_path, render
+from clusterctl.console.frame.templates import url
 from clusterctl.failure import Failure
 
 if TYPE_CHECKING:

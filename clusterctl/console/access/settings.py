@@ -3,7 +3,6 @@
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from clusterctl.console.frame.render import render
 from pydantic import ValidationError
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
@@ -14,6 +13,7 @@ from clusterctl.access.audit import read_audit
 from clusterctl.access.roles import Forbidden, Role
 from clusterctl.api.problems import failure_of
 from clusterctl.api.visit import Visit, visit_of
+from clusterctl.console.frame.render import render
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 
