@@ -46,8 +46,9 @@ def _newer_part(specs: SpecSet, ref: ObjectRef, known_types: frozenset[str]) -> 
     if ref.kind not in _OLDER_KINDS:
         return f"kind {ref.kind}"
     if ref.kind == "Cluster" and specs.cluster is not None:
-        is_used = "heartbeat_neighbours" in specs.cluster.spec.model_fields_set
-        return "field heartbeatNeighbours" if is_used else ""
+        whole = specs.cluster.spec
+        used = whole.model_fields_set & {"heartbeat_neighbours", "store_election"}
+        return f"field {type(whole).model_fields[min(used)].alias}" if used else ""
     if ref.kind == "Group":
         return "mode: ask" if specs.groups[ref.name].spec.failover.mode == "ask" else ""
     if ref.kind not in ("Resource", "Monitor"):

@@ -18,6 +18,9 @@ class Changes(Generic[_Key, _Value]):
     def take(self, table: Mapping[_Key, _Value]) -> dict[_Key, _Value | None]:
         """Return the keys that were added, changed or removed, each with its earlier record."""
         known = self._known
+        if not known:
+            known.update(table)
+            return dict.fromkeys(known)
         replaced = list(compress(table, map(is_not, table.values(), map(known.get, table))))
         before = {key: known.get(key) for key in replaced if known.get(key) != table[key]}
         known.update((key, table[key]) for key in replaced)

@@ -2,7 +2,9 @@
 
 import pytest
 
+from clusterctl.version_rules import _newer_part
 from reconciler.plugin import Registry, installed
+from specs.load import ObjectRef, Source, load
 from tests.clusterctl.conftest import SPECS, FakeCluster, TestPdu
 
 WEB = "target: group/web"
@@ -35,3 +37,11 @@ def test_neighbours_are_refused(cluster: FakeCluster, count: int, code: int, tex
     result = cluster.online().run("apply", "-f", cluster.file("specs.yaml", specs))
     assert result.code == code
     assert text in result.err
+
+
+def test_the_choice_of_the_stores_election_is_a_newer_field() -> None:
+    text = "{apiVersion: clusterctl/v1, kind: Cluster, metadata: {name: c}, spec: {%s}}"
+    networks = "networks: [{name: private, cidr: 10.0.0.0/24}]"
+    for more, what in (("", ""), (", storeElection: wait", "field storeElection")):
+        specs = load([Source("c.yaml", (text % (networks + more)).encode())], installed())
+        assert _newer_part(specs, ObjectRef("Cluster", "c"), frozenset()) == what
