@@ -93,6 +93,10 @@ class Specs:
             found.setdefault(resource.spec.group, {})[name] = resource
         return found
 
+    def build_indexes(self) -> None:
+        """Compute now what the first decision would, which takes long with thousands of groups."""
+        _ = self.relations, self._resources, self.health_monitors
+
     def resources_of(self, group: str) -> Mapping[str, Resource]:
         """Return the group's resources by name, in the order of their names."""
         return self._resources.get(group, {})

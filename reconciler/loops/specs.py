@@ -1,5 +1,6 @@
 """Follows the head of the spec repository. Each revision is read and validated as a whole."""
 
+import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 
 from reconciler.decide.effective_specs import specs_of
@@ -58,4 +59,10 @@ class RepositorySpecs:
                 return None
             revision, spec_set = found
             self._seen = revision
-            return specs_of(spec_set, revision)
+            return await asyncio.to_thread(_indexed, spec_set, revision)
+
+
+def _indexed(found: SpecSet, revision: int) -> Specs | None:
+    if (specs := specs_of(found, revision)) is not None:
+        specs.build_indexes()
+    return specs

@@ -16,6 +16,7 @@ from tests.decide.large import large
 def measure(runs: int, servers: int = 1000, groups: int = 10_000) -> Iterator[dict[str, Any]]:
     scene = large(servers, groups)
     calm = scene.snapshot()
+    calm.specs.build_indexes()  # an agent does this in a thread
     changed = replace(scene.status("n1", 2, group="g00000").snapshot(), specs=calm.specs)
     death = replace(scene.silence("n2").fenced("n2").snapshot(), specs=calm.specs)
     for _ in range(runs):
