@@ -4,6 +4,7 @@ import json
 import re
 import ssl
 from collections.abc import Iterator
+from pathlib import Path
 
 import httpx2
 import pytest
@@ -14,7 +15,8 @@ from tests.notices.given import document
 from tests.notices.test_lab import ctl, owner, sidecars
 
 pytestmark = [*needs_lab, pytest.mark.long, pytest.mark.timeout(400)]
-CURL = ("curl", "-sS", "-m60", "--noproxy", "*", "--unix-socket", "/run/clusterctl/api.sock")
+CURL = ("curl", "-sS", "-m60", "--noproxy", "*")
+SOCKET = "/run/clusterctl/api.sock"
 
 
 @pytest.fixture(scope="module")
@@ -42,10 +44,19 @@ def urls() -> dict[str, str]:
     return json.loads(ctl("get", "listener/console", "-o", "json"))[0]["status"]["urls"]
 
 
-def test_the_socket_answers_without_a_listener(lab: LabUnderTest) -> None:
-    assert sidecars(lab, "n2") == []
-    assert json.loads(lab.output("n2", *CURL, f"http://localhost{V1}/status"))["revision"] == 1
-    assert lab.output("n2", "stat", "-c%a", CURL[-1]).strip() == "600"
+def test_a_new_cluster_without_specs_has_socket_and_console(tmp_path: Path) -> None:
+    with LabUnderTest.running(tmp_path / "d", "--servers", "1", "--bare") as lab:
+        words = ["clusterctl", "cluster", "init", "new", "--server", "n1"]
+        for network in ("private", "public"):
+            address = lab.plan.node("n1").addresses[network]
+            words += ["--address", address, f"--{network}", lab.plan.cidr(network)]
+        lab.output("n1", *words)
+        eventually(lambda: lab.run("n1", "stat", "-c%a", SOCKET)[1] == "600\n", "the socket", 90)
+        assert sidecars(lab, "n1") == []
+        status = lab.output("n1", *CURL, "--unix-socket", SOCKET, f"http://localhost{V1}/status")
+        assert json.loads(status)["revision"] == 0
+        link = lab.output("n1", "clusterctl", "console", "--print-url").strip()
+        assert "root@n1" in lab.output("n1", *CURL, "-fL", "-c/tmp/cookies", link)
 
 
 def test_the_command_serves_a_console_that_applies_a_listener(lab: LabUnderTest) -> None:
@@ -58,6 +69,8 @@ def test_the_command_serves_a_console_that_applies_a_listener(lab: LabUnderTest)
         client.post(f"{url}{V1}/apply", json={"yaml": listener}).raise_for_status()
     assert "stopped" in ctl("console", "--stop")
     eventually(lambda: len(urls()) == 3 and owner("web"), "all servers listen", 90)
+    (pid,) = sidecars(lab, "n2")
+    assert not re.search("grpc|argon2", lab.output("n2", "cat", f"/proc/{pid}/maps"))
 
 
 def test_operations_do_what_their_plans_say(lab: LabUnderTest) -> None:
@@ -83,7 +96,8 @@ def test_operations_do_what_their_plans_say(lab: LabUnderTest) -> None:
             if done["operation"]:
                 ended = client.get(f"{second}/operations/{done['operation']}?wait=60").json()
                 assert ended["status"]["phase"] == "done", ended
-            assert owner("web") == next((one["startsOn"] for one in plan["effects"]), was), plan
+            then = next((one["startsOn"] for one in plan["effects"]), was)
+            eventually(lambda then=then: owner("web") == then, str(plan))
     ctl("wait", "server/n3", "--for", "online", "--timeout", "120s")
 
 

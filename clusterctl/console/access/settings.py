@@ -3,7 +3,6 @@
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from clusterctl.console.frame.render import render
 from pydantic import ValidationError
 from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
@@ -11,9 +10,10 @@ from starlette.routing import Route
 
 from clusterctl.access.accounts import SHORTEST_PASSWORD, Accounts, NewToken, NewUser, UserChange
 from clusterctl.access.audit import read_audit
-from clusterctl.access.roles import Forbidden, Role
+from clusterctl.access.roles import Forbidden, Method, Role
 from clusterctl.api.problems import failure_of
 from clusterctl.api.visit import Visit, visit_of
+from clusterctl.console.frame.render import render
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 
@@ -59,6 +59,8 @@ async def _show_own(visit: Visit) -> dict[str, Any]:
 
 
 async def _change_own(visit: Visit) -> Response:
+    if visit.caller.method is not Method.PASSWORD:
+        raise Forbidden("the cluster keeps no password for this login")
     if visit.text("password") != visit.text("repeated"):
         raise Failure("the two new passwords differ", ExitCode.USAGE)
     await visit.confirm(visit.text("current_password"))
