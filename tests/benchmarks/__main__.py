@@ -130,6 +130,8 @@ def _options(argv: list[str]) -> argparse.Namespace:
     parser.add_argument("--page", action="store_true", help=f"write {page.PATH.name}; no mirrors")
     parser.add_argument("--keep", action="store_true", help="give these runs a section of the page")
     parser.add_argument("--page-only", action="store_true", help="write the page of what is kept")
+    if parser.parse_args(argv).page:
+        parser.set_defaults(runs=3, seconds=10.0)
     options = parser.parse_args(argv)
     if options.keep and (options.page or not (options.names or options.soak)):
         parser.error("--keep needs a NAME or --soak, and goes without --page")

@@ -19,9 +19,15 @@ def measure(lab: Lab, runs: int) -> Iterator[dict[str, Any]]:
 
 def _time(name: str, runs: int) -> None:
     for _ in range(runs):
-        began = time.monotonic()
-        subprocess.check_output([sys.executable, "-m", "clusterctl", "status"])
-        print(json.dumps({"benchmark": name, "value": round((time.monotonic() - began) * 1000)}))
+        bare, whole = _python_ms("-c", ""), _python_ms("-m", "clusterctl", "status")
+        spent = {"Python's own start": bare, "the command": whole - bare}
+        print(json.dumps({"benchmark": name, "value": whole, "spent": spent}))
+
+
+def _python_ms(*words: str) -> int:
+    began = time.monotonic()
+    subprocess.check_output([sys.executable, *words])
+    return round((time.monotonic() - began) * 1000)
 
 
 def _on_the_server(runs: int) -> None:

@@ -10,7 +10,8 @@ import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
-from clusterctl.demo.story import ADDRESS, Client, Outage
+from clusterctl.demo.story import ADDRESS, Client, Lab, Outage
+from clusterctl.lab import plan
 from reconciler.decide.records import EventRecord
 from tests.benchmarks import machine, place
 from tests.benchmarks.observer import Observer
@@ -60,12 +61,23 @@ async def _crash(cluster: Observer, client: Client, victim: str, head: str) -> R
     about = {"server": victim}
     parts: Parts = {
         "two missed heartbeats": ("server_suspected", about),
+        "the other heartbeats, and the election": ("store_leader_replaced", about),
         "storing the challenge": ("server_challenged", about),
         "time for an answer": ("fence_requested", about),
-        "power off and probe of the address": ("fence_executed", about),
+        "the BMC switches off": ("power_off", {}),
+        "reading that back, and probe of the address": ("fence_executed", about),
         **TAKEOVER,
     }
-    return _run(outage, await cluster.events(began, "group_online"), parts, SERVICE) | told
+    events = [*await cluster.events(began, "group_online"), *_power_events(cluster.lab, victim)]
+    return _run(outage, events, parts, SERVICE) | told
+
+
+def _power_events(lab: Lab, server: str) -> list[EventRecord]:
+    history = plan.load(lab.directory).node_directory(server) / "power-history.jsonl"
+    return [
+        EventRecord(id="", name=f"power_{line['power']}", server=server, at_wall=line["wall"])
+        for line in map(json.loads, history.read_text().splitlines())
+    ]
 
 
 async def kill_service(cluster: Observer, client: Client) -> Run:

@@ -10,7 +10,8 @@ MEANINGS = {
     "crash": "The owner's server crashes, and is fenced first.",
     "crash-head": "The same, and it was the coordinator and led the store.",
     "keepalived": "The same crash under keepalived, with adverts every 0.1 s and no fencing.",
-    "pacemaker": "The same crash under Pacemaker with a token of 300 ms, fenced by the same BMC.",
+    "pacemaker": "The same crash under Pacemaker with a token of 300 ms, fenced by the same BMC. "
+    "The victim may be its DC. Needs `pacemaker`, `pacemaker-cli-utils` and `fence-agents`.",
     "kill": "The service is killed.",
     "address": "The floating address is deleted by hand.",
     "move": "A planned move.",

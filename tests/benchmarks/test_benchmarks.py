@@ -75,11 +75,13 @@ def test_the_benchmark_of_decisions_runs() -> None:
 @pytest.mark.integration
 @pytest.mark.timeout(900)
 @pytest.mark.skipif(bool(missing()), reason=missing() or "a lab can be made")
-@pytest.mark.parametrize("name", ALL)
+@pytest.mark.parametrize("name", [*ALL, "mixed", "--soak=0.2"])
 def test_each_benchmark_runs_once(name: str, tmp_path: Path) -> None:
     program = {"peers": "keepalived", "mirror": "fio"}.get(name)
     if program and shutil.which(program) is None:
         pytest.skip(f"{program} is not installed")
     path = tmp_path / "runs.json"
+    if name == "mixed" and not Path("/usr/lib/ocf/resource.d/heartbeat").is_dir():
+        pytest.skip("resource-agents is not installed")
     assert main([name, "--runs=1", "--seconds=1", "--profile=default", f"--json={path}"]) == 0
     assert {run["benchmark"] for run in json.loads(path.read_text())["runs"]} > {"own-start"}
