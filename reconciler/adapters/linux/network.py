@@ -72,7 +72,7 @@ class LinuxNetwork:
         self._thread.shutdown(wait=True)
 
     async def addresses(self) -> tuple[HeldAddress, ...]:
-        # A listing that has not begun yet is as fresh as a new one. Each change wakes all addresses.
+        # A listing that has not begun yet is as fresh as a new one.
         listing = self._listing
         if listing is None or listing.running() or listing.done():
             listing = self._listing = self._thread.submit(self._list)
