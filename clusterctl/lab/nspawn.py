@@ -5,6 +5,7 @@ writes down about it, live in a mount namespace of their own, so they end togeth
 nothing of this machine's systemd or D-Bus. Standard library only.
 """
 
+import contextlib
 import os
 import select
 import signal
@@ -19,6 +20,7 @@ ROOT = Path("/run/root")
 # folders that may be file systems of their own, which a copy of / does not have
 SEPARATE = ("/usr", "/opt", "/var", "/var/lib", "/var/log", "/home")
 NOTIFY = "/run/notify"
+LOOK_S = 1.0
 LEADER = b"X_NSPAWN_LEADER_PID="
 # the exit status of nspawn when the server restarts or switches itself off; others are crashes
 ENDINGS = {133: Ending.RESET, 0: Ending.POWERED_OFF}
@@ -65,7 +67,7 @@ def run(lab: plan.Plan, node: plan.Node, from_board: int, to_board: int) -> Endi
     server = os.pidfd_open(leader)
     os.write(to_board, f"{boot_id} {leader}\n".encode())
     os.close(to_board)
-    return _wait(nspawn, server, keys, listener)
+    return _wait(nspawn, server, keys, listener, lab.cgroup / node.name)
 
 
 def _mount(lab: plan.Plan, node: plan.Node) -> None:
@@ -140,11 +142,13 @@ def _leader(listener: socket.socket, nspawn: int) -> int:
     raise OSError("systemd-nspawn ended before the server ran")
 
 
-def _wait(nspawn: int, server: int, keys: int, listener: socket.socket) -> Ending:
+def _wait(nspawn: int, server: int, keys: int, listener: socket.socket, cgroup: Path) -> Ending:
     """Wait until a server has ended, and end it when its system request key is used."""
     ended, asked = os.pidfd_open(nspawn), None
     while asked is None:
-        ready, _, _ = select.select([ended, keys, listener.fileno()], [], [])
+        ready, _, _ = select.select([ended, keys, listener.fileno()], [], [], LOOK_S)
+        if not ready:
+            _continue_nsenter(cgroup)
         if ended in ready:
             break
         if keys in ready:
@@ -158,3 +162,16 @@ def _wait(nspawn: int, server: int, keys: int, listener: socket.socket) -> Endin
     if asked is not None:
         return asked
     return ENDINGS.get(os.waitstatus_to_exitcode(status), Ending.CRASHED)
+
+
+def _continue_nsenter(cgroup: Path) -> None:
+    """Let `nsenter` collect the commands of `lab exec` that a shutdown has killed.
+
+    systemd stops all processes before it kills them, and `nsenter` stops when its child does. The
+    server cannot end while that child is a zombie.
+    """
+    with contextlib.suppress(OSError):  # nobody has entered the server, or has just left it
+        pids = (cgroup / "payload/exec/cgroup.procs").read_text().split()
+        if all(Path(f"/proc/{pid}/comm").read_text() == "nsenter\n" for pid in pids):
+            for pid in pids:
+                os.kill(int(pid), signal.SIGCONT)
