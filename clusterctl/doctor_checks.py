@@ -163,7 +163,7 @@ def _cordons(context: CheckContext) -> Iterator[Check]:
     """Check which servers take groups. Each one that does not is missing at the next failover."""
     for name in sorted(context.specs.servers):
         if text := cordon_words(name, context.records):
-            yield Check("takes-groups", name, Result.WARN, text, undrain(name))
+            yield Check("takes-groups", name, Result.WARN, text, undrain(name, context.records))
         else:
             yield Check("takes-groups", name, Result.PASS, "takes groups")
 

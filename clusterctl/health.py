@@ -297,7 +297,7 @@ def _of_cordons(cluster: ClusterState) -> list[Attention]:
     """Return the servers that take no groups because somebody asked for that."""
     texts = {name: cordon_words(name, cluster.records) for name in sorted(cluster.records.cordons)}
     return [
-        Attention(Severity.WARNING, f"server/{name}", text, undrain(name))
+        Attention(Severity.WARNING, f"server/{name}", text, undrain(name, cluster.records))
         for name, text in texts.items()
         if text
     ]

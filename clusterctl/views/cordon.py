@@ -1,9 +1,10 @@
 """Describes a server that takes no groups. A drained server is easily forgotten, so `status`,
 `doctor` and `why` all mention it, with the command that ends the drain."""
 
+from clusterctl.views.maintenance import next_for
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Requester
-from reconciler.decide.records.maintenance import drain_end_words
+from reconciler.decide.records.maintenance import CLUSTER, drain_end_words
 
 
 def cordon_words(server: str, records: StoredRecords) -> str:
@@ -26,6 +27,9 @@ def cordon_words(server: str, records: StoredRecords) -> str:
     return f"{word} (by {cordon.who}{why})"
 
 
-def undrain(server: str) -> str:
+def undrain(server: str, records: StoredRecords) -> str:
     """Return the command that lets the server take groups again."""
+    procedure = records.procedures.get(CLUSTER)
+    if procedure is not None and procedure.is_open and server in procedure.boots:
+        return next_for(procedure)  # `undrain` would be refused
     return f"clusterctl undrain {server}"

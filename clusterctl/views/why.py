@@ -202,7 +202,7 @@ def explain_server(name: str, records: StoredRecords, events: Sequence[EventReco
     next_command = f"clusterctl fence confirm {name}" if lost else ""
     if words := cordon_words(name, records):
         because.append(f"{name} {words}")
-        next_command = next_command or undrain(name)
+        next_command = next_command or undrain(name, records)
     return Explanation(
         subject=f"server/{name}",
         state=view.state,

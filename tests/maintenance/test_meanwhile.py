@@ -4,11 +4,15 @@ from typing import Any
 
 import pytest
 
+from clusterctl.views.cordon import undrain
+from clusterctl.views.stored import read_records
 from reconciler.decide.local.machine_actions import needed_here
 from reconciler.decide.local.procedure import may_begin
 from reconciler.decide.records import Operation, OperationKind, OperationPhase, Wanted
 from reconciler.decide.records.maintenance import CLUSTER, Procedure, ProcedureState, WayBack
+from reconciler.decide.servers.store_leader import better_leader
 from tests.decide.build import KEYS, WALL, Scene, boot, result, written
+from tests.decide.test_store_leader import led_by
 
 
 def at_step(scene: Scene, step: str, **more: Any) -> Procedure:
@@ -76,3 +80,16 @@ def test_a_start_that_waits_for_another_group_is_bound_to_no_server() -> None:
     scene.put("returns", "web", WayBack(group="web", server="n1", epoch=1, stopped_by="stop"))
     records = [write.record for write in scene.at(60).decide().writes]
     assert [one.to for one in records if isinstance(one, Operation)] == [None]
+
+
+def test_the_store_is_not_led_by_the_server_that_is_being_updated() -> None:
+    scene = Scene().own("n1")
+    at_step(scene, "command", server="n2", boots={"n2": boot("n2")})
+    assert better_leader(led_by(scene, "n1")) == "n3"
+
+
+def test_no_undrain_is_advised_that_would_be_refused() -> None:
+    stored = (KEYS.procedure(CLUSTER), at_step(Scene(), "command").to_bytes())
+    records = read_records(KEYS, [stored])
+    assert undrain("n3", records) == "clusterctl update status"
+    assert undrain("n2", records) == "clusterctl undrain n2"

@@ -6,6 +6,7 @@ about half a second); a planned hand-over is a gap of milliseconds while nothing
 
 from collections.abc import Collection
 
+from reconciler.decide.servers.drain import in_procedure
 from reconciler.decide.servers.membership import Standing, owned_by, slot_open, standing
 from reconciler.decide.servers.pause import (
     pause_of,
@@ -39,7 +40,7 @@ def better_leader(snapshot: Snapshot) -> str | None:
         return None
     if any(standing(snapshot, name) is not Standing.ONLINE for name in voters):
         return None
-    better = without_groups(voters, owners)
+    better = without_groups([name for name in voters if not in_procedure(snapshot, name)], owners)
     ages = (snapshot.now - stored.seen_at for stored in snapshot.ownerships.values())
     return better if better and min(ages) >= STEADY_FOR_S else None
 
