@@ -10,7 +10,8 @@ MEANINGS = {
     "crash": "The owner's server crashes, and is fenced first.",
     "crash-head": "The same, and it was the coordinator and led the store.",
     "keepalived": "The same crash under keepalived, with adverts every 0.1 s and no fencing.",
-    "pacemaker": "The same crash under Pacemaker with a token of 300 ms, fenced by the same BMC.",
+    "pacemaker": "The same crash under Pacemaker with a token of 300 ms, fenced by the same BMC. "
+    "The victim may be its DC. Needs `pacemaker`, `pacemaker-cli-utils` and `fence-agents`.",
     "kill": "The service is killed.",
     "address": "The floating address is deleted by hand.",
     "move": "A planned move.",
@@ -36,7 +37,11 @@ MEANINGS = {
     "decide-change": "The next decision, after one group has changed.",
     "decide-death": "The next one, after a server was fenced.",
     "decide-step": "The longest part of these during which no lease can be renewed.",
-    "soak": "Suspicions of healthy servers under load.",
+    "pulse-250-calm": "One pulse among 250 servers on two networks, with six neighbours.",
+    "pulse-250-alarm": "The same after a death, while all watch all.",
+    "pulse-250-tick": "The processor time of its longest tick meanwhile.",
+    "soak": "Suspicions of healthy servers each minute under load. With `SOAK_LOAD`, spinners of "
+    "the lowest priority top other work up to that load; they compete less than other processes.",
 }
 INTRODUCTION = """# Benchmarks
 
