@@ -220,7 +220,8 @@ class Watch:
 
     async def _within(self, write: Awaitable[None]) -> None:
         try:
-            await asyncio.wait_for(write, self._timing.stale_after_s)
+            async with asyncio.timeout(self._timing.stale_after_s):
+                await write
         except TimeoutError:
             raise AttemptFailed(Kind.UNKNOWN, "the member takes no requests") from None
 
