@@ -1,5 +1,6 @@
 """Makes a plan: the changes to the specs, checked against the cluster, and their effects on it."""
 
+import asyncio
 import shlex
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
@@ -142,7 +143,8 @@ async def make_plan(connection: Connection, request: Request, types: TypeCatalog
     """
     head, stored = await read_stored_specs(connection)
     require_revision(stored, request.if_revision)
-    proposal = propose(
+    proposal = await asyncio.to_thread(  # a console has other requests to answer
+        propose,
         request.given,
         stored,
         types,
@@ -177,7 +179,9 @@ async def plan_rollback(
     """Plan to go back to the specs of an earlier revision."""
     head, stored = await read_stored_specs(connection)
     require_revision(stored, if_revision)
-    proposal = replacement(stored, await connection.repository.read(to), types)
+    proposal = await asyncio.to_thread(
+        replacement, stored, await connection.repository.read(to), types
+    )
     request, records = Request(proposal.new, stop=stop), await read_run(connection)
     return Plan(request, proposal, head, records, connection.clock.wall(), rollback_to=to)
 

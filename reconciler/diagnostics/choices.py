@@ -1,4 +1,4 @@
-"""Lists what a spec may name on this server: interfaces, units, agents and users."""
+"""Lists what a spec may name on this server: interfaces, disks, units, agents and users."""
 
 import json
 import os
@@ -6,9 +6,10 @@ import subprocess
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 MOST_OF_A_KIND = 1000
-_IP_S = 3.0
+_PROGRAM_S = 3.0
 _UNITS = ("etc", "run", "usr/local/lib", "usr/lib", "lib")
 _FENCE_AGENTS = ("usr/sbin", "etc/clusterctl/fence-agents")
 
@@ -20,6 +21,7 @@ def read(root: Path = Path("/")) -> dict[str, dict[str, str]]:
     fences = (path for top in _FENCE_AGENTS for path in _programs(root, f"{top}/fence_*"))
     found = {
         "interface": dict(_interfaces()),
+        "disk": dict(_disks(root)),
         "unit": {path.name: "" for path in units},
         "agent": {f"{path.parent.name}:{path.name}": "" for path in agents},
         "fence-agent": {path.name: "" for path in fences},
@@ -37,11 +39,31 @@ def _programs(root: Path, pattern: str) -> Iterator[Path]:
 
 def _interfaces() -> Iterator[tuple[str, str]]:
     """Yield each interface with its addresses, separated by blanks."""
-    with suppress(OSError, ValueError, subprocess.SubprocessError):
-        for link in json.loads(subprocess.check_output(["ip", "-json", "address"], timeout=_IP_S)):
-            own = (one for one in link.get("addr_info", ()) if one.get("scope") == "global")
-            if link.get("link_type") != "loopback":
-                yield link["ifname"], " ".join(f"{one['local']}/{one['prefixlen']}" for one in own)
+    for link in _json_of("ip", "-json", "address") or ():
+        own = (one for one in link.get("addr_info", ()) if one.get("scope") == "global")
+        if link.get("link_type") != "loopback":
+            yield link["ifname"], " ".join(f"{one['local']}/{one['prefixlen']}" for one in own)
+
+
+def _disks(root: Path) -> Iterator[tuple[str, str]]:
+    """Yield each disk with its size and use, under a name that survives a reboot if it has one."""
+    links = sorted(root.glob("dev/disk/by-id/*"))  # wwn-... is last, and the same on all servers
+    stable = {link.resolve().name: f"/dev/disk/by-id/{link.name}" for link in links}
+    found = _json_of(
+        "lsblk", "--json", "--list", "--output=KNAME,PATH,SIZE,FSTYPE,PTTYPE,MOUNTPOINT"
+    )
+    for disk in found["blockdevices"] if found else ():
+        remarks = (disk["size"], disk["fstype"] or disk["pttype"], disk["mountpoint"])
+        if disk["size"] != "0B":
+            yield stable.get(disk["kname"], disk["path"]), ", ".join(filter(None, remarks))
+
+
+def _json_of(*command: str) -> Any:
+    """Return what a program prints; None if it fails."""
+    try:
+        return json.loads(subprocess.check_output(command, timeout=_PROGRAM_S))
+    except (OSError, ValueError, subprocess.SubprocessError):
+        return None
 
 
 def _users(root: Path) -> Iterator[str]:

@@ -64,7 +64,9 @@ async def test_nothing_typed_is_lost(chromium: Chromium, site: Site, cluster: Fa
 
     async with served(site) as url:
         page = await chromium.open(url + WEB)
+        await page.route("**/choices", lambda route: route.abort(), times=1)
         await log_in(page)
+        await sees(page, "found on n1, n2, n3")
         await page.locator("#text").fill(f"{before}  activationRetries: 1 # {MARKUP}\n")
         retries = field(page, "spec.activationRetries")
         await retries.fill("2")

@@ -9,11 +9,13 @@ import pytest
 
 from clusterctl.access.roles import Role
 from clusterctl.api.site import Site
+from reconciler.decide.records import Cordon
 from specs.load import load, read_sources
 from tests.api.given import PASSWORD
 from tests.clusterctl.conftest import KEYS, SPECS, FakeCluster
 from tests.clusterctl.test_plan import on_n2
 from tests.configure.conftest import REVIEW, WEB, Opener, apply, revision, text_of
+from tests.console.shop import event
 from tests.diagnostics.test_screens import agent
 from tests.sync.conftest import group
 
@@ -75,6 +77,10 @@ async def test_only_the_plan_that_was_shown_is_applied(
     assert "web-ip, web-server restart on n1" in review.words
     on_n2(cluster)
     assert "restart on n2" in (await review.press("Apply")).words
+    await review.post("/configure/paste", {"text": group("shop")})
+    review = await review.go(REVIEW)
+    cluster.put(KEYS.cordon("n1"), Cordon(server="n1"))
+    assert "group/shop: starts on n2" in (await review.press("Apply")).words
     assert await revision(site) == 1
 
 
@@ -148,10 +154,13 @@ async def test_a_download_can_be_applied(person: Opener, site: Site, cluster: Fa
 
 
 async def test_the_wizard_is_resumed_and_asks_before_it_goes_without_fencing(
-    person: Opener, site: Site
+    person: Opener, site: Site, cluster: FakeCluster
 ) -> None:
+    old = event("group_granted", 0, group="shop", server="n1", previous_owner="n2", proof="fenced")
+    cluster.put(KEYS.event(old.id), old)
     page = await (await person("/configure/edit/Server/n3?step=3")).press("Remove fencing")
     page = await (await page.press("Save to the draft")).press("Test now")
+    page = await page.press("Confirm and go on", {"current_password": PASSWORD})
     assert "outlet 2 is on" in page.words
     page, answers = await page.go("/wizard/4"), {"name": "shop", "address": "10.77.2.9/24"}
     assert "exists already" in (await page.press("Make the group", answers | {"name": "web"})).words
@@ -162,7 +171,7 @@ async def test_the_wizard_is_resumed_and_asks_before_it_goes_without_fencing(
     assert (await page.post("/wizard/3", {"consent": "yes"})).status == 422
     assert (await review.press("Apply")).status == 422
     await page.post("/wizard/3", {"consent": "I accept manual failover"})
-    assert "not tested" in (await review.press("Apply")).words
+    assert (await review.press("Apply")).words.count("not tested") == 2
     assert "type: address" in await text_of(site, "Monitor/shop-address-check")
 
 

@@ -121,9 +121,19 @@ class Walk:
         await self.input("address").fill(f"{ADDRESS}/24")
         await self.press("Save to the draft")
         await self.look("resources", f"No machine answers for {ADDRESS}")
+        await self.an_agent_offers_its_parameters()
         await self.press("Continue")
         await self.look("monitors", "Suggestions")
         await self.press("Add these monitors", "Continue")
+
+    async def an_agent_offers_its_parameters(self) -> None:
+        await self.page.locator("[name=topic]").select_option("resource/ocf")
+        await self.press("Add")
+        await self.input("agent").fill("heartbeat:Dummy")
+        await self.press("Check")
+        for choice in ('agent [value="heartbeat:Dummy"]', "parameter [value=state]"):
+            await self.page.locator(f"#choices-{choice}").wait_for(state="attached")
+        await self.press("Cancel")
 
     async def confirm(self, button: str) -> None:
         await self.press(button)

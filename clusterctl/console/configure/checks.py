@@ -1,6 +1,5 @@
 """Checks and plans a draft with the functions of `clusterctl plan`."""
 
-import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
@@ -8,14 +7,18 @@ from clusterctl.access.roles import Forbidden
 from clusterctl.api.applying import plan_specs
 from clusterctl.api.visit import Visit
 from clusterctl.changes import propose, short
+from clusterctl.console.configure.worker import in_worker
 from clusterctl.failure import Failure
 from clusterctl.planning.edits import Content, Edit, Edits
-from clusterctl.planning.plan import Plan, Request, interruptions
+from clusterctl.planning.plan import Plan, Request
 from clusterctl.sync.commit_requests import committing_syncer
 from clusterctl.sync.control import BY_HAND
 from reconciler.spec_revisions import Conflict, StoredSet, digest_of
 from specs.errors import SpecError, SpecProblem
 from specs.load import LoadedObject, ObjectRef, SpecSet, TypeCatalogue, load
+
+_PASSING = ("W0626", "W0629")
+"""Warnings that only say that a server was slow to answer."""
 
 
 def load_edits(edits: Edits, types: TypeCatalogue) -> tuple[SpecSet, list[SpecProblem]]:
@@ -61,6 +64,13 @@ def token_of(*seen: object) -> str:
     return digest_of(repr(seen).encode())[:32]
 
 
+def consequences(plan: Plan) -> object:
+    """Return what a plan says will happen, without its sentences, which may hold times."""
+    effects = [(e.group, e.kind, e.stops_on, e.starts_on, e.resources) for e in plan.effects]
+    warnings = sorted((w.file, w.path, w.code) for w in plan.warnings if w.code not in _PASSING)
+    return effects, plan.stops, len(plan.stays_down), warnings
+
+
 @dataclass(frozen=True)
 class Review:
     """A change as it is shown before it is made. With errors or conflicts it has no `plan`.
@@ -76,9 +86,8 @@ class Review:
 
     @property
     def token(self) -> str:
-        """Return what the reader agrees to. An apply of other objects does not change it."""
-        stops = self.plan and (sorted(interruptions(self.plan.effects)), self.plan.stops)
-        return token_of(self.edits, stops, self.sources)
+        """Return what the reader agrees to. It outlasts an apply that has no bearing on it."""
+        return token_of(self.edits, self.plan and consequences(self.plan), self.sources)
 
     @property
     def sources(self) -> Mapping[str, str]:
@@ -116,7 +125,7 @@ def conflicts_of(edits: Edits, stored: StoredSet) -> dict[str, Edit]:
 
 async def review_edits(visit: Visit, edits: Edits, stored: StoredSet) -> Review:
     """Plan the edits. Raises `Conflict` unless `stored` is still the current revision."""
-    given, problems = await asyncio.to_thread(load_edits, edits, visit.types)
+    given, problems = await in_worker(load_edits, edits, visit.types)
     review = Review(edits, None, problems, conflicts_of(edits, stored))
     if problems or review.conflicts or not edits:
         return review

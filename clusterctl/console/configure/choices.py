@@ -7,14 +7,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from clusterctl.connection import Connection
-from clusterctl.language import _, translated
-from clusterctl.logs import asking
-from clusterctl.views.stored import StoredRecords
-from reconciler.decide.records.logs import LogQuery
+from clusterctl.language import _
+from clusterctl.logs import PATIENCE_S, asking
+from reconciler.decide.records.logs import LogBatch, LogQuery
 from specs.monitor import PLAIN_TARGETS
 from specs.yaml_text import Path
 
-PATIENCE_S = 5.0
 _LOOK_EVERY_S = 0.05
 
 Choices = dict[str, dict[str, str]]
@@ -85,35 +83,25 @@ class Scan:
 async def ask_servers(connection: Connection, servers: Collection[str], query: LogQuery) -> Scan:
     """Ask also servers without a session: one that has joined has none until it has a spec."""
     query = query.model_copy(update={"agent": True})
-    async with asking(connection, servers, query, on_silence=lambda _reason: None) as answers:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(PATIENCE_S):
-                while len(answers.latest) < len(servers):
-                    await connection.clock.sleep(_LOOK_EVERY_S)
-    found = {name: one.choices for name, one in sorted(answers.latest.items()) if one.choices}
+    latest: Mapping[str, LogBatch] = {}
+    with suppress(TimeoutError):
+        async with (
+            asyncio.timeout(PATIENCE_S),
+            asking(connection, servers, query, on_silence=lambda _reason: None) as answers,
+        ):
+            while len(latest := answers.latest) < len(servers):
+                await connection.clock.sleep(_LOOK_EVERY_S)
+    found = {name: one.choices for name, one in sorted(latest.items()) if one.choices}
     return Scan(found, tuple(sorted(set(servers) - found.keys())))
 
 
-async def scan_servers(
-    connection: Connection, servers: Collection[str], records: StoredRecords
-) -> Scan:
+async def scan_servers(connection: Connection, servers: Collection[str]) -> Scan:
     """Return the interfaces, addresses, disks, units, agents and users of these servers."""
     scan = await ask_servers(connection, servers, LogQuery(topic="choices"))
-    for server, found in scan.answers.items():
-        found["disk"] = _disks(server, records)
+    for found in scan.answers.values():
         found["address"] = {
             address.partition("/")[0]: interface
             for interface, addresses in found.get("interface", {}).items()
             for address in addresses.split()
         }
     return scan
-
-
-def _disks(server: str, records: StoredRecords) -> dict[str, str]:
-    """Name each disk in a way that survives a reboot, if there is one."""
-    facts, found = records.server_facts.get(server), {}
-    for device in facts.storage.devices if facts and facts.storage else ():
-        name = next((one for one in device.names if "/by-id/" in one), device.names[-1])
-        remarks = (f"{device.size / 2**30:.1f} GiB", device.holds, translated(device.use))
-        found[name] = ", ".join(filter(None, remarks))
-    return found

@@ -16,6 +16,10 @@ from clusterctl.planning.edits import Content, Edit, Edits
 from reconciler.spec_revisions import StoredSet
 
 LARGEST_BYTES = 2**20
+MOST_DRAFTS = 100
+KEEP_S = 90 * 86400.0
+_BYTES_A_CHANGE = 32 * 1024
+"""The store keeps each version for a while, so a large draft may be saved less often."""
 
 
 class Draft(Kept):
@@ -63,13 +67,17 @@ async def read_draft(visit: Visit, *, or_old: bool) -> Draft:
 
 async def change_draft(visit: Visit, change: Callable[[Draft], Draft]) -> None:
     """Change the caller's newest draft. Raises `Failure` (2) if it would become too large."""
+    vault = visit.site.vault
 
     def changed(old: Draft | None) -> Draft | None:
         new = change(old or Draft())
-        if len(new.to_bytes()) > LARGEST_BYTES:
+        if (size := len(new.to_bytes())) > LARGEST_BYTES:
             text = "a draft holds at most 1 MiB; apply a part of it first"
             raise Failure(text, ExitCode.USAGE, "clusterctl apply -f PATH")
-        return None if new == Draft() else new
+        for _ in range(0, size, _BYTES_A_CHANGE):
+            visit.site.changes.take(f"draft of {visit.caller.name}")
+        is_empty = not (new.edits or new.group or new.unprotected or new.step > 1)
+        return None if is_empty else vault.stamped(new, KEEP_S)
 
-    visit.site.changes.take(visit.caller.name)
-    await visit.site.vault.change(_key(visit), Draft, changed)
+    if await vault.change(_key(visit), Draft, changed) is None:
+        await vault.trim(vault.key("drafts"), MOST_DRAFTS)

@@ -4,7 +4,6 @@ The page carries all of its state, so any server can answer the next request: `o
 as it was when the page was opened, and `shown` the text from which the form was made.
 """
 
-import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial
@@ -19,6 +18,7 @@ from clusterctl.console.configure.checks import load_edits, problems_of
 from clusterctl.console.configure.choices import in_specs, kinds_for, scan_servers
 from clusterctl.console.configure.draft import Draft
 from clusterctl.console.configure.form import Field, addable, blank, filled, form_of, topic_of
+from clusterctl.console.configure.worker import in_worker
 from clusterctl.console.configure.workspace import Workspace
 from clusterctl.console.configure.writing import value_at
 from clusterctl.exit_codes import ExitCode
@@ -57,7 +57,7 @@ async def edit(space: Workspace) -> Response:
     ref = str(parse_ref(given)) if given else ""
     if not space.posted:
         return await _page(space, _opened(space, ref))
-    sheet = await asyncio.to_thread(_received, space, ref)
+    sheet = await in_worker(_received, space, ref)
     if "save" not in space.posted or sheet.refused:
         return await _page(space, sheet)
     try:
@@ -127,7 +127,7 @@ def _finished(space: Workspace, sheet: _Sheet, name: str) -> Content:
 
 
 async def _save(space: Workspace, sheet: _Sheet) -> None:
-    name = _named(sheet)
+    name = await in_worker(_named, sheet)
     if not name:
         raise Failure("an object needs a kind and a valid name to be saved", ExitCode.USAGE)
     if name != sheet.ref and sheet.ref in space.stored.objects:
@@ -135,7 +135,7 @@ async def _save(space: Workspace, sheet: _Sheet) -> None:
             f"the result must be {short(sheet.ref)} and nothing else: kind and name cannot change"
         )
         raise Failure(text, ExitCode.USAGE)
-    content = await asyncio.to_thread(_finished, space, sheet, name)
+    content = await in_worker(_finished, space, sheet, name)
 
     def saved(draft: Draft) -> Draft:
         mine = Edit(old=sheet.opened, new=content if name == sheet.ref else None)
@@ -157,15 +157,15 @@ async def _page(
     theirs: Edit | None = None,
     failure: Failure | None = None,
 ) -> Response:
-    name = await asyncio.to_thread(_named, sheet) or _UNNAMED
+    name = await in_worker(_named, sheet) or _UNNAMED
     edits = {one: edit for one, edit in space.edits.items() if one != sheet.ref}
     edits[name] = Edit(new=sheet.content)
     is_checked, problems = bool(sheet.ref or space.posted), list[SpecProblem]()
     if is_checked:
         whole = None if space.visit.caller.groups else space.stored
-        problems += await asyncio.to_thread(problems_of, edits, whole, space.types)
+        problems += await in_worker(problems_of, edits, whole, space.types)
     problems += [SpecProblem(name, 0, 0, at, why, "E0105") for at, why in sheet.refused.items()]
-    form = await asyncio.to_thread(form_of, sheet.shown, space.types)
+    form = await in_worker(form_of, sheet.shown, space.types)
     data, is_behind = form.value if form else None, sheet.shown != sheet.content.text
     return space.page(
         "configure/editor.html",
@@ -197,7 +197,8 @@ def _by_field(problems: Sequence[SpecProblem], form: Field | None) -> dict[str, 
 
 async def server_choices(space: Workspace) -> Response:
     """Answer a request of its own, so that no form waits for a slow server."""
-    scan = await scan_servers(space.connection, space.records.sessions, space.records)
+    space.count_inquiry()
+    scan = await scan_servers(space.connection, space.records.sessions)
     silent = sorted(space.applied.servers.keys() - scan.answers.keys())
     values = {"choices": scan.merged(), "answered": list(scan.answers), "silent": silent}
     return space.page("configure/choices.html", 200, **values)
@@ -208,6 +209,7 @@ async def agent_parameters(space: Workspace) -> Response:
         agent = agent_name(space.query("agent"))
     except ValueError:
         return Response()
+    space.count_inquiry()
     answers = await ask_for_metadata(space.connection, [agent], space.records.sessions)
     known = [one.agents[agent] for one in answers.values() if agent in one.agents]
     found = {p.name: p.summary for one in known for p in one.parameters if not p.deprecated}

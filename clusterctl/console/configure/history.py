@@ -1,6 +1,5 @@
 """The pages of the revisions: their list, the difference between two, and the way back to one."""
 
-import asyncio
 from functools import partial
 
 from starlette.responses import Response
@@ -8,13 +7,14 @@ from starlette.responses import Response
 from clusterctl.access.roles import PasswordNeeded
 from clusterctl.api.applying import permit
 from clusterctl.changes import MARKS, change_lines, short
-from clusterctl.console.configure.checks import token_of
+from clusterctl.console.configure.checks import consequences, token_of
 from clusterctl.console.configure.objects import as_download
 from clusterctl.console.configure.review import effects_of, not_as_shown
+from clusterctl.console.configure.worker import in_worker
 from clusterctl.console.configure.workspace import Workspace
 from clusterctl.failure import Failure
 from clusterctl.planning.edits import Content, Edit
-from clusterctl.planning.plan import Plan, interruptions, plan_rollback
+from clusterctl.planning.plan import Plan, plan_rollback
 from clusterctl.planning.revisions import changed_objects, changes_between
 from clusterctl.render.plan import listed
 from clusterctl.spec_files import RevisionNumber
@@ -38,7 +38,7 @@ async def show_one(space: Workspace) -> Response:
     new, kept = await _revision(space), [one.revision for one in await repository.history()]
     parent = max((number for number in kept if number < new.revision), default=0)
     old = await repository.read(RevisionNumber(0)(space.query("from") or str(parent)))
-    changes = await asyncio.to_thread(changes_between, old, new, space.types)
+    changes = await in_worker(changes_between, old, new, space.types)
     return space.page(
         "configure/revision.html",
         old=old,
@@ -53,7 +53,7 @@ async def download(space: Workspace) -> Response:
     found = await _revision(space)
     contents = {name: one for name, item in found.objects.items() if (one := Content.of(item))}
     name = f"{space.connection.settings.cluster}-r{found.revision}"
-    return await asyncio.to_thread(as_download, name, contents)
+    return await in_worker(as_download, name, contents)
 
 
 async def roll_back(space: Workspace) -> Response:
@@ -86,9 +86,7 @@ async def roll_back(space: Workspace) -> Response:
 
 
 def _token(plan: Plan) -> str:
-    return token_of(
-        plan.revision, plan.rollback_to, sorted(interruptions(plan.effects)), plan.stops
-    )
+    return token_of(plan.revision, plan.rollback_to, consequences(plan))
 
 
 async def _revision(space: Workspace) -> StoredSet:

@@ -1,6 +1,5 @@
 """The page of all objects, and what is done there: remove, undo, import and download."""
 
-import asyncio
 import io
 import zipfile
 from collections.abc import Mapping
@@ -10,6 +9,7 @@ from starlette.responses import Response
 from clusterctl.console.configure.checks import conflicts_of
 from clusterctl.console.configure.form import addable
 from clusterctl.console.configure.listing import family_of
+from clusterctl.console.configure.worker import in_worker
 from clusterctl.console.configure.workspace import Workspace
 from clusterctl.planning.edits import Content, ended
 from specs.errors import SpecError
@@ -48,7 +48,7 @@ async def paste(space: Workspace) -> Response:
         return space.page("configure/paste.html", problems=())
     try:
         source = Source("YAML", space.value("text").encode())
-        given = await asyncio.to_thread(load, [source], space.types)
+        given = await in_worker(load, [source], space.types)
     except SpecError as error:
         return space.page("configure/paste.html", 422, problems=error.problems)
     found = {str(ref): Content(text=ended(item.text)) for ref, item in given.objects.items()}
@@ -60,7 +60,7 @@ async def download(space: Workspace) -> Response:
     """Send all objects as they would be with the draft, or only the changed ones."""
     only_changed = space.query("only") == "draft"
     found = {n: one for n, one in space.contents.items() if n in space.edits or not only_changed}
-    return await asyncio.to_thread(as_download, space.connection.settings.cluster, found)
+    return await in_worker(as_download, space.connection.settings.cluster, found)
 
 
 def as_download(name: str, contents: Mapping[str, Content]) -> Response:

@@ -53,6 +53,7 @@ async def _review(space: Workspace) -> Review:
         now = await Workspace.of(space.request)
         return await review_edits(now.visit, now.edits, now.stored)
 
+    space.count_inquiry()
     return await on_newest(attempt)
 
 
@@ -128,6 +129,7 @@ async def _commit(space: Workspace) -> str:
         raise Failure("no syncer accepts this commit", ExitCode.REFUSED, "clusterctl sync status")
     if needs_password(plan.proposal):
         await space.visit.require_password()
+    space.visit.site.changes.take(space.visit.caller.name)
     names = [name.lower() for name in review.edits]
     message, author = space.message or f"Change {listed(names, 3)}", space.visit.caller.name
     # First, because the syncer may make the commit although its answer never arrives.

@@ -21,6 +21,7 @@ from clusterctl.console.configure.checks import load_edits, removed_by
 from clusterctl.console.configure.draft import Draft, change_draft, read_draft
 from clusterctl.console.configure.form import Posted
 from clusterctl.console.configure.listing import Row, rows_of
+from clusterctl.console.configure.worker import in_worker
 from clusterctl.console.frame.render import language_of, render
 from clusterctl.planning.edits import Content, Edit, Edits
 from clusterctl.planning.plan import Plan
@@ -136,6 +137,10 @@ class Workspace:
         """Return whether `configure.js` asks, for a page that the browser shows already."""
         return "x-in-place" in self.request.headers
 
+    def count_inquiry(self) -> None:
+        """Raise `TooOften` if the caller keeps the servers busy with questions."""
+        self.visit.site.changes.take(f"inquiries of {self.visit.caller.name}")
+
     async def change(self, change: Callable[[Draft], Draft]) -> None:
         await change_draft(self.visit, lambda old: change(old.but(edits=old.pending(self.stored))))
 
@@ -170,7 +175,9 @@ def page_route(
 
     async def endpoint(request: Request) -> Response:
         visit_of(request).require(role, group)
+        space = await Workspace.of(request)
+        await in_worker(lambda: (space.specs, space.rows))  # parses the draft
         with language_of(request):
-            return await handler(await Workspace.of(request))
+            return await handler(space)
 
     return Route(path, endpoint, methods=["GET", "POST"])

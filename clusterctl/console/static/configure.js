@@ -4,6 +4,7 @@
 
 const CHECK_AFTER_MS = 600;
 const FOLLOW_EVERY_MS = 2000;
+const TRIES = 3;
 const CHECK_TIMEOUT_MS = 20_000;
 const SEND_TIMEOUT_MS = 180_000; // an apply may have to stop a group first
 const ASKS_WHO_YOU_ARE = '[name="current_password"], [href="/login/oidc?afresh"]';
@@ -117,6 +118,15 @@ async function follow(part) {
   setTimeout(follow, FOLLOW_EVERY_MS, part);
 }
 
+function askAgain({ target }) {
+  if (!target.matches("[hx-trigger$=again]")) return;
+  target.dataset.tries = Number(target.dataset.tries ?? 0) + 1;
+  if (target.dataset.tries < TRIES) setTimeout(htmx.trigger, FOLLOW_EVERY_MS, target, "again");
+  else target.textContent = keeping.dataset.unanswered;
+}
+
+document.addEventListener("htmx:sendError", askAgain);
+document.addEventListener("htmx:timeout", askAgain);
 if (form) {
   const check = () => "checks" in form.dataset && enqueue(() => send());
   form.addEventListener("input", ({ target }) => {

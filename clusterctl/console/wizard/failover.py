@@ -1,9 +1,9 @@
 """Step 7: the review with the loss of each server simulated, and then a real failover."""
 
-import asyncio
 from typing import Any
 
 from clusterctl.console.configure import review
+from clusterctl.console.configure.worker import in_worker
 from clusterctl.console.configure.workspace import Workspace
 from clusterctl.console.wizard.fencing import lacks_consent
 from clusterctl.exit_codes import ExitCode
@@ -11,9 +11,8 @@ from clusterctl.failure import Failure
 from clusterctl.forecast.outcome import GroupOutcome, simulate
 from clusterctl.forecast.scenario import Faults, Subject, history_of
 from clusterctl.planning.plan import Plan
-from clusterctl.views.failover import changes_of_owner, failover_of
+from clusterctl.views.failover import Failover, changes_of_owner, failover_of
 from reconciler.decide.effective_specs import specs_of
-from reconciler.decide.records import Proof
 
 MOST_SIMULATED = 8
 
@@ -24,16 +23,24 @@ async def values(space: Workspace) -> dict[str, Any]:
         found |= await review.shown(space)
         found["losses"] = None
         if space.query("ask") and (plan := found["review"].plan):
-            async with space.visit.site.forecasting:
-                found["losses"] = await asyncio.to_thread(_losses, space, plan)
+            found["losses"] = await in_worker(_losses, space, plan)
     elif space.draft.group in space.applied.groups:
-        events, group = space.view.events, space.view.cluster.group(space.draft.group)
-        found |= {"group": group, "tested": {}}
-        for grant in changes_of_owner(events, group.name):
-            proof = grant.fields.get("proof")
-            if proof in (Proof.FENCED, Proof.RELEASED) and proof not in found["tested"]:
-                found["tested"][proof] = failover_of(grant, events)
+        found |= {
+            "group": space.view.cluster.group(space.draft.group),
+            "tested": await _tested(space),
+        }
     return found
+
+
+async def _tested(space: Workspace) -> dict[str, Failover]:
+    """Return the last move and the last failover since the specs were applied, by their proof."""
+    view, tested = space.view, dict[str, Failover]()
+    head = None if view.stale_since else await space.connection.repository.head()
+    for grant in changes_of_owner(view.events, space.draft.group):
+        proof = str(grant.fields.get("proof"))
+        if head and view.event_revisions[grant.id] > head.mod_revision and proof not in tested:
+            tested[proof] = failover_of(grant, view.events)
+    return tested
 
 
 def _losses(space: Workspace, plan: Plan) -> dict[str, GroupOutcome]:

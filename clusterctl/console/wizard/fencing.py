@@ -1,11 +1,12 @@
 """Step 3: quorum and fence devices. Without them a crash waits for a person, who must know that."""
 
 import asyncio
+import json
 from typing import Any
 
+from clusterctl.console.configure.worker import in_worker
 from clusterctl.console.configure.workspace import Workspace
 from clusterctl.console.wizard.servers import doctor, rows_of_kind
-from clusterctl.doctor_checks import Result
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.fence_devices import check_level
@@ -15,30 +16,41 @@ CONSENT = "I accept manual failover"
 
 def _gaps(space: Workspace) -> set[str]:
     gaps = {f"server/{name}" for name, one in space.specs.servers.items() if not one.spec.fencing}
-    return gaps | {one.id for one in doctor(space, "witness") if one.result is Result.FAIL}
+    return gaps | {"witness"} if len(space.view.members) < 3 else gaps
 
 
 def lacks_consent(space: Workspace) -> bool:
     return not _gaps(space).issubset(space.draft.unprotected)
 
 
-async def values(space: Workspace) -> dict[str, Any]:
-    levels = {
+def _levels(space: Workspace) -> dict[str, tuple[dict[str, Any], ...]]:
+    return {
         name: server.spec.fencing.levels if server.spec.fencing else ()
         for name, server in space.specs.servers.items()
     }
-    tests = [
-        check_level(space.types, space.connection.clock, name, number, level)
-        for name in (levels if "test" in space.posted else ())
-        for number, level in enumerate(levels[name])
-    ]
+
+
+async def _test(space: Workspace) -> list[dict[str, Any]]:
+    """Log in to each device. That sends a file to a host that only the draft names, and leaves no
+    revision, so it needs the password, and the audit gets the devices."""
+    await space.visit.require_password()
+    space.visit.site.changes.take(space.visit.caller.name)
+    levels = [(name, *one) for name, own in _levels(space).items() for one in enumerate(own)]
+    for name, _, level in levels:
+        await space.visit.audit("fence-test", f"server/{name}", json.dumps(level))
+    tests = (check_level(space.types, space.connection.clock, *one) for one in levels)
+    return await asyncio.gather(*tests)
+
+
+async def values(space: Workspace) -> dict[str, Any]:
+    levels = _levels(space)
     # The tests of the servers say nothing about a device that is only in the draft.
     drafted = {name for name in levels if levels[name] and f"Server/{name}" in space.edits}
-    checks = doctor(space, "quorum", "witness", "fencing")
+    checks = await in_worker(doctor, space, "quorum", "witness", "fencing")
     return {
         "rows": rows_of_kind(space, "Server"),
         "levels": levels,
-        "tests": await asyncio.gather(*tests),
+        "tests": space.request.scope.get("fence_tests", ()),
         "checks": [check for check in checks if check.subject not in drafted],
         "consent": CONSENT if lacks_consent(space) else "",
     }
@@ -46,7 +58,7 @@ async def values(space: Workspace) -> dict[str, Any]:
 
 async def act(space: Workspace) -> str:
     if "test" in space.posted:
-        await space.visit.audit("fence-test", "cluster")
+        space.request.scope["fence_tests"] = await _test(space)
         return ""
     if lacks_consent(space):
         if space.value("consent").lower().split() != CONSENT.lower().split():

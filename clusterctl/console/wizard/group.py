@@ -1,9 +1,9 @@
 """Step 4: a new group out of a template. The templates are the recipes of `clusterctl create`."""
 
-import asyncio
 from typing import Any
 
 from clusterctl.console.configure.listing import Row, family_of
+from clusterctl.console.configure.worker import in_worker
 from clusterctl.console.configure.workspace import Workspace
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
@@ -38,7 +38,7 @@ async def act(space: Workspace) -> str:
         await space.change(lambda draft: draft.but(group=existing))
         return "/wizard/5"
     answers = {name: space.value(name) for name in space.posted}
-    text = await asyncio.to_thread(answered, all_recipes()[_chosen(space)], answers, space.types)
+    text = await in_worker(answered, all_recipes()[_chosen(space)], answers, space.types)
     given = load([Source("recipe", text.encode())], space.types)
     made = {str(ref): Content.of(item) for ref, item in given.objects.items()}
     for name, content in made.items():

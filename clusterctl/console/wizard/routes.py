@@ -34,10 +34,17 @@ STEPS = (
 )
 
 
+def _is_navigation(space: Workspace) -> bool:
+    is_foreign = space.request.headers.get("sec-fetch-site") == "cross-site"
+    return not (is_foreign or space.is_in_place or space.query("ask") or space.view.stale_since)
+
+
 async def _serve(space: Workspace) -> Response:
     if not space.step:
         return space.go(f"/wizard/{space.draft.step}")
     step, failure = STEPS[space.step - 1], None
+    if space.query("ask"):
+        space.count_inquiry()
     if space.posted and step.act:
         try:
             if following := await step.act(space):
@@ -46,7 +53,7 @@ async def _serve(space: Workspace) -> Response:
             raise
         except Failure as error:
             failure = error
-    elif space.step != space.draft.step and not (space.is_in_place or space.view.stale_since):
+    elif space.step != space.draft.step and _is_navigation(space):
         with suppress(StoreError, Failure):  # the page is of use without the bookmark
             await space.change(lambda draft: draft.but(step=space.step))
     values = {"steps": STEPS, "failure": failure, **await step.values(space)}

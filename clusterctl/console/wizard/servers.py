@@ -12,6 +12,7 @@ from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.console.configure.choices import Scan, scan_servers
 from clusterctl.console.configure.form import blank
 from clusterctl.console.configure.listing import Row
+from clusterctl.console.configure.worker import in_worker
 from clusterctl.console.configure.workspace import Workspace
 from clusterctl.doctor_checks import Check, CheckContext, run_checks
 from clusterctl.exit_codes import ExitCode
@@ -38,9 +39,7 @@ def _newcomers(space: Workspace) -> list[str]:
 
 
 async def _scan(space: Workspace) -> Scan:
-    return await scan_servers(
-        space.connection, {*space.specs.servers, *_newcomers(space)}, space.records
-    )
+    return await scan_servers(space.connection, {*space.specs.servers, *_newcomers(space)})
 
 
 async def values(space: Workspace) -> dict[str, Any]:
@@ -55,7 +54,7 @@ async def network_values(space: Workspace) -> dict[str, Any]:
     return {
         "rows": rows_of_kind(space, "Cluster"),
         "servers": [space.view.cluster.server(name) for name in space.specs.servers],
-        "checks": doctor(space, "heartbeat-paths", "interfaces", "ports"),
+        "checks": await in_worker(doctor, space, "heartbeat-paths", "interfaces", "ports"),
     }
 
 
