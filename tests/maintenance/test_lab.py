@@ -194,7 +194,8 @@ def test_a_cancelled_update_touches_no_further_server(lab: LabUnderTest) -> None
 def test_a_server_is_rebooted_by_a_command_that_is_typed_on_it(lab: LabUnderTest) -> None:
     home, before, seen = owners()["site"], boots(), events("fence_requested")
     typed = ("clusterctl", "server", "reboot", home, "--yes-i-mean", home)
-    assert f"{home}: rebooting" in clusterctl("lab", "exec", home, "--", *typed).stdout
+    ended = clusterctl("lab", "exec", home, "--", *typed, check=False)  # by the reboot
+    assert f"{home}: rebooting" in ended.stdout
     until_well()
     assert [server for server, boot in boots().items() if boot != before[server]] == [home]
     assert home not in owners().values()
