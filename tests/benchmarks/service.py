@@ -11,6 +11,8 @@ import sys
 def serve(address: str, port: int) -> None:
     listener = socket.socket(socket.AF_INET, socket.SOCK_STREAM)
     listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    # Else a request that was lost with the address would hold up all others until it is sent again.
+    listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_DEFER_ACCEPT, 1)
     listener.bind((address, port))
     listener.listen(256)
     body = socket.gethostname().encode() + b"\n"
