@@ -30,7 +30,17 @@ async def plan_specs(visit: Visit, request: Request) -> Plan:
         def check() -> None:
             given, types = request.given, visit.types
             check_given(visit.caller, given, load_stored(stored, types))
-            permit(visit, propose(given, stored, types, source=request.source, prune=request.prune))
+            permit(
+                visit,
+                propose(
+                    given,
+                    stored,
+                    types,
+                    source=request.source,
+                    prune=request.prune,
+                    remove=request.remove,
+                ),
+            )
 
         await asyncio.to_thread(check)
         request = replace(request, if_revision=stored.revision)
@@ -59,6 +69,9 @@ async def apply_specs(
     async def work(attempt: Attempt) -> str:
         plan = await planner()
         _permit_plan(visit, plan)
+        followed = plan.records.sync_status
+        if followed is not None and followed.source == plan.request.source:
+            visit.require(Role.ADMIN)  # the name of that source would get round a review in git
         if plan.proposal.removed or any(n.startswith("Listener/") for n in plan.proposal.texts):
             await visit.require_password()  # a Listener says who may log in
         changed = " ".join(f"{MARKS[one.kind]}{short(one.ref)}" for one in plan.proposal.changes)
