@@ -31,7 +31,6 @@ _SMALL = 64 << 10
 loop."""
 
 _BUFFER = 4 << 20
-_VECTORS = 64
 
 
 def at_once(connection: socket.socket, timeout_s: float) -> None:
@@ -137,6 +136,9 @@ class Channel:
             self._gathered.append(head + payload if payload else head)
             return
         self.push()
+        if self._out.size and not self._greets:
+            # The engine polls only after a burst of writes. The network must not rest until then.
+            self.writable()
         if self._out.size or self._greets:
             self._queue(head)
             self._queue(bytes(payload))
@@ -148,18 +150,11 @@ class Channel:
         """Send the collected small messages. The engine calls this in each turn of its loop."""
         if not self._gathered or not self.is_open:
             return
-        gathered, self._gathered = self._gathered, []
+        gathered, self._gathered = b"".join(self._gathered), []
         if self._out.size or self._greets:
-            for part in gathered:
-                self._queue(part)
+            self._queue(gathered)
         else:
-            for begin in range(0, len(gathered), _VECTORS):
-                part_list: list[bytes | memoryview] = list(gathered[begin : begin + _VECTORS])
-                if self._out.size:
-                    for part in part_list:
-                        self._queue(bytes(part))
-                else:
-                    self._send_now(part_list)
+            self._send_now([gathered])
         self._want_out()
 
     def _send_now(self, parts: "list[bytes | memoryview]") -> None:

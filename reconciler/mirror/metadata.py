@@ -24,6 +24,7 @@ from reconciler.mirror.pages import PAYLOAD, SLOT, PageFile
 
 BITS = PAYLOAD * 8
 _LOG_FIRST = 1
+_LEAST_AHEAD = 3
 
 
 class MetadataDamaged(Exception):
@@ -165,12 +166,22 @@ class Metadata:
         wanted = [extent for extent in range(first, last + 1) if extent not in log]
         if first - 1 in log and last + 1 < self._extent_bits.length:
             # A sequential writer: log some extents ahead, to flush less often.
-            ahead = range(last + 1, min(last + 4, self._extent_bits.length))
+            ahead = range(last + 1, min(last + 1 + self._ahead(first), self._extent_bits.length))
             wanted += [extent for extent in ahead if extent not in log]
         if len(log) + len(wanted) > self.geometry.log_extents:
             self._make_room(len(wanted), range(first, last + 1))
         self._log_changed(added=wanted)
         self._pages.flush()
+
+    def _ahead(self, extent: int) -> int:
+        """Return how many extents to log ahead of a sequential writer: as many as lie behind it.
+
+        After a crash they are copied even if nobody wrote them, hence the upper limit.
+        """
+        most, behind = self.geometry.log_extents // 8, 0
+        while behind < most and extent - behind - 1 in self.log:
+            behind += 1
+        return max(_LEAST_AHEAD, behind)
 
     def _make_room(self, wanted: int, keep: Iterable[int]) -> None:
         self.save_bitmap()

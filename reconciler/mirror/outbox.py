@@ -10,7 +10,7 @@ class Outbox:
     """A queue of `size` bytes. `path` is the history file of an asynchronous mirror, or None."""
 
     def __init__(self, path: str | None = None, memory_limit: int = 16 << 20) -> None:
-        self._parts: deque[bytes] = deque()
+        self._parts: deque[bytes | memoryview] = deque()
         self._in_memory = self.size = 0
         self._limit = memory_limit
         self._begin = self._end = 0
@@ -34,7 +34,7 @@ class Outbox:
         self._parts.append(data)
         self._in_memory += len(data)
 
-    def first(self) -> bytes:
+    def first(self) -> bytes | memoryview:
         """Return the next bytes to send, at least one while `size` > 0.
 
         Raises `OSError` if the history cannot be read.
@@ -58,7 +58,7 @@ class Outbox:
         """Remove the first `count` bytes, which were sent."""
         part = self._parts.popleft()
         if count < len(part):
-            self._parts.appendleft(part[count:])
+            self._parts.appendleft(memoryview(part)[count:])
         self._in_memory -= count
         self.size -= count
 

@@ -5,6 +5,7 @@ faults of a disk beside the mirror's own.
 """
 
 import os
+import random
 import socket
 import threading
 import time
@@ -136,8 +137,34 @@ def test_nothing_is_sent_after_a_gap() -> None:
     assert stream.messages() == []
 
 
+def test_a_burst_of_large_writes_does_not_wait_for_the_next_poll() -> None:
+    channel = _channel(Slow(1000))
+    for number in (1, 2, 3):
+        channel.send(Op.WRITE, bytes(128 << 10), 0, number)
+    assert channel.backlog == 0
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_the_stream_is_the_same_however_the_network_cuts_it(seed: int, tmp_path: Path) -> None:
+    dice = random.Random(seed)
+    stream = Slow(*dice.choices((0, 0, 1, 30, 5000, 70_000, 1 << 20), k=60))
+    channel = _channel(stream, Outbox(str(tmp_path / "history"), memory_limit=100_000))
+    buffer, expected = memoryview(bytearray(80_000)), bytearray()
+    for number in range(40):
+        payload = buffer[: dice.choice((0, 4096, len(buffer)))]  # reused, as the kernel's is
+        payload[:] = dice.randbytes(len(payload))
+        expected += HEAD.pack(Op.WRITE, len(payload), 0, number) + payload
+        channel.send(Op.WRITE, payload, 0, number)
+        dice.choice((channel.push, channel.writable, lambda: None))()
+    stream.rooms.clear()
+    channel.push()
+    channel.writable()
+    channel.close()
+    assert stream.sent == expected
+
+
 def test_a_history_that_cannot_be_read_ends_the_connection(tmp_path: Path) -> None:
-    stream = Slow(0)
+    stream = Slow(0, 0)
     gone: list[str] = []
     spool = Outbox(str(tmp_path / "history"), memory_limit=0)
     channel = Channel(

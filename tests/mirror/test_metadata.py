@@ -54,6 +54,25 @@ def test_each_write_is_covered_from_before_it_begins() -> None:
             assert at > done or block in dirty, (done, block)
 
 
+def test_a_long_sequential_writer_seldom_waits_for_the_log_and_is_always_covered() -> None:
+    geometry, extents = Geometry(block_shift=12, extent_shift=12, log_pages=1), 400
+    made = Recording(bytearray(geometry.file_size(extents << 12)))
+    Metadata.format(made, Header("md", extents << 12, "g1"), geometry)
+    file = Recording(bytearray(made.content))
+    metadata = Metadata.open(file, geometry)
+    written: list[int] = []  # for each block, the operations that were done before its write
+    metadata.unflushed = lambda: range(len(written))
+    for extent in range(extents):
+        metadata.touch(extent << 12, 4096)
+        written.append(len(file.log))
+        assert len(metadata.log) <= geometry.log_extents
+        assert max(metadata.log) <= extent + min(max(3, extent), 32)
+    assert len(set(written)) < extents / 20
+    for done, content in crash_states(bytes(made.content), file.log):
+        dirty = Metadata.open(Recording(bytearray(content)), geometry).dirty
+        assert all(at > done or block in dirty for block, at in enumerate(written)), done
+
+
 def test_going_alone_is_durable_before_anything_is_answered() -> None:
     marks: list[int] = []
 
