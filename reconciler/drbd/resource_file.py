@@ -82,7 +82,8 @@ def _net(wanted: Wanted) -> str:
     tenths = max(1, min(600, round(wanted.timeout_s * 10)))
     longer = max(3, math.ceil(wanted.timeout_s) + 1)  # DRBD wants both above the time-out
     lines = [
-        f"protocol {'A' if wanted.asynchronous else 'C'}",
+        # DRBD refuses protocol A together with the fencing policy that freezes writes.
+        f"protocol {'B' if wanted.asynchronous else 'C'}",
         "cram-hmac-alg sha256",
         "verify-alg sha256",
         f'shared-secret "{wanted.secret}"',

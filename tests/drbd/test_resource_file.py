@@ -49,7 +49,7 @@ def test_a_split_brain_is_never_solved_by_itself() -> None:
 def test_modes_time_outs_and_limits() -> None:
     text = render(replace(WANTED, asynchronous=True, timeout_s=60.0, limit=50 << 20))
     net = _section(text, "net")
-    assert "protocol A;" in net
+    assert "protocol B;" in net
     assert "    timeout 600;" in net
     assert "ping-int 61;" in net
     assert "resync-rate 51200K;" in _section(text, "disk")

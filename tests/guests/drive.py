@@ -27,6 +27,7 @@ from reconciler.ports.driver import Permit, PermitExpired, ResourceError
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import RecordLost, RecordUnavailable
 from reconciler.ports.probes import ProbeUnavailable
+from specs.errors import SpecErrors
 from specs.load import Source, load
 from tests.resources.places import REGISTRY, RealClock
 
@@ -214,7 +215,7 @@ async def main(server: str) -> None:
         said: dict[str, Any] = {"number": order["number"]}
         try:
             said["result"] = await drive.obey(order)
-        except (ResourceError, HostError, PermitExpired, ProbeUnavailable) as error:
+        except (ResourceError, HostError, PermitExpired, ProbeUnavailable, SpecErrors) as error:
             said["error"] = f"{type(error).__name__}: {error}"
         outside.send(said)
 

@@ -40,7 +40,8 @@ BY_DIFFERENCE = -1
 class Cluster:
     """Two servers, their disks, and the store."""
 
-    def __init__(self, pair: Pair) -> None:
+    def __init__(self, pair: Pair, spec: str = SPEC) -> None:
+        self._spec = spec
         self.guests = {"n1": pair.one, "n2": pair.two}
         self.store = Store()
         self.sides: dict[str, Driving] = {}
@@ -57,7 +58,7 @@ class Cluster:
             guest.wait()
         guest.shell("mkdir -p /mnt/v; mount /dev/vda /mnt/v")
         side = self.sides[name] = Driving(guest, self.store)
-        side.open(SPEC)
+        side.open(self._spec)
         side.do("follow", name="data")
         guest.until("follows", lambda _: self.look(name) != {})
 
