@@ -2,41 +2,34 @@
 
 Two real engines on this machine (`tests.mirror.pair`), so both copies share its processors and its
 disk; large writes are measured once more with a disk for each (`own_disks`). fio measures base line
-and mirror by turns. Needs root, /dev/fuse and fio.
+and mirror by turns, and with them what explains a miss: two base lines at once, and an engine
+without its other side. Needs root, /dev/fuse and fio.
 """
 
-import json
 import os
 import shutil
 import signal
 import statistics
-import subprocess
 import tempfile
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from tests.benchmarks import machine, own_disks
+from tests.benchmarks import fio, machine, own_disks
 from tests.mirror.pair import Side, pair, reaped, run, usable
 
 SIZE = 1 << 30
 COPIED = 256 << 20
-FIO_TIMEOUT_S = 120
 DEADLINE_S = 60.0
 QUIET_S = 1.0
 SAMPLES = 100
-TIMED = ("--runtime=4", "--time_based")
-JOBS = {
-    "seq": ("--rw=write", "--bs=1M", "--size=400M", "--end_fsync=1"),
-    "fsync": ("--rw=randwrite", "--bs=4k", "--size=64M", "--fsync=1", *TIMED),
-    "depth8": (
-        *("--rw=randwrite", "--bs=4k", "--size=256M", "--direct=1"),
-        *("--ioengine=libaio", "--iodepth=8", *TIMED),
-    ),
-}
+SECONDS = 4.0
+FILE_MIB = {"seq": 400, "fsync": 64, "depth8": 256}
 Run = dict[str, Any]
 
 
@@ -49,9 +42,19 @@ def measure(runs: int) -> Iterator[Run]:
         base = stack.enter_context(_base_line())
         sync = stack.enter_context(_mirror(asynchronous=False))
         far = stack.enter_context(_mirror(asynchronous=True))
+        alone = stack.enter_context(_mirror(asynchronous=False))
+        alone[1].kill()
+        candidates = {
+            "base": Candidate([base]),
+            "twice": Candidate([base, stack.enter_context(_base_line())]),
+            "alone": Candidate([alone[0].mount], alone[:1]),
+            "sync": Candidate([sync[0].mount], sync),
+            "async": Candidate([far[0].mount], far),
+        }
         for number in range(runs):
-            for found in _throughput(base, sync[0], far[0]):
+            for found in _throughput(candidates, number):
                 yield {"run": number, "load": machine.load(), **found}
+        disk_mib = candidates["base"].measure("seq").rate
         for number in range(runs):
             for found in _failures(*sync):
                 yield {"run": number, "load": machine.load(), **found}
@@ -59,7 +62,7 @@ def measure(runs: int) -> Iterator[Run]:
         yield {"benchmark": "mirror-memory", "value": most}
     if own_disks.possible():
         for mode in ("sync", "async"):
-            yield from _on_own_disks(mode, runs)
+            yield from _on_own_disks(mode, runs, own_disks.rate_beside(disk_mib))
 
 
 # -- places --------------------------------------------------------------------------------------
@@ -112,45 +115,84 @@ def _mirror(
 # -- throughput ----------------------------------------------------------------------------------
 
 
-def _throughput(base: Path, sync: Side, far: Side) -> Iterator[Run]:
-    for job in JOBS:
-        plain = _fio(base, job)
-        sync.wait(stage="both")
-        mirrored = _fio(sync.mount, job)
-        value = mirrored if job == "depth8" else mirrored / plain
-        yield {
-            "benchmark": f"mirror-sync-{job}",
-            "value": round(value, 2),
-            "base": round(plain),
-            "mirror": round(mirrored),
-        }
-        if job == "seq":
-            plain = (plain + _fio(base, job)) / 2
-            far.wait(stage="both")
-            mirrored = _fio(far.mount, job)
+@dataclass(frozen=True, slots=True)
+class Speed:
+    """Writes a second, and the microseconds of processor time that the engines spent on each."""
+
+    rate: float
+    user_us: float = 0.0
+    kernel_us: float = 0.0
+
+
+@dataclass(frozen=True, slots=True)
+class Candidate:
+    """File systems that are written at the same time, and the engines below them, if any."""
+
+    mounts: Sequence[Path]
+    engines: Sequence[Side] = ()
+
+    def measure(self, job: str) -> Speed:
+        """Run the job on all file systems. The slowest counts, as it would in a mirror."""
+        if self.engines:
+            self.engines[0].wait(stage="both" if len(self.engines) == 2 else "alone")
+        before = self._processor_us()
+        with ThreadPoolExecutor() as pool:
+            results = list(pool.map(lambda mount: _fio(mount, job), self.mounts))
+        slowest = min(results, key=lambda result: result.rate)
+        spent = zip(before, self._processor_us(), strict=True)
+        return Speed(slowest.rate, *((last - first) / slowest.writes for first, last in spent))
+
+    def _processor_us(self) -> tuple[float, float]:
+        user = kernel = 0
+        for side in self.engines:
+            assert side.process is not None
+            fields = Path(f"/proc/{side.process.pid}/stat").read_text().rpartition(")")[2].split()
+            user, kernel = user + int(fields[11]), kernel + int(fields[12])
+        return user * 1e6 / machine.TICKS, kernel * 1e6 / machine.TICKS
+
+
+def _throughput(candidates: dict[str, Candidate], number: int) -> Iterator[Run]:
+    for job in fio.JOBS:
+        modes = ("sync", "async") if job == "seq" else ("sync",)
+        names = fio.in_turn(["twice", "base", *modes, "alone"], number)
+        speeds = {name: candidates[name].measure(job) for name in names}
+        for mode in modes:
+            plain, mirrored = speeds["base"].rate, speeds[mode].rate
             yield {
-                "benchmark": "mirror-async-seq",
-                "value": round(mirrored / plain, 2),
+                "benchmark": f"mirror-{mode}-{job}",
+                "value": round(mirrored) if job == "depth8" else round(mirrored / plain, 2),
                 "base": round(plain),
                 "mirror": round(mirrored),
-                "stage": far.status()["stage"],
+                "stage": candidates[mode].engines[0].status()["stage"],
+                "because": because(speeds, mode),
             }
 
 
-def _on_own_disks(mode: str, runs: int) -> Iterator[Run]:
+def because(speeds: dict[str, Speed], mode: str) -> str:
+    """Say what the shared disk, the hand-over to an engine, and Python cost in one round."""
+    base, mirror = speeds["base"].rate, speeds[mode]
+    return (
+        f"The local disk took {base:.0f} writes a second. Of that, two plain writers on this "
+        f"machine's one disk got {speeds['twice'].rate / base:.2f} each, an engine without its "
+        f"other side {speeds['alone'].rate / base:.2f}, the mirror {mirror.rate / base:.2f}. "
+        f"It finished a write every {1e6 / mirror.rate:.0f} us, for which both engines together "
+        f"spent {mirror.user_us:.0f} us in Python and {mirror.kernel_us:.0f} us in the kernel."
+    )
+
+
+def _on_own_disks(mode: str, runs: int, rate: int) -> Iterator[Run]:
     """Large writes; base line and both sides have a disk each."""
     with ExitStack() as stack:
         directory = stack.enter_context(_directory())
         one, two, three = (
-            stack.enter_context(own_disks.disk(directory / name, SIZE)) for name in "abc"
+            stack.enter_context(own_disks.disk(directory / name, SIZE, rate)) for name in "abc"
         )
         base = stack.enter_context(_base_line(one))
         far = mode == "async"
-        a, _ = stack.enter_context(_mirror(asynchronous=far, devices=(two, three)))
+        sides = stack.enter_context(_mirror(asynchronous=far, devices=(two, three)))
         for number in range(runs):
-            plain = _fio(base, "seq")
-            a.wait(stage="both")
-            mirrored = _fio(a.mount, "seq")
+            plain = _fio(base, "seq").rate
+            mirrored = Candidate([sides[0].mount], sides).measure("seq").rate
             yield {
                 "benchmark": f"mirror-{mode}-seq-own-disks",
                 "run": number,
@@ -158,20 +200,15 @@ def _on_own_disks(mode: str, runs: int) -> Iterator[Run]:
                 "value": round(mirrored / plain, 2),
                 "base": round(plain),
                 "mirror": round(mirrored),
-                "stage": a.status()["stage"],
+                "stage": sides[0].status()["stage"],
             }
 
 
-def _fio(where: Path, job: str) -> float:
-    """MiB a second of `seq`, operations a second of the others."""
-    command = ["fio", "--name=x", f"--filename={where}/{job}", "--output-format=json", *JOBS[job]]
-    done = subprocess.run(
-        command, capture_output=True, text=True, check=True, timeout=FIO_TIMEOUT_S
-    )
-    written = json.loads(done.stdout)["jobs"][0]["write"]
+def _fio(where: Path, job: str) -> fio.Result:
+    output = run(*fio.command(job, f"{where}/{job}", FILE_MIB[job], SECONDS))
     (where / job).unlink()
     os.sync()
-    return float(written["bw_bytes"] / (1 << 20) if job == "seq" else written["iops"])
+    return fio.Result.of(output)
 
 
 # -- failures ------------------------------------------------------------------------------------

@@ -1,6 +1,6 @@
 """Disks of their own for the servers of a benchmark, although this machine has one for all.
 
-Each is a loop device that writes at most `RATE`, so little that the real disk carries two
+Each is a loop device that writes so little that the real disk carries two
 at once: what a mirror costs shows then, not that one disk has to take everything twice.
 """
 
@@ -11,9 +11,7 @@ from pathlib import Path
 
 from tests.mirror.pair import run
 
-RATE = 400 << 20
-"""Bytes a second that are written to one disk."""
-
+FASTEST_MIB = 400
 _LIMITS = Path("/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device")
 
 
@@ -22,15 +20,20 @@ def possible() -> bool:
     return os.access(_LIMITS, os.W_OK)
 
 
+def rate_beside(real_mib: float) -> int:
+    """Return the bytes a second of one disk, on a real one that writes so many MiB a second."""
+    return int(min(FASTEST_MIB, real_mib / 3) * (1 << 20))
+
+
 @contextmanager
-def disk(image: Path, size: int) -> Iterator[str]:
+def disk(image: Path, size: int, rate: int) -> Iterator[str]:
     """The device; its bytes are in `image`. Needs root; raises `RuntimeError`, `OSError`."""
     image.touch()
     os.truncate(image, size)
     device = run("losetup", "-f", "--show", "--direct-io=on", str(image)).strip()
     try:
         numbers = Path(f"/sys/block/{Path(device).name}/dev").read_text().strip()
-        _LIMITS.write_text(f"{numbers} {RATE}")
+        _LIMITS.write_text(f"{numbers} {rate}")
         try:
             yield device
         finally:

@@ -133,6 +133,7 @@ class Side:
             self.process = subprocess.Popen(
                 [*self._prefix, sys.executable, "-S", "-m", "reconciler.mirror", str(file)],
                 cwd=ROOT,
+                stdout=log,
                 stderr=log,
             )
         deadline = time.monotonic() + DEADLINE_S
