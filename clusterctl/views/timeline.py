@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from clusterctl.views.liveness import fence_reason
 from reconciler.decide.records import EventRecord, Ownership
+from reconciler.events import CATALOGUE
 
 BEFORE_S = 60.0
 """How long before a decision to look for its causes."""
@@ -86,6 +87,18 @@ class Step:
         return cls(event.at_wall, event.server, event.name, words)
 
 
+def sentence_of(event: EventRecord) -> str:
+    """Return the event as a sentence: that of the stories, or else its meaning."""
+    if is_told(event) or event.name not in CATALOGUE:
+        return Step.of(event).text
+    return CATALOGUE[event.name].meaning
+
+
+def is_told(event: EventRecord) -> bool:
+    """Return whether `sentence_of` has the event's fields in it."""
+    return event.name in _TEXTS and event.name != "group_judged"
+
+
 def chain_of_group(
     group: str,
     ownership: Ownership | None,
@@ -114,15 +127,29 @@ def chain_of_group(
         if event.name == "group_online" and (troubled or event.at_wall < decided_wall):
             found.clear()  # what led to an earlier decision
             continue
+        if _is_over(found, event):
+            found.clear()
         found.append(event)
         if event.name == "group_online":
             break
     return _steps(found)
 
 
+def _is_over(earlier: Sequence[EventRecord], event: EventRecord) -> bool:
+    """Return whether the earlier events are a restart that ended well and did not lead to this."""
+    ends = ("resource_started", "resource_drift_ended", "monitor_recovered")
+    if not earlier or earlier[-1].name not in ends:
+        return False
+    names = {one.name for one in earlier}
+    if event.name in ("server_suspected", "server_silent", "operation_started"):
+        return "group_granted" not in names
+    is_planned = names <= {"resource_stopped", "resource_started"}
+    return is_planned and event.name in ("resource_drifted", "monitor_suspected")
+
+
 def _is_of_group(event: EventRecord, group: str) -> bool:
     fields = event.fields
-    if event.name not in _TEXTS or event.name == "group_judged":
+    if not is_told(event):
         return False
     groups = fields.get("groups")
     return (
