@@ -21,6 +21,7 @@ class Disk:
     shared: str
     size: str
     port: int
+    engine: str | None = None
 
     def piece(self, basics: Basics, mount_point: str, about: str) -> Piece:
         """Return the disk as a resource, with its file system on `mount_point`."""
@@ -39,6 +40,7 @@ class Disk:
         spec = {
             **head,
             "type": "mirror-disk",
+            **({"engine": self.engine} if self.engine else {}),
             place: path,
             "size": self.size,
             **common,
@@ -65,19 +67,26 @@ def with_disk(cook: Cook) -> Cook:
         shared: str | None,
         size: str | None,
         mirror_port: int | None,
+        engine: str | None,
         **own: Any,
     ) -> Recipe:
-        if shared and (mirror or size or mirror_port):
+        if shared and (mirror or size or mirror_port or engine):
             raise click.UsageError("a disk is shared or mirrored: leave out --shared or the others")
         if not shared and len(set(basics.servers)) != 2:
             raise click.UsageError(
                 "a mirrored disk needs exactly two servers: --server n1 --server n2; "
                 "or name a disk that all servers see: --shared DEVICE"
             )
-        disk = Disk(mirror or "", shared or "", size or _SIZE, mirror_port or _PORT)
+        disk = Disk(mirror or "", shared or "", size or _SIZE, mirror_port or _PORT, engine)
         return cook(basics, disk, **own)
 
     for option in (
+        click.option(
+            "--engine",
+            type=click.Choice(["own", "drbd"]),
+            help="What mirrors the disk. DRBD is faster, but needs its module and programs on both"
+            " servers, and its disk cannot grow.  [default: own]",
+        ),
         click.option(
             "--mirror-port",
             type=click.IntRange(1, 65535),

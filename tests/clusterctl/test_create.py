@@ -22,7 +22,7 @@ LINES: dict[str, Sequence[Sequence[str]]] = {
     ),
     "haproxy": (AT, ("--address", "fd00::9/64", "--port", "8080")),
     "iscsi": ((*AT, *TWO),),
-    "mariadb": ((*AT, *TWO, "--mirror-port", "7790"),),
+    "mariadb": ((*AT, *TWO, "--mirror-port", "7790"), (*AT, *TWO, "--engine", "drbd")),
     "nfs": ((*AT, *TWO), ("--address", "fd00::9", *TWO, "--client", "fd00::/64")),
     "postgres": (
         (*AT, *TWO),
@@ -43,6 +43,11 @@ def create(*words: str) -> int:
 def created(capsys: pytest.CaptureFixture[str], *words: str) -> str:
     assert create(*words) == 0, capsys.readouterr().err
     return capsys.readouterr().out
+
+
+def test_an_engine_is_written_only_when_it_is_named(capsys: pytest.CaptureFixture[str]) -> None:
+    assert "engine:" not in created(capsys, "postgres", "db", *AT, *TWO)
+    assert "engine: drbd" in created(capsys, "postgres", "db", *AT, *TWO, "--engine", "drbd")
 
 
 def test_every_recipe_is_tried_here() -> None:
@@ -94,6 +99,7 @@ def test_any_name_stays_a_text(name: str, capsys: pytest.CaptureFixture[str]) ->
         (("postgres", "db", *AT, *TWO, "--mirror", "db.img"), "db.img"),
         (("postgres", "db", *AT, "--shared", "/dev/sdb"), "/dev/sdb"),
         (("postgres", "db", *AT, "--shared", "/dev/x", "--size", "1GiB"), "shared or mirrored"),
+        (("postgres", "db", *AT, "--shared", "/dev/x", "--engine", "own"), "shared or mirrored"),
     ],
 )
 def test_a_wrong_option_gets_one_message(
