@@ -25,6 +25,7 @@ from tests.benchmarks import (
     machine,
     migration,
     mirror,
+    mirror_engines,
     mirror_lab,
     mixed,
     monitors,
@@ -46,6 +47,7 @@ BY_NAME = {
     "console": console.measure,
     "migration": lambda runs: migration.measure(runs, libvirt=False),
     "migration-libvirt": lambda runs: migration.measure(runs, libvirt=True),
+    "mirror-engines": mirror_engines.measure,
     "mixed": lambda _: mixed.measure(),
 }
 """These run only when they are named: they need what `setup.sh long` and `guest` install."""
@@ -181,6 +183,8 @@ def _measure(options: argparse.Namespace, command: str) -> int:
     )
     sections = (report.summary(runs), report.phases(runs), report.where_it_goes(runs))
     print("\n\n".join("\n".join(section) for section in sections if section))
+    if engines := mirror_engines.side_by_side(runs):
+        print("", *engines, sep="\n")
     print(f"\n{failed} runs failed; all runs: {options.json}")
     if options.page or options.keep:
         name = kept.MAIN if options.page else "-".join(names) or "soak"

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from pathlib import Path
 
-from tests.benchmarks import kept, report
+from tests.benchmarks import kept, mirror_engines, report
 
 PATH = Path(__file__).parents[2] / "docs/evidence/benchmarks.md"
 MEANINGS = {
@@ -77,6 +77,7 @@ def _section(measurement: kept.Measurement) -> list[str]:
     lines += ["\n```text", *report.summary(runs), "```"]
     if reasons := report.reasons(runs):
         lines += ["\n### Goals that are missed\n", *reasons]
+    lines += _block("The engines side by side", mirror_engines.side_by_side(runs))
     lines += _block("Where the time goes", report.phases(runs))
     return lines + _block("Where the idle cost goes", report.where_it_goes(runs))
 

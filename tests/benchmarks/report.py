@@ -84,6 +84,11 @@ UNITS = {
     "mirror-async-seq": OF_BASE,
     "mirror-sync-seq-own-disks": OF_BASE,
     "mirror-async-seq-own-disks": OF_BASE,
+    **{
+        f"engine-{job}-{mirror}": OF_BASE
+        for job in ("seq", "fsync", "depth8")
+        for mirror in ("own-sync", "own-async", "drbd-sync", "drbd-async")
+    },
     "mirror-peer-silent": "s",
     "mirror-resync": "MiB/s",
     "mirror-resync-latency": "x before",
