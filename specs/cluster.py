@@ -144,6 +144,12 @@ def _unique_names(networks: tuple[NetworkSpec, ...]) -> tuple[NetworkSpec, ...]:
     return networks
 
 
+def _even(count: int) -> int:
+    if count % 2:
+        raise ValueError(f"half of them are on each side, so use {count - 1} or {count + 1}")
+    return count
+
+
 class RebootLimitSpec(Model):
     """How often a server may act on itself for the sake of monitors and groups."""
 
@@ -172,6 +178,15 @@ class ClusterSpec(Model):
         max_length=8,
         default_text="networks only",
     )
+    heartbeat_neighbours: Annotated[int, Field(ge=2, le=32), AfterValidator(_even)] | None = (
+        live_field(
+            "For large clusters: while nothing changes, each server exchanges heartbeats with only "
+            "this many others, an even number. A failover then takes a few heartbeats longer.",
+            default=None,
+            example=6,
+            default_text="all servers",
+        )
+    )
     timing: TimingSpec = live_field(
         "Heartbeats, challenge, session and dead-man.", default_factory=TimingSpec
     )
@@ -179,6 +194,12 @@ class ClusterSpec(Model):
         "How often a server may act on itself as a final action. Fencing, dead-man and watchdog "
         "are neither counted nor limited.",
         default_factory=RebootLimitSpec,
+    )
+    store_election: Literal["early", "wait"] = live_field(
+        "When the store's leader falls silent with its server: have another member elected at "
+        "once, or wait for etcd's own time-out.",
+        default="early",
+        example="wait",
     )
     startup_barrier: Annotated[Duration, Field(le=3600)] = live_field(
         "At a cold start, wait at most this long for all servers before groups start.",

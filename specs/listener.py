@@ -72,9 +72,13 @@ class ListenerSpec(Model):
             raise ValueError("fleet names a cluster twice: put all its urls into one entry")
         return self
 
+    @property
+    def serves_api(self) -> bool:
+        return "api" in self.serve or "console" in self.serve
+
     @model_validator(mode="after")
     def _login_has_a_use(self) -> Self:
-        if self.login != LoginSpec() and not {"api", "console"} & set(self.serve):
+        if self.login != LoginSpec() and not self.serves_api:
             raise ValueError("login protects api and console only: add one of them to serve")
         if self.login.client_ca_file and not (self.network or self.certificate):
             raise ValueError("client certificates need TLS: name a network or a certificate")

@@ -10,6 +10,7 @@ from typing import Self
 
 from reconciler.adapters.etcd.calls import ATTEMPT_S, Calls
 from reconciler.adapters.etcd.endpoints import Endpoints, TlsFiles, Watermark
+from reconciler.adapters.etcd.failover import EtcdFailover
 from reconciler.adapters.etcd.failure import AttemptFailed, Kind
 from reconciler.adapters.etcd.members import Members
 from reconciler.adapters.etcd.watch import Watch, WatchTiming
@@ -53,6 +54,7 @@ class EtcdStore:
         self._calls = Calls(endpoints, timing.hedge_s, timing.attempt_s)
         self._watermark = Watermark()
         self._members = Members(endpoints, self._calls, self._watermark, clock)
+        self.failover = EtcdFailover(endpoints, self._calls, self._members, self._watermark)
 
     @classmethod
     def connect(
@@ -191,6 +193,7 @@ class EtcdStore:
         page = await self._page(wire, budget_s, start=key.encode(), end=None)
         if not page.items or page.items[0].lease != lease:
             raise AttemptFailed(Kind.LEASE_LOST, f"{key} is gone, lease {lease:x} holds it no more")
+        wire.confirmed = asyncio.get_running_loop().time(), page.header.revision
 
     async def revoke(self, lease: int, *, timeout_s: float = 2.0) -> None:
         async def send(wire: Wire, budget_s: float) -> None:
