@@ -8,6 +8,7 @@ from typing import Any
 import click
 
 from clusterctl.connection import CliContext
+from clusterctl.language.terminal import output_of
 
 
 class Seconds(click.ParamType[float]):
@@ -129,6 +130,11 @@ class ClusterCommand(click.Command):
         for option in global_options(top=False):
             if not taken & set(option.opts):
                 self.params.append(option)
+
+    def invoke(self, ctx: click.Context) -> Any:
+        context = ctx.find_object(CliContext)
+        with output_of(ctx, ascii_only=context is not None and context.ascii_only):
+            return super().invoke(ctx)
 
 
 def output_option(*formats: str) -> Callable[[Any], Any]:

@@ -21,11 +21,12 @@ def path_of(tag: str) -> Path:
 
 @functools.cache
 def translations(tag: str) -> Mapping[str, str]:
-    """Return the translation of each English text that has one."""
+    """Return the translation of each English text that is not to stay as it is."""
     unwrapped = path_of(tag).read_text(encoding="utf-8").replace('"\n"', "")
     # PO quotes a string as JSON does.
     pairs = ",".join(f"{english}:{other}" for english, other in _ENTRY.findall(unwrapped))
-    return dict(json.loads(f"{{{pairs}}}"))
+    found: dict[str, str] = json.loads(f"{{{pairs}}}")
+    return {english: other for english, other in found.items() if other != english}
 
 
 @functools.cache

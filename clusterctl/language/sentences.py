@@ -19,30 +19,80 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
 LONGEST_LINE = 1000
-MOST_STEPS = 10_000
+MOST_STEPS = 20_000
 FIELD = re.compile(r"\{(\d+)(?::(text|raw))?\}")
 
 _CACHED_LINES = 2048
-_DISTINCTIVE = 16  # a template with so many characters of its own does not match by chance
+# Characters of a template's own: with few it matches by chance, with many it does not.
+_VAGUE, _DISTINCTIVE = 7, 16
+
 _WORD = re.compile(r"[A-Za-z]{2,}")
 _QUOTED = r"""(?<!\w)(?:'[^']*'|"[^"]*"|`[^`]*`)(?!\w)"""
-_ITEM = rf"(?>{_QUOTED}|\d[\d.]* (?:[KMGT]i?B|B|ms|s|min|h|UTC)\b|[^\s,]++(?<![;:]))"
-_VALUE = re.compile(rf"(?:{_ITEM}(?:(?:, ?| → | -> | (?=\d)){_ITEM})*)?")
+_QUANTITY = r"\d[\d.:]* (?:[KMGT]i?B|B|ms|s|min|h|UTC)\b"
+_ITEM = rf"(?>{_QUOTED}|{_QUANTITY}|[^\s,]++(?<![;:]))"
+_VALUE = re.compile(rf"{_ITEM}(?:(?:, ?| → | -> | (?=\d)){_ITEM})*")
+_NO_ENGLISH_WORD = re.compile(r"[\d@]|--|(group|resource|server|monitor|notifier|listener)/")
+_SEVERAL_CLAUSES = re.compile(r"[:;]( |$)|  | - | \[")
+_FIELD_END = re.compile(r"(?=[ ,;:])|$")
 _BREAK = re.compile(
-    rf"{_QUOTED}|(?P<gap>(?:[;:,](?= |$)|(?<!\S)[(\[]|[)\]](?![^ ;:,.)])|^ | $| (?=[ (\[])"
-    r"|(?<=[.?]) | [·→] ) *)"
+    rf"""{_QUOTED}  # never cut
+    | (?P<gap>
+        [;:,](?:\ +|$) | (?<=[.?])\ + | \ [·→]\  # punctuation
+      | ^\ + | \ +$ | \ \ + | ^[●◐▲✖○?]\         # layout, and the mark of a state
+      | \ (?=[(\[]) | (?<!\S)[(\[] | [)\]](?![^ ;:,.)])
+      | \ (?=(?:and|unless|until|since|on\ each)\ )
+    )""",
+    re.VERBOSE,
 )
-_FIELD_END = re.compile(r"^|(?=[ ,;:])|(?<= )|$")
-
-
-class _Template(NamedTuple):
-    literals: list[str]  # before, between and after the fields
-    translation: str
 
 
 class _Reading(NamedTuple):
-    explained: int
+    explained: int  # characters of the English text
     text: str
+
+
+class _Template:
+    """An English text with numbered fields, and its translation."""
+
+    def __init__(self, english: str, translation: str) -> None:
+        self.literals = FIELD.split(english)[::3]  # before, between and after the fields
+        self.length = sum(map(len, self.literals))
+        self.translation = translation
+
+    @functools.cached_property
+    def kinds(self) -> dict[int, str]:
+        return {int(number): kind for number, kind in FIELD.findall(self.translation)}
+
+    @property
+    def is_vague(self) -> bool:
+        """Return whether much other English has this form too, as with `{0} error` or `in {0}`."""
+        return self.length <= _VAGUE and not re.search("[:;(]", "".join(self.literals))
+
+    def is_confirmed_by(self, values: Sequence[str], parts: Sequence[_Reading]) -> bool:
+        """Return whether the values are clearly what a vague template expects."""
+        texts = [n for n, value in enumerate(values) if value and self.kinds[n] == "text"]
+        ours = [n for n in texts if 2 * parts[n].explained > len(values[n])]
+        if not all(n in ours or _is_name(values[n]) for n in texts):
+            return False
+        return bool(ours) or _is_name(values[0])
+
+    def accepts(self, number: int, value: str) -> bool:
+        """Return whether a field can hold this value."""
+        before, after = self.literals[number : number + 2]
+        if number and not before and value[:1] not in " ,;:":
+            return False  # what follows another field directly brings its own punctuation
+        if (kind := self.kinds[number]) == "raw":
+            return True
+        if value.count("(") != value.count(")"):
+            return False
+        enclosed = bool(before.strip() and after.strip())
+        if kind != "text":
+            return (enclosed and self.length >= _DISTINCTIVE) or bool(_VALUE.fullmatch(value))
+        # A field at the edge may have swallowed its neighbours, which must not change places.
+        field = f"{{{number}:text}}"
+        stays_first = number == 0 and self.translation.startswith(field)
+        stays_last = not after and not FIELD.sub("", self.translation.partition(field)[2])
+        return enclosed or stays_first or stays_last or not _SEVERAL_CLAUSES.search(value)
 
 
 class _TooManySteps(Exception):
@@ -59,7 +109,7 @@ class Translator:
         counts = Counter(word for found in words.values() for word in found)
         self._by_rarest_word: dict[str, list[_Template]] = {}
         for text, found in words.items():
-            template = _Template(FIELD.split(text)[::3], translations[text])
+            template = _Template(text, translations[text])
             rarest = min(found, key=counts.__getitem__, default="")
             self._by_rarest_word.setdefault(rarest, []).append(template)
 
@@ -91,6 +141,11 @@ class Translator:
             return line
 
 
+def _is_name(text: str) -> bool:
+    """Return whether the text is a name or a number that cannot be an English word."""
+    return bool(_VALUE.fullmatch(text) and _NO_ENGLISH_WORD.search(text))
+
+
 def _whole_words(template: str) -> list[str]:
     """Return the words that every sentence of this template has: those that touch no field."""
     return re.findall(r"(?<![A-Za-z}])[A-Za-z]{2,}(?![A-Za-z{])", template)
@@ -102,68 +157,71 @@ class _Parser:
     def __init__(self, translations: Mapping[str, str], templates: Sequence[_Template]) -> None:
         self._translations, self._templates = translations, templates
         self._seen: dict[str, _Reading] = {}
+        self._matched: dict[str, _Reading] = {}
         self._steps = 0
 
     def read(self, text: str) -> _Reading:
         """Read the text as a whole, or as a first part, punctuation, and a rest."""
         if text not in self._seen:
-            best = self._whole(text)
+            best = self._clause(text)
             for gap in _BREAK.finditer(text):
                 if gap["gap"] and best.explained < len(text):
-                    first, rest = self._whole(text[: gap.start()]), self.read(text[gap.end() :])
+                    first, rest = self._clause(text[: gap.start()]), self.read(text[gap.end() :])
                     if (explained := first.explained + rest.explained) > best.explained:
                         best = _Reading(explained, first.text + gap[0] + rest.text)
             self._seen[text] = best
         return self._seen[text]
 
+    def _clause(self, text: str) -> _Reading:
+        """Read one text, which may follow the name of its subject: `n1 has no session`."""
+        best = self._whole(text)
+        subject, _, predicate = text.partition(" ")
+        if _is_name(subject) or predicate.startswith(("is ", "has ", "was ", "restarts ")):
+            found = self._whole(predicate)
+            if found.explained > max(best.explained, _VAGUE):
+                return _Reading(found.explained - 1, f"{subject} {found.text}")
+        return best
+
     def _whole(self, text: str) -> _Reading:
         self._step()
         if " " in text and "{0}" not in text and text in self._translations:
             return _Reading(len(text), self._translations[text])
-        best = _Reading(0, text)
-        for template in self._templates:
-            first, *others = template.literals
-            if text.startswith(first) and text.endswith(others[-1]):
-                for values in self._cut(text[len(first) :], others):
-                    found = self._fill(template, values)
-                    if found and found.explained > best.explained:
-                        best = found
-        return best
+        if text not in self._matched:
+            readings = [_Reading(0, text), *self._matches(text)]
+            self._matched[text] = max(readings, key=lambda reading: reading.explained)
+        return self._matched[text]
 
-    def _cut(self, text: str, literals: Sequence[str]) -> Iterator[tuple[str, ...]]:
-        """Yield each way to cut the text into values, each of which its literal follows."""
-        self._step()
-        literal, *others = literals
-        if not others:
-            if text.endswith(literal):
+    def _matches(self, text: str) -> Iterator[_Reading]:
+        for template in self._templates:
+            if text.startswith(template.literals[0]) and text.endswith(template.literals[-1]):
+                for values in self._cut(text.removeprefix(template.literals[0]), template, 0):
+                    if found := self._fill(template, values):
+                        yield found
+
+    def _cut(self, text: str, template: _Template, number: int) -> Iterator[tuple[str, ...]]:
+        """Yield each way to cut the text into values for the fields from `number` on."""
+        literal = template.literals[number + 1]
+        if number + 2 == len(template.literals):
+            if text.endswith(literal) and template.accepts(number, text.removesuffix(literal)):
                 yield (text.removesuffix(literal),)
             return
         for found in re.finditer(re.escape(literal) or _FIELD_END, text):
-            for rest in self._cut(text[found.end() :], others):
-                yield (text[: found.start()], *rest)
+            self._step()
+            if template.accepts(number, value := text[: found.start()]):
+                for rest in self._cut(text[found.end() :], template, number + 1):
+                    yield (value, *rest)
 
     def _fill(self, template: _Template, values: Sequence[str]) -> _Reading | None:
-        """Return the translation with these values, or None if one does not fit its field."""
-        kinds = {int(number): kind for number, kind in FIELD.findall(template.translation)}
-        explained = sum(map(len, template.literals))
-        distinctive = explained >= _DISTINCTIVE
-        shown = list(values)
-        for index, value in enumerate(values):
-            if value.count("(") != value.count(")") and kinds[index] != "raw":
-                return None
-            if not kinds[index] and not _VALUE.fullmatch(value):
-                enclosed = template.literals[index] and template.literals[index + 1]
-                if not (distinctive and enclosed):
-                    return None
-        for index, value in enumerate(values):
-            if kinds[index] == "raw":
-                explained += len(value)
-            elif kinds[index] == "text":
-                more, shown[index] = self._nested(value)
-                explained += more
-        return _Reading(explained, FIELD.sub(lambda f: shown[int(f[1])], template.translation))
+        """Return the translation with these values, unless they seem to match by chance."""
+        parts = [self._value(template.kinds[n], value) for n, value in enumerate(values)]
+        if template.is_vague and not template.is_confirmed_by(values, parts):
+            return None
+        text = FIELD.sub(lambda field: parts[int(field[1])].text, template.translation)
+        return _Reading(template.length + sum(part.explained for part in parts), text)
 
-    def _nested(self, text: str) -> _Reading:
+    def _value(self, kind: str, text: str) -> _Reading:
+        if kind != "text":
+            return _Reading(len(text) if kind == "raw" else 0, text)
         word = text.strip(" ,;:()")
         if " " not in word and word in self._translations:
             return _Reading(len(word), text.replace(word, self._translations[word]))

@@ -10,7 +10,10 @@ from reconciler import json_lines
 SOCKET = "/run/clusterctl-status/socket"
 ACCEPT_S = 0.3
 ANSWER_S = 20.0  # longer than the command waits for a store that is away
-TERMINAL_VARIABLES = ("TERM", "NO_COLOR", "CLUSTERCTL_NO_COLOR", "CLUSTERCTL_ASCII", "TZ")
+TERMINAL_VARIABLES = (
+    *("TERM", "NO_COLOR", "CLUSTERCTL_NO_COLOR", "CLUSTERCTL_ASCII", "TZ"),
+    *("CLUSTERCTL_LANG", "LC_ALL", "LC_MESSAGES", "LANG"),
+)
 CHOOSING_VARIABLES = tuple(
     f"CLUSTERCTL_{name}" for name in ("ENDPOINTS", "CLUSTER", "CONTEXT", "TIMEOUT", "DEBUG")
 )

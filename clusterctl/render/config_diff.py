@@ -4,6 +4,7 @@ import difflib
 import stat
 from collections.abc import Iterator, Mapping
 
+from clusterctl.language.terminal import verbatim
 from clusterctl.render.table import clean
 from reconciler.config_sync.manifest import Entry, Manifest, differences, is_within
 
@@ -27,7 +28,7 @@ def diff_lines(
         if one != other and not secrets and is_within(entry.path, private):
             yield "  not everybody may read it; --show-secrets shows the content"
         elif one != other:
-            yield from (clean(f"  {line.expandtabs()}") for line in _content(one, other))
+            yield from (verbatim(clean(f"  {line.expandtabs()}")) for line in _content(one, other))
 
 
 def _is_private(entry: Entry) -> bool:

@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 from pydantic import ValidationError
 
 from clusterctl.connection import Connection
+from clusterctl.language.terminal import verbatim
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean
 from reconciler.decide.records import EventRecord
@@ -67,7 +68,7 @@ def event_line(event: EventRecord, style: Style) -> str:
     fields = " ".join(f"{key}={_value(value)}" for key, value in shown_fields.items())
     name = clean(event.name)
     shown = style.mark(mark, name) if mark else name
-    return f"{at}Z {clean(event.server)} {shown} {clean(fields)}".rstrip()
+    return verbatim(f"{at}Z {clean(event.server)} {shown} {clean(fields)}".rstrip())
 
 
 def _value(value: object) -> str:

@@ -8,6 +8,8 @@ from typing import IO
 
 import click
 
+from clusterctl.language import translated
+
 
 class Tone(Enum):
     """The kinds of states, each with (shape, ASCII shape, colour)."""
@@ -49,7 +51,7 @@ class Style:
         """Return the state with its mark, such as `● online`. `text` replaces the word."""
         tone = tone_of(state)
         shape = tone.value[1] if self.ascii_only else tone.value[0]
-        return self.paint(f"{shape} {text or state}", tone)
+        return self.paint(f"{shape} {translated(text or state)}", tone)
 
     def plain(self, text: str) -> str:
         """Replace characters that an ASCII terminal cannot show."""

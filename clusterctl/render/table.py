@@ -1,34 +1,39 @@
 """Prints aligned tables. Colours and wide characters do not disturb the columns."""
 
-import unicodedata
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 
-import click
+from clusterctl.language import translated
+from clusterctl.language.terminal import phrases, verbatim
+from clusterctl.render.columns import padded, width
+
+__all__ = ["GAP", "age", "clean", "since", "table", "width"]
 
 GAP = "  "
+# These columns hold our own words. The others hold names, numbers, or what somebody else wrote.
+_TRANSLATED_COLUMNS = frozenset(
+    {"REASON", "CAUSE", "RESULT", "WHAT", "NEXT", "DETAIL", "STATE", "STORE", "ROLE", "OUTAGE"}
+    | {"LAST FENCE", "LAST DRILL", "RECORD", "DATA", "CONNECTION", "BEHIND", "SEEN AS", "HOLD"}
+)
 
 
-def width(text: str) -> int:
-    """Return the columns that the text takes on a terminal. Colour codes take none."""
-    return sum(
-        0 if unicodedata.combining(c) else 2 if unicodedata.east_asian_width(c) in "WF" else 1
-        for c in click.unstyle(text)
-    )
-
-
-def table(headers: Sequence[str], rows: Iterable[Sequence[str]]) -> list[str]:
+def table(
+    headers: Sequence[str], rows: Iterable[Sequence[str]], *, untranslated: Collection[str] = ()
+) -> list[str]:
     """Return the lines of a table, headers first. Each row has a cell for each header.
 
     Line breaks and control characters inside a cell become blanks.
     """
-    cells = [list(headers), *([_one_line(cell) for cell in row] for row in rows)]
+    ours = [header in _TRANSLATED_COLUMNS and header not in untranslated for header in headers]
+    cells = [list(map(translated, headers)), *(list(map(_cell, row, ours)) for row in rows)]
     widths = [max(width(row[index]) for row in cells) for index in range(len(headers))]
-    return [
-        GAP.join(
-            cell + " " * (widths[index] - width(cell)) for index, cell in enumerate(row)
-        ).rstrip()
-        for row in cells
-    ]
+    return [verbatim(GAP.join(map(padded, row, widths)).rstrip()) for row in cells]
+
+
+def _cell(text: str, ours: bool) -> str:
+    line = _one_line(text)
+    if not ours:
+        return line
+    return phrases(line) if " " in line else translated(line)
 
 
 def clean(text: str) -> str:

@@ -4,6 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from clusterctl.health import WORDS, Health
+from clusterctl.language.terminal import phrases
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, table
 from reconciler.decide.records.logs import ServerUsage
@@ -77,6 +78,7 @@ def top_lines(name: str, health: Health, shown: Mapping[str, list[Row]], style: 
         )
         for row in shown["resources"]
     ]
+    lines = list(map(phrases, lines))
     lines += ["", *table(("SERVER", "STATE", "CPU%", "LOAD", "MEMORY", "OF", "GROUPS"), servers)]
     headers = ("RESOURCE", "GROUP", "STATE", "ON", "CPU%", "MEMORY", "PROCS", "RESTARTS")
     return [style.plain(line) for line in (*lines, "", *table(headers, resources))]

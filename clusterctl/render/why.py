@@ -2,6 +2,9 @@
 
 from datetime import UTC, datetime
 
+from clusterctl.language import _, translated
+from clusterctl.language.terminal import verbatim
+from clusterctl.render.columns import padded, width
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, table
 from clusterctl.views.why import Explanation
@@ -10,17 +13,17 @@ from reconciler.decide.wall_time import clock_time
 
 def why_lines(told: Explanation, style: Style) -> list[str]:
     where = f" on {told.where}" if told.where else ""
-    lines = [f"{told.subject}  {style.mark(told.state)}{clean(where)}"]
+    lines = [f"{told.subject}  {style.mark(told.state)}{translated(clean(where))}"]
     rows = [("because", text) for text in told.because]
     rows.append(("decided", _decided(told)))
     rows.append(("proof", told.proof))
     rows += [(key, value) for key, value in told.more.items()]
     rows.append(("next", told.next_command))
-    rows = [(key, clean(text)) for key, text in rows if text]
-    width = max((len(key) for key, _ in rows), default=0)
+    rows = [(translated(key), translated(clean(text))) for key, text in rows if text]
+    widest = max((width(key) for key, _text in rows), default=0)
     before = ""
     for key, text in rows:
-        lines.append(f"  {'' if key == before else key:<{width}}  {text}")
+        lines.append(verbatim(f"  {padded('' if key == before else key, widest)}  {text}"))
         before = key
     if told.candidates:
         lines += ["", *(f"  {line}" for line in _candidates(told, style))]
@@ -36,7 +39,8 @@ def _decided(told: Explanation) -> str:
     if told.decided_wall:
         stamp = datetime.fromtimestamp(told.decided_wall, UTC)
         at = f", {stamp.strftime('%Y-%m-%d %H:%M:%S.%f')[:-3]}Z"
-    return told.decided + at + (f" by {told.decided_by}" if told.decided_by else "")
+    by = translated(f" by {told.decided_by}") if told.decided_by else ""
+    return told.decided + at + by
 
 
 def _candidates(told: Explanation, style: Style) -> list[str]:
@@ -46,9 +50,11 @@ def _candidates(told: Explanation, style: Style) -> list[str]:
             "chosen" if candidate.server == told.chosen else "fit" if candidate.eligible else "no"
         )
         state = {"chosen": "ok", "fit": "inactive", "no": "failed"}[word]
-        rows.append((candidate.server, style.mark(state, word), clean(candidate.reason)))
-    when = f" AT {clock_time(told.candidates_wall)}" if told.candidates_wall else ""
-    return table(("SERVER", "CHOICE", f"REASON{when}"), rows)
+        reason = translated(clean(candidate.reason))
+        rows.append((candidate.server, style.mark(state, word), reason))
+    wall = told.candidates_wall
+    heading = _("REASON AT {time}", time=clock_time(wall)) if wall else "REASON"
+    return table(("SERVER", "CHOICE", heading), rows)
 
 
 def _timeline(told: Explanation) -> list[str]:

@@ -1,0 +1,3 @@
+from tests.clusterctl.conftest import cluster
+
+__all__ = ["cluster"]
