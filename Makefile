@@ -7,7 +7,7 @@ ARGS ?=
 export PATH := $(CURDIR)/.tools/usr/bin:$(CURDIR)/.venv/bin:$(PATH):/usr/sbin:/sbin
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo demo-data test test-long test-pythons lint format guest-test bench simulate simulate-mirror mirror-faults faults docs deb clean
+.PHONY: help setup demo demo-data test test-long test-pythons lint format guest-test bench simulate simulate-mirror mirror-faults faults docs translations deb clean
 
 help: ## show this list
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile
@@ -37,11 +37,12 @@ guest-test: setup ## disks on Debian's kernel, in virtual machines
 	@sh packaging/tools/setup.sh guest
 	@$(PYTHON) -m pytest -m guest tests/guests $(ARGS)
 
-lint: setup ## style, types and import directions
+lint: setup ## style, types, import directions and translations
 	@$(PYTHON) -m ruff check .
 	@$(PYTHON) -m ruff format --check .
 	@$(PYTHON) -m mypy
 	@.venv/bin/lint-imports
+	@$(PYTHON) -m tests.language --check
 
 format: setup ## apply the style
 	@$(PYTHON) -m ruff check --fix .
@@ -67,6 +68,9 @@ docs: setup ## write the generated pages under docs/
 	@$(PYTHON) -m reconciler.reference
 	@$(PYTHON) -m reconciler.events
 	@$(PYTHON) -m clusterctl.reference > docs/cli.md
+
+translations: setup ## bring the catalogues up to date, and list the texts that lack a translation
+	@$(PYTHON) -m tests.language
 
 deb: setup ## the Debian package, into dist/
 	@sh packaging/deb/build.sh $(ARGS)

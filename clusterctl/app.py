@@ -20,6 +20,7 @@ from clusterctl.connection import CliContext
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure, explained
 from clusterctl.global_options import global_options
+from clusterctl.language.terminal import in_chosen_language
 
 _SIGPIPE_STATUS = 141  # what a shell reports for a program that lost its reader
 _OBJECTS_BETWEEN_COLLECTIONS = 100_000  # imports make many objects and no garbage
@@ -151,6 +152,7 @@ def cli() -> None:
     """Run high-availability clusters on plain Linux servers, from declared specs."""
 
 
+@in_chosen_language()
 def run(argv: Sequence[str], cli_context: CliContext | None = None) -> int:
     """Run one command line and return its exit status. This never raises, and prints a traceback
     only with --debug."""

@@ -10,6 +10,8 @@ from clusterctl.cluster_state import ClusterState, read_cluster_state
 from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.global_options import ClusterCommand, output_option
+from clusterctl.language import _
+from clusterctl.language.terminal import verbatim
 from clusterctl.objects import Ref, find_ref, parse_ref
 from clusterctl.operations import require
 from clusterctl.render.events import WHOLE_OUTPUT, concerns, event_line, read_events
@@ -67,10 +69,11 @@ def _lines(
         lines.append(f"  next: {clean(status['nextCommand'])}")
     if ref.kind in ("Group", "Resource"):
         lines.append(f"  output: clusterctl logs {ref.short}")
-    lines += ["", "Status", *_fields(status, 2, skip=("reasons", "nextCommand", "notReady"))]
+    fields = _fields(status, 2, skip=("reasons", "nextCommand", "notReady"))
+    lines += ["", _("Status"), *map(verbatim, fields)]
     if ref.kind != "Operation":
         lines += ["", f"Spec (r{cluster.revision})"]
-        lines += [f"  {line}" for line in cluster.text(ref).rstrip().splitlines()]
+        lines += [verbatim(f"  {line}") for line in cluster.text(ref).rstrip().splitlines()]
     waiting = cluster.records.pending_operations(ref.short)
     if waiting:
         lines += ["", "Operations under way"]
@@ -86,7 +89,8 @@ def _output(events: list[EventRecord]) -> list[str]:
     if not found:
         return []
     text = str(found[-1].fields[WHOLE_OUTPUT])
-    return ["", f"Output at {found[-1].name}", *(f"  {clean(line)}" for line in text.splitlines())]
+    lines = (verbatim(f"  {clean(line)}") for line in text.splitlines())
+    return ["", f"Output at {found[-1].name}", *lines]
 
 
 def _fields(value: dict[str, Any], indent: int, skip: tuple[str, ...] = ()) -> list[str]:

@@ -2,6 +2,7 @@
 
 import asyncio
 import shutil
+import sys
 
 import click
 
@@ -9,6 +10,8 @@ from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.global_options import ClusterCommand
+from clusterctl.language import ENGLISH, current_language
+from clusterctl.language.help import translated_explanation
 
 NARROWEST = 30
 OCF = "resource/ocf:"
@@ -31,8 +34,11 @@ def command(cli: CliContext, topic: str | None) -> ExitCode:
         agent, _, below = topic.removeprefix(OCF).partition(".")
         click.echo(asyncio.run(_of_agent(cli, agent, below)))
     else:
-        columns = shutil.get_terminal_size((WIDTH, 0)).columns
-        click.echo(explain(topic, cli.types(), max(NARROWEST, min(WIDTH, columns))))
+        columns = max(NARROWEST, min(WIDTH, shutil.get_terminal_size((WIDTH, 0)).columns))
+        if current_language() == ENGLISH:
+            click.echo(explain(topic, cli.types(), columns))
+        else:
+            click.echo(translated_explanation(explain(topic, cli.types(), sys.maxsize), columns))
     return ExitCode.DONE
 
 

@@ -68,4 +68,5 @@ async def _list(cli: CliContext, output: str) -> None:
         click.echo("no object is overridden", err=True)
     else:
         rows = [[clean(cell) for cell in one.values()] for one in found]
-        click.echo("\n".join(table(("OBJECT", "UNTIL", "BY", "REASON"), rows)))
+        headers = ("OBJECT", "UNTIL", "BY", "REASON")
+        click.echo("\n".join(table(headers, rows, untranslated={"REASON"})))
