@@ -6,6 +6,7 @@ from pydantic import Field, model_validator
 
 from specs.declaration import live_field
 from specs.document import Document, Model
+from specs.fleet import FleetCluster
 from specs.login import LoginSpec
 from specs.program import Directory
 from specs.scalars import Name, Port
@@ -59,10 +60,25 @@ class ListenerSpec(Model):
     login: LoginSpec = live_field(
         "How people log in to the API and the console.", default_factory=LoginSpec
     )
+    fleet: tuple[FleetCluster, ...] = live_field(
+        "Other clusters that the console shows.", default=(), max_length=100
+    )
+
+    @model_validator(mode="after")
+    def _fleet_has_a_use(self) -> Self:
+        if self.fleet and "console" not in self.serve:
+            raise ValueError("only the console shows a fleet: add console to serve")
+        if len({one.name for one in self.fleet}) < len(self.fleet):
+            raise ValueError("fleet names a cluster twice: put all its urls into one entry")
+        return self
+
+    @property
+    def serves_api(self) -> bool:
+        return "api" in self.serve or "console" in self.serve
 
     @model_validator(mode="after")
     def _login_has_a_use(self) -> Self:
-        if self.login != LoginSpec() and not {"api", "console"} & set(self.serve):
+        if self.login != LoginSpec() and not self.serves_api:
             raise ValueError("login protects api and console only: add one of them to serve")
         if self.login.client_ca_file and not (self.network or self.certificate):
             raise ValueError("client certificates need TLS: name a network or a certificate")

@@ -10,6 +10,8 @@ ROOT = Path(__file__).parents[1]
 PACKAGES = ("specs", "reconciler", "clusterctl")
 # Import names that differ from the package's name, and parts of a package that pins them.
 NAMES = {
+    "argon2": "argon2-cffi",
+    "pam": "python-pam",
     "dbus_fast": "dbus-fast",
     "dns": "dnspython",
     "grpc": "grpcio",
@@ -18,7 +20,7 @@ NAMES = {
     "pymysql": "PyMySQL",
     "ruamel": "ruamel.yaml",
 }
-PARTS = {"pydantic_core": "pydantic"}
+PARTS = {"markupsafe": "jinja2", "pydantic_core": "pydantic"}
 
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
 EXTRAS = {name: found for name, found in PROJECT["optional-dependencies"].items() if name != "dev"}

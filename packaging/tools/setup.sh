@@ -73,6 +73,8 @@ missing_packages() {
     have keepalived || printf 'keepalived '
   fi
   case $wish in long | data | bench) have mkfs.ext4 || printf 'e2fsprogs ' ;; esac
+  case $wish in long | bench) have chromium || printf 'chromium ' ;; esac
+  [ "$wish" != long ] || [ -e /usr/share/doc/fonts-noto-cjk ] || printf 'fonts-noto-cjk '
   case $wish in test | long) ;; *) return 0 ;; esac
   for pair in systemd-nspawn:systemd-container dbus-daemon:dbus git:git; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
@@ -93,6 +95,7 @@ missing_packages() {
     nfs-ganesha libsqliteodbc odbc-postgresql tdsodbc; do
     dpkg -s $package >/dev/null 2>&1 || printf '%s ' $package
   done
+  [ -e /usr/share/doc/libpam-wrapper ] || printf 'libpam-wrapper '
   [ -d /usr/share/tomcat10 ] || printf 'tomcat10-common '
   have ganesha.nfsd || printf 'nfs-ganesha nfs-ganesha-vfs '
   for pair in libvirtd:libvirt-daemon-system virsh:libvirt-clients qemu-system-x86_64:qemu-system-x86 \
@@ -193,10 +196,20 @@ if [ "$wish" = long ] && ! "$venv/bin/python" -c 'import pg8000, pymysql, oracle
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
     -e "$root[$drivers]" || die "pip could not install the extras named in pyproject.toml"
 fi
+if [ "$wish" = long ] && [ ! -x "$venv/bin/schemathesis" ]; then
+  "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
+    'schemathesis>=4.30,<5' 'oidc-provider-mock>=0.4,<0.5' || die "pip could not install schemathesis"
+fi
 if [ "$wish" = bench ] && ! "$venv/bin/python" -c 'import pg8000' 2>/dev/null; then
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
     -e "$root[postgresql]" || die "pip could not install the driver of PostgreSQL"
 fi
+case $wish in long | bench)
+  "$venv/bin/python" -c 'import axe_playwright_python' 2>/dev/null ||
+    "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
+      'playwright>=1.50,<2' 'axe-playwright-python>=0.1.8,<0.2' || die "pip could not install Playwright"
+  ;;
+esac
 # Servers of a lab cannot write bytecode: each of their processes would compile what has changed.
 "$venv/bin/python" -m compileall -q "$root/specs" "$root/reconciler" "$root/clusterctl" || true
 [ "$wish" != guest ] || sh "$root/packaging/tools/guest.sh"

@@ -41,6 +41,12 @@ GOALS: dict[tuple[str, str], Goal] = {
     ("decide-step", "default"): Goal(50),
     ("migration", "default"): Goal(100),
     ("migration-libvirt", "default"): Goal(100),
+    ("console-first-view", "default"): Goal(300),
+    ("console-wire", "default"): Goal(150),
+    ("console-change", "default"): Goal(150),
+    ("console-idle-cpu", "default"): Goal(0.5),
+    ("console-idle-memory", "default"): Goal(60),
+    ("console-200-cpu", "default"): Goal(25),
     ("mixed-apply", "default"): Goal(15000),
     ("mixed-idle", "default"): Goal(2.0),
     **{(f"monitors{mix}-cpu", "default"): Goal(15) for mix in ("", "-all-sql")},
@@ -68,6 +74,10 @@ UNITS = {
     **dict.fromkeys(("mixed-idle", "mixed-monitored"), "% of a core for 100"),
     **{f"monitors{mix}-cpu": "% of a core" for mix in ("", "-all-sql")},
     **{f"monitors{mix}-memory": "MiB" for mix in ("", "-all-sql")},
+    **dict.fromkeys(("console-idle-cpu", "console-200-cpu"), "% of a core"),
+    **dict.fromkeys(("console-idle-memory", "console-200-memory"), "MiB"),
+    "console-wire": "KiB",
+    **dict.fromkeys(("pulse-250-calm", "pulse-250-alarm"), "% of a core"),
     "soak": "suspicions",
     "mirror-sync-seq": OF_BASE,
     "mirror-sync-fsync": OF_BASE,
@@ -113,7 +123,8 @@ def _rows(runs: Sequence[Run]) -> list[tuple[str, ...]]:
         values = [run["value"] for run in own]
         median, base = statistics.median(values), _median(runs, RATIOS.get(name, ""))
         ratio = f"{median / base:.2f} x {RATIOS[name]}" if base else ""
-        judged = outcome(GOALS.get((name, profile)), median, runs)
+        counted = sum(values) if name == "soak" else median  # one bad minute fails the hour
+        judged = outcome(GOALS.get((name, profile)), counted, runs)
         numbers = (f"{number:g}" for number in (min(values), round(median, 2), max(values)))
         unit = UNITS.get(name, "ms")
         rows.append((name + roles, profile, str(len(values)), *numbers, unit, ratio, *judged))

@@ -8,7 +8,7 @@ import pytest
 
 from clusterctl.demo.story import Outage
 from reconciler.decide.records import EventRecord
-from tests.benchmarks import faults, growth, kept, page, report
+from tests.benchmarks import faults, growth, kept, many_peers, page, report
 from tests.benchmarks.__main__ import ALL, main
 from tests.benchmarks.machine import Machine
 from tests.integration.lab_under_test import missing
@@ -66,6 +66,15 @@ def test_the_parts_of_an_outage_add_up_to_it() -> None:
     assert spent == {"stop": 20, "grant": 30, "start": 50}
 
 
+def test_one_suspicion_fails_the_soak() -> None:
+    assert report.missed([run for n in (0, 0, 1) for run in runs_of({"soak": n})]) == ["soak"]
+
+
+@pytest.mark.long
+def test_the_benchmark_of_many_peers_runs() -> None:
+    assert [run["value"] > 0 for run in many_peers.measure(40)] == [True] * 3
+
+
 def test_the_benchmark_of_decisions_runs() -> None:
     names = {run["benchmark"] for run in growth.measure(1, servers=4, groups=8)}
     assert names == {name for name in page.MEANINGS if name.startswith("decide")}
@@ -75,11 +84,13 @@ def test_the_benchmark_of_decisions_runs() -> None:
 @pytest.mark.integration
 @pytest.mark.timeout(900)
 @pytest.mark.skipif(bool(missing()), reason=missing() or "a lab can be made")
-@pytest.mark.parametrize("name", ALL)
+@pytest.mark.parametrize("name", [*ALL, "mixed", "--soak=0.2"])
 def test_each_benchmark_runs_once(name: str, tmp_path: Path) -> None:
     program = {"peers": "keepalived", "mirror": "fio"}.get(name)
     if program and shutil.which(program) is None:
         pytest.skip(f"{program} is not installed")
     path = tmp_path / "runs.json"
+    if name == "mixed" and not Path("/usr/lib/ocf/resource.d/heartbeat").is_dir():
+        pytest.skip("resource-agents is not installed")
     assert main([name, "--runs=1", "--seconds=1", "--profile=default", f"--json={path}"]) == 0
     assert {run["benchmark"] for run in json.loads(path.read_text())["runs"]} > {"own-start"}
