@@ -36,5 +36,6 @@ def command(cli: CliContext, user: str, since: float | None, output: str) -> Exi
         rows = (
             (e.at, e.kind, e.who, e.client, e.server, e.action, e.target, e.detail) for e in found
         )
-        click.echo("\n".join(table(_HEADERS, ([clean(c) or "-" for c in row] for row in rows))))
+        cells = ([clean(c) or "-" for c in row] for row in rows)
+        click.echo("\n".join(table(_HEADERS, cells, untranslated={"DETAIL"})))
     return ExitCode.DONE
