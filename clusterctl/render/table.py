@@ -11,7 +11,7 @@ __all__ = ["GAP", "age", "clean", "since", "table", "width"]
 GAP = "  "
 # These columns hold our own words. The others hold names, numbers, or what somebody else wrote.
 _TRANSLATED_COLUMNS = frozenset(
-    {"REASON", "CAUSE", "RESULT", "WHAT", "NEXT", "DETAIL", "STATE", "STORE", "ROLE", "OUTAGE"}
+    {"REASON", "CAUSE", "RESULT", "WHAT", "NEXT", "DETAIL", "STATE", "STORE", "OUTAGE"}
     | {"LAST FENCE", "LAST DRILL", "RECORD", "DATA", "CONNECTION", "BEHIND", "SEEN AS", "HOLD"}
 )
 
