@@ -4,6 +4,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from clusterctl.views.group import iso
+from clusterctl.views.liveness import doubt
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import MonitorState, MonitorStatus
 
@@ -64,9 +65,9 @@ class MonitorView:
 
 
 def monitor_view(name: str, records: StoredRecords) -> MonitorView:
-    """Build the view of a monitor. The report of a server without a session no longer counts."""
+    """Build the view of a monitor. The report of a server in doubt no longer counts."""
     found = tuple(
-        status if server in records.sessions else _silent(status)
+        _silent(status, why) if (why := doubt(server, records)) else status
         for (server, monitor), status in sorted(records.monitor_status.items())
         if monitor == name
     )
@@ -75,8 +76,8 @@ def monitor_view(name: str, records: StoredRecords) -> MonitorView:
     return MonitorView(name, state, found)
 
 
-def _silent(status: MonitorStatus) -> MonitorStatus:
-    reason = f"{status.server} has no session"
+def _silent(status: MonitorStatus, why: str) -> MonitorStatus:
+    reason = f"{status.server} {why}"
     return status.model_copy(update={"state": MonitorState.UNKNOWN, "reason": reason, "result": ""})
 
 
