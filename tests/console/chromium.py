@@ -14,6 +14,7 @@ DESK, ZOOMED, PHONE = (1280, 720), (640, 360), (360, 740)
 _ARGUMENTS = (
     "--disable-background-networking",
     "--disable-gpu",
+    "--font-render-hinting=none",
     "--no-proxy-server",
     "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*, EXCLUDE 10.*",
 )

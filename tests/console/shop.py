@@ -76,7 +76,7 @@ PAGES = {
     "/mirror/db-data": "has all data",
     "/events": "n2 is proven off",
     f"/event/{CRASH[0].id}": "frequent ones call for slower timings",
-    f"/failover/{GRANT.id}": "web was online on n1 1 s after",
+    f"/failover/{GRANT.id}": "It took 1 s from",
     "/operations": "clear group/web",
     f"/operation/{OPERATION.id}": "Requested by",
     "/act/move?target=group/web": "web stops on n1 and starts on n2.",
@@ -104,7 +104,7 @@ def report(shop: FakeCluster, phase: str, *reasons: str) -> None:
 
 
 def lose_n1(shop: FakeCluster) -> None:
-    shop.remove(KEYS.session("n1"))
+    """Silence n1. Its session has not expired yet."""
     for name in ("n2", "n3"):
         said = records.ServerStatus.from_bytes(shop.state.get(KEYS.server_status(name)).value)
         heard = {**said.heartbeats, "n1": {"private": "silent", "public": "silent"}}

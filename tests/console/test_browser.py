@@ -84,7 +84,7 @@ async def test_what_is_not_live_is_grey_and_says_since_when(
         await page.clock.set_system_time(datetime.fromtimestamp(WALL + 3600, UTC))
         await page.reload()
         await link_is(page, "live")
-        assert "5 min ago" in await page.locator('[id="web@n1"]').inner_text()
+        assert "\n5 min\n" in await page.locator('[id="web@n1"]').inner_text()
         assert not await is_grey(page)
         quorum.is_lost = True
         await link_is(page, "stale")

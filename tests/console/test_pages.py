@@ -12,7 +12,7 @@ from clusterctl.console.frame.render import local_path
 from clusterctl.console.frame.templates import operation_of
 from tests.api.given import PASSWORD, client_of, site_of
 from tests.clusterctl.conftest import KEYS, FakeCluster
-from tests.console.shop import GRANT, MARKUP, OPERATION, PAGES, event, lose_n1, trouble
+from tests.console.shop import GRANT, MARKUP, OPERATION, PAGES, event, lose_n1, probe, trouble
 
 
 async def form_of(client: httpx2.AsyncClient, path: str) -> dict[str, str]:
@@ -61,8 +61,16 @@ async def test_a_lost_owner_is_not_green(shop: FakeCluster) -> None:
     lose_n1(shop)
     async with client_of(site_of(shop.state, shop.catalogue)) as client:
         cell = (await client.get("/")).text.partition('id="web@n1"')[2].partition("</td>")[0]
+        monitor = (await client.get("/monitor/web-answers")).text
     assert "blocked" in cell
-    assert "mark ok" not in cell
+    assert "mark ok" not in cell + monitor
+
+
+async def test_a_group_is_as_bad_as_its_monitor(shop: FakeCluster) -> None:
+    probe(shop, "faulty")
+    async with client_of(site_of(shop.state, shop.catalogue)) as client:
+        listed = (await client.get("/groups?troubled=1")).text
+    assert re.findall(r'id="group:(\w+)"', listed) == ["web"]
 
 
 async def test_wrong_addresses_get_one_clear_message(shop: FakeCluster) -> None:
@@ -122,6 +130,7 @@ async def test_the_second_of_two_operators_is_told_of_the_first(shop: FakeCluste
 
 
 async def test_a_confirmation_needs_its_plan_and_the_typed_name(shop: FakeCluster) -> None:
+    shop.remove(KEYS.session("n1"))
     lose_n1(shop)
     async with client_of(site_of(shop.state, shop.catalogue)) as client:
         form = await form_of(client, "/act/fence-confirm?target=server/n1")

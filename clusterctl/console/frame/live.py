@@ -30,7 +30,7 @@ from clusterctl.language import current_language
 BEAT_S = 1.0
 REST_S = 0.0005
 """After a change a stream rests this long for each open one, which bounds the work for all."""
-_READERS = {"logs": Role.OPERATOR, "read-spec": Role.EDITOR, "simulate": Role.VIEWER}
+_READERS = {"logs": Role.OPERATOR, "read-spec": Role.EDITOR, "examine": Role.VIEWER}
 
 Query = Mapping[str, str]
 Values = dict[str, Any]

@@ -5,6 +5,7 @@ from functools import cached_property
 from itertools import islice
 
 from clusterctl.access.roles import NotFound
+from clusterctl.access.visibility import group_of
 from clusterctl.api.live import View
 from clusterctl.health import WORDS, Attention
 from clusterctl.mirrors import mirrors_of
@@ -35,7 +36,11 @@ class Moment:
         self.specs = view.cluster.specs or SpecSet.of(())
         self.alarms = self.health.alarms
         self.verdict = "unknown" if self.stale_since else WORDS[self.health.severity]
-        self._ranks = {item.subject: -item.severity for item in reversed(self.health.attention)}
+        self._ranks: dict[str, int] = {}
+        for item in self.health.attention:  # the worst comes first; a group is as bad as its parts
+            self._ranks.setdefault(item.subject, -item.severity)
+            if group := group_of(self.specs, item.subject):
+                self._ranks.setdefault(f"group/{group}", -item.severity)
 
     @classmethod
     def of(cls, view: View, types: TypeCatalogue) -> "Moment":

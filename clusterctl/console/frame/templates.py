@@ -33,8 +33,6 @@ _SAME_TONE: Mapping[str, str] = {
     **{str(state): word for state, word in TONE_OF_MIRROR.items()},
     "info": "inactive",
     "error": "failed",
-    "succeeded": "done",
-    "interrupted": "warning",
 }
 
 

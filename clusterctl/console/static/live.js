@@ -2,12 +2,14 @@
 // that changed as HTML, and a beat each second. All texts are in frame/base.html.
 
 const SILENCE_MS = 3000;
+const PATIENCE_MS = 10000; // a silent stream may only be in the middle of a large message
 const RETRY_MS = 1000;
 const LEAVE_AFTER_MS = 1500; // lets a server that only hesitated answer first
 const UNITS = [["day", 86400], ["hour", 3600], ["minute", 60], ["second", 1]];
 
 const page = document.body.dataset;
-const relative = new Intl.RelativeTimeFormat(document.documentElement.lang, { style: "short" });
+const language = document.documentElement.lang;
+const relative = new Intl.RelativeTimeFormat(language, { style: "short" });
 const byId = (id) => document.getElementById(id);
 const ask = (address) => fetch(address, { signal: AbortSignal.timeout(SILENCE_MS) });
 
@@ -18,10 +20,10 @@ function connect() {
   disconnect();
   let leastDelay = Infinity;
   stream = new EventSource(page.stream);
-  timer = setTimeout(lose, SILENCE_MS);
+  timer = setTimeout(lose, SILENCE_MS, PATIENCE_MS);
   stream.onerror = () => {
     if (stream.readyState === EventSource.CLOSED) checkSession(); // the server refused it
-    lose();
+    startOver();
   };
   stream.addEventListener("parts", (event) => show(JSON.parse(event.data)));
   stream.addEventListener("ended", end);
@@ -30,9 +32,9 @@ function connect() {
     // On a slow line beats keep coming, but each is older than the one before.
     const delay = performance.now() - beat.ms;
     leastDelay = Math.min(leastDelay, delay);
-    if (delay - leastDelay > SILENCE_MS) return lose();
+    if (delay - leastDelay > SILENCE_MS) return startOver();
     clearTimeout(timer);
-    timer = setTimeout(lose, SILENCE_MS);
+    timer = setTimeout(lose, SILENCE_MS, PATIENCE_MS);
     wall = beat.wall;
     page.link = beat.stale ? "stale" : "live";
     showAges();
@@ -55,14 +57,18 @@ async function checkSession() {
   if (answer?.redirected || answer?.status === 401) end();
 }
 
-function lose() {
+function startOver() {
   disconnect();
+  lose(RETRY_MS);
+}
+
+function lose(reconnectMs) {
   if (page.link !== "lost") {
     const time = new Date(wall * 1000).toISOString().slice(0, 19).replace("T", " ");
     byId("lost").textContent = byId("lost").dataset.text.replace("{time}", `${time} UTC`);
     page.link = "lost";
   }
-  timer = setTimeout(connect, RETRY_MS);
+  timer = setTimeout(connect, reconnectMs);
   findOtherServer();
 }
 
@@ -81,17 +87,23 @@ function showAges() {
   for (const time of document.querySelectorAll("time[data-age]")) {
     const seconds = Math.max(0, wall - Date.parse(time.dateTime) / 1000);
     const [unit, size] = UNITS.find(([, size]) => seconds >= size) ?? UNITS.at(-1);
-    const text = relative.format(-Math.floor(seconds / size), unit);
+    const count = Math.floor(seconds / size);
+    const text = time.dataset.age === "length"
+      ? count.toLocaleString(language, { style: "unit", unit })
+      : relative.format(-count, unit);
     if (time.textContent !== text) time.textContent = text;
   }
+}
+
+async function hasQuorum(address) {
+  return (await (await ask(`${address}/login/ready`)).json()).live;
 }
 
 // Prefers a server that has a quorum. One without is still better than one that is silent.
 async function bestOf(addresses) {
   let answering = null;
   const tries = addresses.map(async (address) => {
-    const answer = await ask(`${address}/login/ready`);
-    if ((await answer.json()).live) return address;
+    if (await hasQuorum(address)) return address;
     answering = address;
     throw new Error("no quorum");
   });
@@ -101,8 +113,10 @@ async function bestOf(addresses) {
 async function findOtherServer() {
   if (isSearching) return;
   isSearching = true;
+  let isOwnWell = false; // then the line is slow, and would be to any other server too
+  hasQuorum("").then((is) => (isOwnWell = is), () => {});
   await new Promise((resolve) => setTimeout(resolve, LEAVE_AFTER_MS));
-  const isNeeded = () => page.link === "lost" || page.link === "stale";
+  const isNeeded = () => !isOwnWell && (page.link === "lost" || page.link === "stale");
   const form = byId("handover");
   const others = isNeeded() ? JSON.parse(form.dataset.servers) : [];
   const address = await bestOf(others);
