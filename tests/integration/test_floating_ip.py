@@ -329,6 +329,22 @@ async def test_a_ports_answer_is_the_servers_own(host: LinuxHost) -> None:
     assert not await host.network.accepts("10.77.2.11", port, timeout_s=5)
 
 
+@BOTH
+async def test_the_addresses_of_the_kill_list_follow_every_change(
+    wire: Cable, host: LinuxHost, address: str
+) -> None:
+    async def ours() -> list[str]:
+        return [held.address for held in await host.network.followed_addresses() if held.owner]
+
+    whole = f"{address}/{24 if address == FOUR else 64}"
+    assert await ours() == []
+    await host.network.add_address(whole, INTERFACE, "web-ip", permit())
+    assert await ours() == [address]
+    wire.here.run("ip", "address", "delete", whole, "dev", INTERFACE)
+    await host.network.changed()
+    assert await ours() == []
+
+
 async def test_a_subnet_that_is_gone_is_not_remembered(wire: Cable, host: LinuxHost) -> None:
     for _ in range(3):
         assert await host.network.interface_for(FOUR) == INTERFACE

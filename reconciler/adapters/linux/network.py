@@ -51,6 +51,8 @@ class LinuxNetwork:
         self._sender: socket.socket | None = None
         self._notices: socket.socket | None = None
         self._is_closed = False
+        self._changes = 0  # counts the kernel's notices and our own records
+        self._followed: tuple[int, tuple[HeldAddress, ...]] = (-1, ())
         # The last request to the thread, if it is a listing.
         self._listing: Future[tuple[HeldAddress, ...]] | None = None
         # What `_subnet` has found since the kernel's last notice.
@@ -72,11 +74,18 @@ class LinuxNetwork:
         self._thread.shutdown(wait=True)
 
     async def addresses(self) -> tuple[HeldAddress, ...]:
-        # A listing that has not begun yet is as fresh as a new one. Each change wakes all addresses.
+        # A listing that has not begun yet is as fresh as a new one.
         listing = self._listing
         if listing is None or listing.running() or listing.done():
             listing = self._listing = self._thread.submit(self._list)
         return await _answer(asyncio.shield(asyncio.wrap_future(listing)))
+
+    async def followed_addresses(self) -> tuple[HeldAddress, ...]:
+        """As `addresses`, for who asks every second: the kernel is asked only after a change."""
+        self._listen()
+        if self._followed[0] != (changes := self._changes):
+            self._followed = changes, await self.addresses()
+        return self._followed[1]
 
     async def interface_for(self, address: str) -> str | None:
         found = await self._subnet(address, None)
@@ -170,6 +179,7 @@ class LinuxNetwork:
         asyncio.get_running_loop().add_reader(self._notices, self._on_notice, self._notices)
 
     def _on_notice(self, notices: socket.socket) -> None:
+        self._changes += 1
         back: set[int] = set()
         self._subnets = {}
         try:
@@ -273,6 +283,7 @@ class LinuxNetwork:
         return self._records
 
     def _record(self, address: str, ownership: dict[str, Any] | None) -> None:
+        self._changes += 1
         path = self._directory / f"{address.replace(':', '_')}.json"
         if ownership is None:
             self._known().pop(address, None)
