@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from itertools import pairwise, takewhile
 
-from clusterctl.views.timeline import MOST_STEPS, Step, chain_of_group
+from clusterctl.views.timeline import BEFORE_S, MOST_STEPS, Step, chain_of_group
 from reconciler.decide.records import EventRecord, Ownership
 
 
@@ -21,7 +21,6 @@ class Stage(StrEnum):
 
 
 _BEGINS = {
-    "operation_started": Stage.DECIDE,
     "fence_requested": Stage.FENCE,
     "fence_confirmed": Stage.DECIDE,
     "fence_confirmed_by_person": Stage.DECIDE,
@@ -29,6 +28,7 @@ _BEGINS = {
     "group_released": Stage.DECIDE,
     "group_granted": Stage.START,
 }
+_DETAILS = ("resource_started", "resource_stopped", "fence_executed", "fence_failed")
 _SUSPICIONS = ("server_suspected", "server_silent", "server_challenged")
 
 
@@ -61,15 +61,16 @@ class Failover:
         return self.steps[-1].at_wall - self.steps[0].at_wall
 
     def spans(self) -> Iterator[Span]:
-        """Yield the stages in order, without gaps."""
+        """Yield the stages in order; not those below a millisecond."""
         places = {Stage.DECIDE: self.grant.server, Stage.START: self.target}
-        marks = [(Stage.DETECT, 0.0)]
+        was_asked = self.steps[0].event == "operation_started"
+        marks = [(Stage.DECIDE if was_asked else Stage.DETECT, 0.0)]
         for step in self.steps:
             stage = _BEGINS.get(step.event)
             if stage is not None and marks[-1][0] not in (stage, Stage.START):
                 marks.append((stage, step.at_wall - self.steps[0].at_wall))
         for (stage, begin), (_, end) in pairwise([*marks, (Stage.START, self.seconds)]):
-            if end > begin:
+            if end - begin >= 0.001:
                 yield Span(stage, places.get(stage, self.source), begin, end)
 
 
@@ -91,11 +92,18 @@ def failover_of(grant: EventRecord, events: Sequence[EventRecord]) -> Failover:
     heard = (e for e in own if e.name == "server_heard" and e.fields.get("server") == source)
     cleared = max((e.at_wall for e in heard if e.at_wall < grant.at_wall), default=0.0)
     own = [e for e in own if e.name not in _SUSPICIONS or e.at_wall > cleared]
-    steps = chain_of_group(group, owned, grant.at_wall, False, own)
-    if len(steps) == MOST_STEPS:  # the many resources of a group have pushed out the beginning
-        own = [e for e in own if e.name not in ("resource_started", "resource_stopped")]
-        steps = chain_of_group(group, owned, grant.at_wall, False, own)
+    # A group that waited for a proof has been down since its owner fell silent.
+    silent = (e for e in own if e.name in _SUSPICIONS and e.fields.get("server") == source)
+    before_s = BEFORE_S + max([0.0, *(grant.at_wall - e.at_wall for e in silent)])
+    steps = chain_of_group(group, owned, grant.at_wall, False, own, before_s)
+    if len(steps) == MOST_STEPS:  # many resources or fence attempts have pushed out the beginning
+        own = [e for e in own if e.name not in _DETAILS and not _is_retry(e)]
+        steps = chain_of_group(group, owned, grant.at_wall, False, own, before_s)
     return Failover(grant, group, source, target, steps or (Step.of(grant),))
+
+
+def _is_retry(event: EventRecord) -> bool:
+    return event.name == "fence_requested" and event.fields.get("attempt") != 1
 
 
 def _between_other_grants(grant: EventRecord, events: Sequence[EventRecord]) -> list[EventRecord]:

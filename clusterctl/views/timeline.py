@@ -105,6 +105,7 @@ def chain_of_group(
     decided_wall: float,
     troubled: bool,
     events: Sequence[EventRecord],
+    before_s: float = BEFORE_S,
 ) -> tuple[Step, ...]:
     """Return the steps from the first sign before the last decision until the group was online, or
     until now if it does not run (`troubled`)."""
@@ -119,7 +120,7 @@ def chain_of_group(
         for event in _in_order(events)
         if _is_of_group(event, group) or (victim and _is_of_server(event, victim, _OF_SERVER))
     ]
-    began = (mine[-1].at_wall if mine and troubled else decided_wall) - BEFORE_S
+    began = (mine[-1].at_wall if mine and troubled else decided_wall) - before_s
     found: list[EventRecord] = []
     for event in mine:
         if event.at_wall < began:

@@ -63,7 +63,8 @@ async def test_a_move_by_keyboard_alone(shop: FakeCluster, chromium: Chromium) -
         for key, state in (("ArrowUp", "detached"), ("ArrowDown", "visible")):
             await page.keyboard.press(key)
             await plan.wait_for(state=state)
-        await page.keyboard.press("Tab")
+        for key in ("Tab", "Tab"):
+            await page.keyboard.press(key)
         await page.keyboard.type("new kernel\n")
         await page.locator("#result").get_by_text("pending").wait_for()
         await page.goto(f"{url}/simulator")
@@ -102,6 +103,17 @@ async def test_what_is_not_live_is_grey_and_says_since_when(
             shop.remove(key)
         await link_is(page, "ended")
         await says_it_is_old(page, "Your session has ended")
+
+
+async def test_a_page_without_its_script_turns_grey(shop: FakeCluster, chromium: Chromium) -> None:
+    from playwright.async_api import expect
+
+    site = site_of(shop.state, shop.catalogue)
+    async with served(site) as url:
+        page = await chromium.open("about:blank")
+        await page.route("**/live.js*", lambda route: route.abort())
+        await page.goto(await login_url(site, url))
+        await expect(page.locator("main")).to_have_css("filter", "grayscale(1)")
 
 
 async def says_it_is_old(page: Any, text: str) -> None:

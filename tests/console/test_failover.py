@@ -45,3 +45,19 @@ def test_a_failed_start_does_not_borrow_the_success_of_the_next_server() -> None
 def test_a_grant_whose_other_events_are_gone_is_still_drawn() -> None:
     drawing = drawing_of(failover_of(GRANT, [GRANT]))
     assert (drawing.spans, drawing.x(0)) == ([], "0.00%")
+
+
+def test_a_long_wait_for_the_fence_is_shown_whole() -> None:
+    tries = (event("fence_requested", n - 300, server="n2", attempt=n) for n in range(1, 40))
+    found = spans(event("server_suspected", -300, server="n2"), *tries)
+    assert found[:2] == [("detect", "n2", 0, 1), ("fence", "n2", 1, 300.375)]
+
+
+def test_a_move_stops_the_group_though_its_operation_is_reported_second() -> None:
+    events = [
+        event("group_release_requested", 0, group="web", server="n2"),
+        event("operation_started", 0, target="group/web"),
+        event("group_released", 0.25, "n2", group="web"),
+        GRANT,
+    ]
+    assert astuple(next(failover_of(GRANT, events).spans())) == ("stop", "n2", 0, 0.25)

@@ -60,6 +60,8 @@ async def operate(page: Any, path: str, button: str, plan: str) -> None:
     await go(page, path)
     await page.get_by_role("link", name=button, exact=True).click()
     await sees(page, "plan", plan)
+    if button == "Fence":
+        await page.get_by_label("Type the server's name").fill(path.rpartition("/")[2])
     await page.locator("#plan button").click()
     await page.locator("#plan").wait_for(state="detached")
     if button not in ("Pause", "Resume"):
@@ -74,6 +76,7 @@ async def the_server_of_the_console_dies(page: Any, lab: Lab) -> None:
     await page.get_by_text(re.compile("Live from n[23]")).wait_for()
     await sees(page, "web@n1", "blocked")
     await sees(page, "attention", "clusterctl fence confirm n1")
+    await sees(page, "support", "failed")
     await screenshot(page, "blocked")
     await page.evaluate("window.wasNotReloaded = true")
     await asyncio.to_thread(lab.lab, "bmc", "n1", "ok")

@@ -129,17 +129,40 @@ async def test_the_second_of_two_operators_is_told_of_the_first(shop: FakeCluste
     assert len(asked(shop)) == 1
 
 
-async def test_a_confirmation_needs_its_plan_and_the_typed_name(shop: FakeCluster) -> None:
+@pytest.mark.parametrize(("verb", "kind"), [("fence", "fence"), ("fence-confirm", "confirm-fence")])
+async def test_fencing_needs_its_plan_and_the_typed_name(
+    shop: FakeCluster, verb: str, kind: str
+) -> None:
     shop.remove(KEYS.session("n1"))
     lose_n1(shop)
     async with client_of(site_of(shop.state, shop.catalogue)) as client:
-        form = await form_of(client, "/act/fence-confirm?target=server/n1")
+        form = await form_of(client, f"/act/{verb}?target=server/n1")
         form |= {"name": "n1", "current_password": PASSWORD}
         for wrong in ({"name": "n2"}, {"agreed": ""}, {"key": ""}):
-            assert (await client.post("/act/fence-confirm", data=form | wrong)).status_code == 409
+            assert (await client.post(f"/act/{verb}", data=form | wrong)).status_code == 409
         assert asked(shop) == []
-        await client.post("/act/fence-confirm", data=form)
-    assert asked(shop) == [("confirm-fence", "server/n1")]
+        await client.post(f"/act/{verb}", data=form)
+    assert asked(shop) == [(kind, "server/n1")]
+
+
+async def test_an_operation_has_its_steps_though_a_clock_is_an_hour_off(shop: FakeCluster) -> None:
+    for one in (
+        event("group_failed", 541, "n2", group="web", reason="before"),
+        event("operation_started", 540, operation=OPERATION.id),
+        event("group_failed", 4141, "n1", group="web", reason="meanwhile"),
+        event("operation_finished", 542, operation=OPERATION.id),
+        event("group_failed", 550, group="web", reason="afterwards"),
+    ):
+        shop.put(KEYS.event(one.id), one)
+    async with client_of(site_of(shop.state, shop.catalogue)) as client:
+        page = (await client.get(f"/operation/{OPERATION.id}")).text
+    assert re.findall(r"on this server: (\w+)", page) == ["meanwhile"]
+
+
+async def test_a_form_sends_the_duration_that_was_planned(shop: FakeCluster) -> None:
+    async with client_of(site_of(shop.state, shop.catalogue)) as client:
+        page = (await client.get("/act/pause?target=cluster&seconds=7200")).text
+    assert '"7200.0" selected>120 min' in page
 
 
 async def test_events_are_filtered_and_paged_without_a_gap(shop: FakeCluster) -> None:

@@ -11,7 +11,7 @@ import pytest
 
 from clusterctl.access.roles import Role
 from clusterctl.api.site import Site
-from clusterctl.console.frame import live
+from clusterctl.console.frame import allowance, live
 from tests.api.given import app_of, client_of, site_of
 from tests.clusterctl.conftest import KEYS, FakeCluster
 from tests.console.shop import OPERATION, report
@@ -82,3 +82,18 @@ async def test_an_object_that_goes_away_is_no_longer_shown(shop: FakeCluster) ->
         await read_until(line, "alice")
         shop.remove(KEYS.operation(OPERATION.id))
         assert "alice" not in (await read_until(line, "there is no operation"))[-1]
+
+
+async def test_an_account_that_has_used_its_processor_time_holds_up_nobody(
+    shop: FakeCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(allowance, "BURST_S", 0)
+    monkeypatch.setattr(allowance, "SHARE", 1e-9)
+    site = site_of(shop.state, shop.catalogue)
+    async with client_of(site) as busy, client_of(site) as other, stream_of(site, busy) as line:
+        await read_until(line, "All is well")
+        report(shop, "failed", "news")
+        assert [(await busy.get("/simulator")).status_code for _ in range(2)] == [200, 429]
+        await site.live.until(lambda view: bool(view.health.attention), 50)
+        assert "failed: news" in (await other.get("/")).text
+        assert line.empty()

@@ -8,7 +8,7 @@ it must hold nothing of one caller, such as a CSRF token. Nothing is queued for 
 import asyncio
 import json
 from collections.abc import AsyncGenerator, Callable, Mapping
-from contextlib import aclosing
+from contextlib import aclosing, suppress
 from functools import lru_cache, partial
 from typing import Any
 
@@ -22,14 +22,18 @@ from clusterctl.access.visibility import group_of
 from clusterctl.api.actions import Action, may_act
 from clusterctl.api.live import View
 from clusterctl.api.visit import Visit, visit_of
+from clusterctl.console.frame.allowance import allowance_of
 from clusterctl.console.frame.moment import Moment
 from clusterctl.console.frame.render import language_of, render, verdict_parts
 from clusterctl.console.frame.templates import block
 from clusterctl.language import current_language
+from reconciler.ports.store import StoreError
 
 BEAT_S = 1.0
 REST_S = 0.0005
 """After a change a stream rests this long for each open one, which bounds the work for all."""
+QUORUM_S = 1.0
+_PARAMETERS = ("q", "troubled", "about", "severe", "before", "next")
 _READERS = {"logs": Role.OPERATOR, "read-spec": Role.EDITOR, "examine": Role.VIEWER}
 
 Query = Mapping[str, str]
@@ -46,7 +50,7 @@ def live_page(
     """
 
     async def answer(request: Request) -> Response:
-        visit, query = visit_of(request), {**request.query_params, **request.path_params}
+        visit, query = visit_of(request), query_of(request)
         visit.require(Role.VIEWER, None if whole else ANY_GROUP)
 
         def all_values(view: View) -> Values:
@@ -66,11 +70,18 @@ def live_page(
 
         if wants_stream(request):
             return stream(request, content)
+        await allowance_of(visit).wait()
         view = await visit.view()
-        with language_of(request):
+        with language_of(request), allowance_of(visit).charged():
             return render(request, template, is_live=True, **all_values(view))
 
     return Route(path, answer)
+
+
+def query_of(request: Request) -> Query:
+    """Return only the parameters that pages read, so that others cause no further rendering."""
+    given = request.query_params
+    return {name: given[name] for name in _PARAMETERS if given.get(name)} | request.path_params
 
 
 def _may(visit: Visit, now: Moment, verb: str, target: str) -> bool:
@@ -96,16 +107,16 @@ def stream(request: Request, content: Content | None) -> Response:
 
 async def _messages(request: Request, content: Content | None) -> AsyncGenerator[bytes, None]:
     visit = visit_of(request)
-    clock = visit.connection.clock
+    clock, allowance = visit.connection.clock, allowance_of(visit)
     sent: Mapping[str, str] = {}
     beat_at = float("-inf")
     async with aclosing(_each_beat(visit.views())) as views:
         async for view in views:
-            with language_of(request):
-                parts = {
-                    **verdict_parts(visit, view),
-                    **({"live": content(view)} if content else {}),
-                }
+            if allowance.wait_s:
+                continue  # without a beat, so that a page which is kept waiting turns grey
+            with language_of(request), allowance.charged():
+                parts = dict(verdict_parts(visit, view))
+                parts |= {"live": content(view)} if content else {}
             changed = tuple(part for part in parts.items() if sent.get(part[0]) != part[1])
             if not changed and clock.now() - beat_at < BEAT_S / 2:
                 continue
@@ -152,7 +163,10 @@ async def _verdict(request: Request) -> Response:
 
 async def _ready(request: Request) -> Response:
     """Tell the page of another server, which has no login here yet, whether to come over."""
-    is_live = not (await visit_of(request).site.live.view()).stale_since
+    connection, is_live = visit_of(request).connection, False
+    with suppress(StoreError):
+        await connection.store.get(connection.keys.head, timeout_s=QUORUM_S)
+        is_live = True
     return JSONResponse({"live": is_live}, headers={"Access-Control-Allow-Origin": "*"})
 
 

@@ -34,6 +34,7 @@ class Moment:
         self.state, self.members, self.events = view.cluster, view.members, view.events
         self.health, self.stale_since, self.types = view.health, view.stale_since, types
         self.specs = view.cluster.specs or SpecSet.of(())
+        self.event_revisions = view.event_revisions
         self.alarms = self.health.alarms
         self.verdict = "unknown" if self.stale_since else WORDS[self.health.severity]
         self._ranks: dict[str, int] = {}

@@ -19,7 +19,7 @@ from clusterctl.console.frame.templates import page_of, url
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 
-_FIELDS = ("target", "to", "why", "seconds", "force", "moveBack")
+_FIELDS = ("target", "to", "why", "seconds", "force", "preempt", "moveBack")
 
 
 def _action(request: Request, given: Mapping[str, object]) -> Action:
@@ -58,7 +58,7 @@ async def _show(request: Request) -> Response:
 def _require_consent(visit: Visit, action: Action) -> None:
     if not (visit.text("agreed") and visit.text("key")):
         raise Failure("look at the plan first; nothing was done", ExitCode.REFUSED)
-    if action.verb == "fence-confirm" and visit.text("name").strip() != action.name:
+    if action.verb in ("fence", "fence-confirm") and visit.text("name").strip() != action.name:
         raise Failure(f"type {action.name} to confirm; nothing was done", ExitCode.REFUSED)
 
 

@@ -11,7 +11,8 @@ from clusterctl.access.roles import Role
 from clusterctl.api.live import View
 from clusterctl.api.site import Site
 from clusterctl.api.visit import visit_of
-from clusterctl.console.frame.live import Query, Values, stream, wants_stream
+from clusterctl.console.frame.allowance import allowance_of
+from clusterctl.console.frame.live import Query, Values, query_of, stream, wants_stream
 from clusterctl.console.frame.render import render
 from clusterctl.console.frame.templates import block
 from clusterctl.console.other_clusters import OtherCluster, Report, Status
@@ -43,7 +44,7 @@ def _values(name: str, view: View, others: list[OtherCluster], query: Query) -> 
 
 
 async def _show(request: Request) -> Response:
-    visit, query = visit_of(request), request.query_params
+    visit, query = visit_of(request), query_of(request)
     visit.require(Role.VIEWER)
     name, clock = visit.connection.settings.cluster, visit.connection.clock
     # All clusters may then have the same list.
@@ -57,8 +58,10 @@ async def _show(request: Request) -> Response:
         return stream(request, content)
     if awaited := [one.asking for one in others if one.report().state == "unknown" and one.asking]:
         await asyncio.wait(awaited, timeout=FIRST_ANSWERS_S)
-    values = _values(name, await visit.view(), others, query)
-    return render(request, TEMPLATE, is_live=True, **values)
+    await allowance_of(visit).wait()
+    view = await visit.view()
+    with allowance_of(visit).charged():
+        return render(request, TEMPLATE, is_live=True, **_values(name, view, others, query))
 
 
 ROUTES = [Route("/fleet", _show)]

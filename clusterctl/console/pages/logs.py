@@ -24,7 +24,7 @@ async def _show(request: Request) -> Response:
         raise missing(kind, name)
     ref = now.find(kind.title(), name)
     visit.require(Role.OPERATOR, group_of(now.specs, ref.short))
-    visit.site.changes.take(visit.caller.name)  # each question is work for all agents
+    visit.site.changes.take(f"logs for {visit.caller.name}")  # counted apart from operations
     servers = [name] if ref.kind == "Server" else list(now.specs.servers)
     query = query_about(LogQuery(lines=LINES), ref, now.state)
     async with asking(visit.connection, servers, query) as answers:

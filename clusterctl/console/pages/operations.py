@@ -5,6 +5,7 @@ from clusterctl.console.frame.moment import Moment, missing
 from clusterctl.console.frame.render import local_path
 from clusterctl.console.pages.picture import picture_of
 from clusterctl.render.events import concerns
+from reconciler.decide.records import EventRecord, Operation
 
 MOST_ROWS = 200
 MOST_GROUPS = 40
@@ -14,22 +15,36 @@ def _list(now: Moment, _query: Query) -> Values:
     return {"operations": now.operations[:MOST_ROWS]}
 
 
+def _steps(now: Moment, operation: Operation) -> list[EventRecord]:
+    """Return the operation's events, and those of its target that were stored meanwhile.
+
+    The store's order counts, since clocks may differ. An event that was stored late counts too.
+    """
+    own = [event for event in now.events if concerns(event, "Operation", operation.id)]
+    if not own:
+        return []
+    kind, _, name = operation.target.partition("/")
+    first, last, order = own[0], own[-1], now.event_revisions
+
+    def is_step(event: EventRecord) -> bool:
+        if order[event.id] < order[first.id] or not concerns(event, kind.title(), name):
+            return False
+        was_late = first.at_wall <= event.at_wall <= last.at_wall
+        return operation.is_open or order[event.id] <= order[last.id] or was_late
+
+    ids = {event.id for event in own}
+    return [event for event in now.events if event.id in ids or is_step(event)]
+
+
 def _one(now: Moment, query: Query) -> Values:
     operation = now.state.records.operations.get(query["id"])
     if operation is None:
         raise missing("operation", query["id"])
     kind, _, name = operation.target.partition("/")
-    end = operation.finished_wall or float("inf")
-    events = [
-        event
-        for event in now.events
-        if concerns(event, "Operation", operation.id)
-        or (operation.created_wall <= event.at_wall <= end and concerns(event, kind.title(), name))
-    ]
     groups = [one for one in now.groups if kind != "group" or one.name == name]
     return {
         "operation": operation,
-        "events": events[-MOST_ROWS:],
+        "events": _steps(now, operation)[-MOST_ROWS:],
         "picture": picture_of(now, groups[:MOST_GROUPS]),
         "back": local_path(query.get("next", "")),
     }

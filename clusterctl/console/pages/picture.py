@@ -59,7 +59,7 @@ def picture_of(now: Moment, groups: Sequence[GroupView]) -> Picture:
 def _row(now: Moment, group: GroupView) -> Row:
     allowed = now.specs.eligible_servers(group.name) if group.name in now.specs.groups else ()
     mirrors = [mirror for mirror in now.mirrors.values() if mirror.group == group.name]
-    unfit = {one.server for one in group.unready} | {one.server for one in group.failures}
+    unfit = {one.server for one in group.unready}
     unfit |= {
         side.server for one in mirrors if one.record for side in one.sides if not side.current
     }

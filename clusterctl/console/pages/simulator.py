@@ -1,26 +1,36 @@
 """What `clusterctl simulate` says of the faults that are ticked. Nothing is changed."""
 
 import asyncio
+import math
 from concurrent.futures import ThreadPoolExecutor
 
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from clusterctl.access.limits import TooOften
 from clusterctl.access.roles import Role
 from clusterctl.api.visit import visit_of
+from clusterctl.console.frame.allowance import Allowance, allowance_of
 from clusterctl.console.frame.moment import Moment
 from clusterctl.console.frame.render import render
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
-from clusterctl.forecast.outcome import simulate
-from clusterctl.forecast.scenario import Subject, history_of, parse_faults
+from clusterctl.forecast.outcome import Outcome, simulate
+from clusterctl.forecast.scenario import Faults, Subject, history_of, parse_faults
 from reconciler.decide.effective_specs import specs_of
 
 PATIENCE_S = 20.0
 _FAULTS = ("kill", "cut", "no_fence")
 # One at a time, and not in the threads of plans and logins: viewers must not hold up operators.
 _WORKER = ThreadPoolExecutor(1, "simulator")
+
+
+def _simulate(subject: Subject, faults: Faults, allowance: Allowance) -> Outcome:
+    if seconds := allowance.wait_s:
+        raise TooOften(math.ceil(seconds))
+    with allowance.charged():
+        return simulate(subject, faults)
 
 
 async def _show(request: Request) -> Response:
@@ -34,7 +44,8 @@ async def _show(request: Request) -> Response:
     members = {member.server: member.reachable for member in now.members}
     history = history_of(now.events, state.records)
     subject = Subject(specs, members, state.wall, state.records, history, has_new_specs=False)
-    work = _WORKER.submit(simulate, subject, parse_faults(specs, **chosen))
+    faults = parse_faults(specs, **chosen)
+    work = _WORKER.submit(_simulate, subject, faults, allowance_of(visit, "simulator"))
     try:
         outcome = await asyncio.wait_for(asyncio.wrap_future(work), PATIENCE_S)
     except TimeoutError:

@@ -5,6 +5,7 @@ const SILENCE_MS = 3000;
 const PATIENCE_MS = 10000; // a silent stream may only be in the middle of a large message
 const RETRY_MS = 1000;
 const LEAVE_AFTER_MS = 1500; // lets a server that only hesitated answer first
+const AHEAD_S = 5; // a time further ahead comes from a wrong clock, and is shown as it is
 const UNITS = [["day", 86400], ["hour", 3600], ["minute", 60], ["second", 1]];
 
 const page = document.body.dataset;
@@ -13,7 +14,7 @@ const relative = new Intl.RelativeTimeFormat(language, { style: "short" });
 const byId = (id) => document.getElementById(id);
 const ask = (address) => fetch(address, { signal: AbortSignal.timeout(SILENCE_MS) });
 
-let stream, timer, isSearching;
+let stream, timer, isSearching, wasLive;
 let wall = Number(page.wall); // the server's clock: the browser's may be wrong
 
 function connect() {
@@ -36,6 +37,7 @@ function connect() {
     clearTimeout(timer);
     timer = setTimeout(lose, SILENCE_MS, PATIENCE_MS);
     wall = beat.wall;
+    wasLive ||= !beat.stale;
     page.link = beat.stale ? "stale" : "live";
     showAges();
     if (beat.stale) findOtherServer();
@@ -85,7 +87,9 @@ function show(parts) {
 
 function showAges() {
   for (const time of document.querySelectorAll("time[data-age]")) {
-    const seconds = Math.max(0, wall - Date.parse(time.dateTime) / 1000);
+    const age = wall - Date.parse(time.dateTime) / 1000;
+    if (age < -AHEAD_S) continue;
+    const seconds = Math.max(0, age);
     const [unit, size] = UNITS.find(([, size]) => seconds >= size) ?? UNITS.at(-1);
     const count = Math.floor(seconds / size);
     const text = time.dataset.age === "length"
@@ -124,8 +128,9 @@ async function findOtherServer() {
   form.hidden = !address;
   if (!address || !isNeeded()) return;
   form.action = address + form.dataset.path;
-  // Leaving would lose what was typed into a form, so there the reader presses the button.
-  if (byId("live") && !byId("panel").firstChild) {
+  // The reader presses the button where leaving may lose something: what was typed into a form,
+  // or a session that began without a quorum, which only this server knows.
+  if ((wasLive || page.link === "lost") && byId("live") && !byId("panel").firstChild) {
     isSearching = true;
     form.submit();
   }
