@@ -20,9 +20,14 @@ from clusterctl.api.gate import PUBLIC
 from clusterctl.api.once import LONGEST_KEY
 from clusterctl.api.problems import Problem
 from clusterctl.api.visit import visit_of
+from clusterctl.objects import KINDS
 
 PREFIX = "/api/v1"
 _SCHEMAS = "#/components/schemas/"
+_IN_PATH = {
+    "kind": {"type": "string", "enum": [name for names in KINDS.values() for name in names[:2]]},
+    "name": {"type": "string", "examples": ["web"]},
+}
 
 
 @dataclass(frozen=True)
@@ -69,7 +74,7 @@ class Endpoint:
 
     def _parameters(self) -> list[dict[str, Any]]:
         found: list[dict[str, Any]] = [
-            {"name": name, "in": "path", "required": True, "schema": {"type": "string"}}
+            {"name": name, "in": "path", "required": True, "schema": _IN_PATH[name]}
             for name in re.findall(r"{(\w+)}", self.path)
         ]
         if "query" in self.hints:

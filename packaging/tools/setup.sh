@@ -95,7 +95,6 @@ missing_packages() {
     nfs-ganesha libsqliteodbc odbc-postgresql tdsodbc; do
     dpkg -s $package >/dev/null 2>&1 || printf '%s ' $package
   done
-  [ -e /usr/share/doc/libpam-wrapper ] || printf 'libpam-wrapper '
   [ -d /usr/share/tomcat10 ] || printf 'tomcat10-common '
   have ganesha.nfsd || printf 'nfs-ganesha nfs-ganesha-vfs '
   for pair in libvirtd:libvirt-daemon-system virsh:libvirt-clients qemu-system-x86_64:qemu-system-x86 \

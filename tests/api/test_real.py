@@ -1,6 +1,7 @@
 """Logins against real PAM and a real provider, and generated requests. All long."""
 
 import asyncio
+import os
 import shutil
 import sys
 import time
@@ -19,27 +20,47 @@ from tests.notices.given import secret
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(400)]
 SETUP = "packaging/tools/setup.sh long installs it"
-WRAPPER = next(Path("/usr/lib").glob("*/libpam_wrapper.so"), None)
+RIGHT = "$5$test$sdsKSokzFuA1S/JRuHRnQB93gq8tpP8VKSb74g48an2"
+SHADOW = {
+    "ann": f"{RIGHT}:::::::",
+    "expired": f"{RIGHT}::::::1:",
+    "empty": ":::::::",
+    "outsider": f"{RIGHT}:::::::",
+    "member": f"{RIGHT}:::::::",
+}
+WITH_OWN_FILES = """#!/usr/bin/env -S unshare --mount --propagation private sh
+for name in pam.d passwd shadow group nsswitch.conf; do
+  mount --bind "${0%/*}/$name" /etc/$name || exit
+done
+exec "$REAL_PYTHON" "$@"
+"""
 
 
-@pytest.mark.skipif(WRAPPER is None, reason=f"needs libpam-wrapper: {SETUP}")
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a mount namespace")
 async def test_pam_checks_password_and_account(world: World) -> None:
-    """The wrapper only makes the system's libpam read another folder."""
-    cluster = world.cluster
-    users = "ann:a:clusterctl\nbob:b:elsewhere\ndaemon:d:clusterctl\neve:e:clusterctl\n"
-    module = f"{WRAPPER.parent}/pam_wrapper/pam_matrix.so passdb={cluster.file('users', users)}"
-    cluster.file("pam/clusterctl", f"auth required {module}\naccount required {module}\n")
-    cluster.monkeypatch.setenv("LD_PRELOAD", str(WRAPPER))
-    cluster.monkeypatch.setenv("PAM_WRAPPER", "1")
-    cluster.monkeypatch.setenv("PAM_WRAPPER_SERVICE_DIR", str(cluster.directory / "pam"))
-    for name in ("ann", "bob"):
+    """The process that asks PAM sees this test's users and rules, never the machine's."""
+    file, patch = world.cluster.file, world.cluster.monkeypatch
+    file(
+        "pam.d/clusterctl",
+        "auth required pam_unix.so nullok nodelay\naccount required pam_unix.so\n",
+    )
+    file("passwd", "".join(f"{name}:x:{7000 + n}:7000::/:\n" for n, name in enumerate(SHADOW)))
+    file("shadow", "".join(f"{name}:{rest}\n" for name, rest in SHADOW.items()))
+    file("group", "ops:x:7001:member\n")
+    file("nsswitch.conf", "passwd: files\nshadow: files\ngroup: files\n")
+    patch.setenv("REAL_PYTHON", sys.executable)
+    patch.setattr(sys, "executable", file("python", WITH_OWN_FILES))
+    (world.cluster.directory / "python").chmod(0o700)
+    for name in ("ann", "expired", "empty"):
         await world.accounts.add_user(NewUser(name=name, login="pam"))
     client = await world.client(
-        login={"pam": {}, "roles": [{"memberOf": "daemon", "role": "operator"}]}
+        login={"pam": {}, "roles": [{"memberOf": "ops", "role": "operator"}]}
     )
-    tries = (("ann", "a"), ("ann", "x"), ("bob", "b"), ("eve", "e"), ("daemon", "d"))
-    assert [await log_in(client, *one) for one in tries] == [200, 401, 401, 401, 200]
-    assert (await client.post(f"{V1}/confirm", json={"password": "d"})).json()["role"] == "operator"
+    assert await log_in(client, "ann", "wrong") == 401
+    assert [await log_in(client, name, "right") for name in SHADOW] == [200, 401, 401, 401, 200]
+    assert (await client.post(f"{V1}/confirm", json={"password": "right"})).json()[
+        "role"
+    ] == "operator"
     without_pam = await world.same_on(world.site, client)
     assert (await without_pam.get(f"{V1}/me")).status_code == 401
 
