@@ -43,3 +43,4 @@ class ListenerStatus(Record):
 
     url: str = ""
     error: str = ""
+    read_only: bool = False  # the server has no administrator's key
