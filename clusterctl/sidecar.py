@@ -8,6 +8,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from functools import cache
+from pathlib import Path
 from typing import Any, NoReturn, cast
 
 from clusterctl.connection import Connection, open_etcd
@@ -128,11 +129,15 @@ class _StoreOnDemand:
         return getattr(self._open(), name)
 
 
+def admin_files(config: AgentConfig) -> tuple[Path, Path] | None:
+    """Return the administrator's certificate and key, unless the server joined without them."""
+    files = (config.pki_directory / "admin.crt", config.pki_directory / "admin.key")
+    return files if all(file.exists() for file in files) else None
+
+
 def connection_of(config: AgentConfig, *, as_admin: bool = False) -> Connection:
     """Return a connection as the agent, or as the administrator if this server has that key."""
-    files = (config.pki_directory / "admin.crt", config.pki_directory / "admin.key")
-    if not (as_admin and all(file.exists() for file in files)):
-        files = (config.certificate_file, config.key_file)
+    files = (as_admin and admin_files(config)) or (config.certificate_file, config.key_file)
     tls = Tls(str(config.ca_file), str(files[0]), str(files[1]))
     secure = config.endpoints[0].startswith("https:")
     settings = Settings(config.cluster, config.endpoints, tls if secure else None, STORE_S)

@@ -52,7 +52,8 @@ class ListenerSpec(Model):
         default_text="each server's own, signed by the cluster's CA",
     )
     urls: dict[Name, Origin] = live_field(
-        "URL under which browsers reach each server, if its certificate is for a name.",
+        "URL under which browsers reach each server, if its certificate is for a name. If any "
+        "is given, logins and sessions are sent to these servers only.",
         default_factory=dict,
         example={"n1": "https://n1.example.com:7480"},
         default_text="by its address",
@@ -71,6 +72,11 @@ class ListenerSpec(Model):
         if len({one.name for one in self.fleet}) < len(self.fleet):
             raise ValueError("fleet names a cluster twice: put all its urls into one entry")
         return self
+
+    def url_of(self, server: str, address: str) -> str:
+        host = f"[{address}]" if ":" in address else address
+        scheme = "https" if self.network or self.certificate else "http"
+        return self.urls.get(server, f"{scheme}://{host}:{self.port}")
 
     @property
     def serves_api(self) -> bool:

@@ -11,7 +11,7 @@ from argon2 import PasswordHasher
 from argon2.exceptions import InvalidHashError, VerificationError
 from pydantic import Field, StringConstraints, ValidationError
 
-from clusterctl.access.audit import Auditor
+from clusterctl.access.audit import Auditor, Kind
 from clusterctl.access.roles import Caller, Method, NotFound, NotLoggedIn, Role
 from clusterctl.access.vault import Kept, Vault, digest
 from clusterctl.exit_codes import ExitCode
@@ -84,6 +84,7 @@ class StoredAccount(Kept):
 
     account: Account
     secret_hash: str = ""
+    subject: str = ""
 
     @property
     def caller(self) -> Caller:
@@ -103,6 +104,20 @@ async def find_user(vault: Vault, name: str, *, or_old: bool = False) -> StoredA
     if not NAME.fullmatch(name):
         return None
     return await vault.get(vault.key("users", name), StoredAccount, or_old=or_old)
+
+
+async def bind_subject(vault: Vault, user: StoredAccount, subject: str) -> None:
+    """Tie an account to who first logs in to it: a provider may give a name to somebody else."""
+    name = user.account.name
+
+    def bound(old: StoredAccount | None) -> StoredAccount:
+        if old is None or old.subject not in ("", subject):
+            text = f"the account {name} belongs to another person or provider"
+            raise NotLoggedIn(text, f"clusterctl user remove {name}")
+        return old.model_copy(update={"subject": subject})
+
+    if user.subject != subject:
+        await vault.change(vault.key("users", name), StoredAccount, bound)
 
 
 async def caller_of_token(vault: Vault, token: str, *, or_old: bool) -> Caller:
@@ -159,6 +174,7 @@ class Accounts:
         expires = iso(vault.connection.clock.wall() + new.seconds)
         account = await self._account(new, Method.TOKEN, expires)
         record = StoredAccount(account=account, secret_hash=digest(token))
+        await vault.sweep(vault.key("tokens"))
         # A short life must not depend on clocks. A long one must survive a restored backup.
         if new.seconds <= DAY_S:
             key = vault.key("tokens", new.name)
@@ -186,7 +202,9 @@ class Accounts:
                 raise Failure(f"user {name} was changed meanwhile", ExitCode.CONFLICT, "try again")
             return old.model_copy(update=update)
 
-        along.append(await self._auditor.entry("change", f"user/{name}", detail))
+        # Even a viewer may change their own password, and must not push changes out with that.
+        kind: Kind = "change" if self._auditor.caller.may(Role.ADMIN) else "login"
+        along.append(await self._auditor.entry("change", f"user/{name}", detail, kind))
         await self._vault.change(self._vault.key("users", name), StoredAccount, changed, along)
         return account
 

@@ -5,6 +5,7 @@ import json
 import sys
 from collections.abc import Collection
 from contextlib import suppress
+from weakref import WeakValueDictionary
 
 from clusterctl.access.accounts import (
     LONGEST_PASSWORD,
@@ -13,9 +14,9 @@ from clusterctl.access.accounts import (
     find_user,
     is_password_of,
 )
-from clusterctl.access.limits import RateLimit, TooOften
+from clusterctl.access.limits import RateLimit
 from clusterctl.access.roles import Method, NotLoggedIn
-from clusterctl.access.sessions import Session
+from clusterctl.access.sessions import Session, authority_of
 from clusterctl.access.vault import Vault
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
@@ -34,16 +35,15 @@ class Passwords:
         self._by_client = RateLimit(clock, 20, 10.0)
         self._by_user = RateLimit(clock, 30, 10.0)
         self._turns = asyncio.Semaphore(MOST_AT_ONCE)
+        self._queues = WeakValueDictionary[str, asyncio.Lock]()
 
     async def check(self, name: str, password: str, client: str, login: LoginSpec) -> Session:
         """Return the session that the user would get. Raises `NotLoggedIn` or `TooOften`."""
         name = name if NAME.fullmatch(name) else ""
-        if self._turns.locked():
-            raise TooOften(1)
         limits = {self._by_client: client, self._by_both: f"{name} {client}", self._by_user: name}
         for limit, counted in limits.items():  # beforehand, or guesses could be sent all at once
             limit.take(counted)
-        async with self._turns:
+        async with self._queues.setdefault(client, asyncio.Lock()), self._turns:
             session = await self._session(name, password, login)
         if session is None:
             raise NotLoggedIn("the name or the password is wrong")
@@ -71,7 +71,13 @@ def session_for(
 ) -> Session:
     """Return the session of somebody who has proven their name, and is a member of `groups`."""
     known = tuple(rule.member_of for rule in login.roles if rule.member_of in groups)
-    return Session(name=name, method=method, account=user.nonce if user else "", member_of=known)
+    return Session(
+        name=name,
+        method=method,
+        account=user.nonce if user else "",
+        member_of=known,
+        authority=authority_of(method, login),
+    )
 
 
 async def _ask_pam(pam: PamSpec, name: str, password: str) -> list[str] | None:

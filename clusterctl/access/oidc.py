@@ -40,6 +40,7 @@ class Identity:
     """`is_fresh` means that the provider has just had the user prove it."""
 
     name: str
+    subject: str
     groups: tuple[str, ...]
     is_fresh: bool
 
@@ -102,6 +103,7 @@ class Flow:
             aud={"essential": True, "value": spec.client_id},
             azp={"value": spec.client_id},
             nonce={"essential": True, "value": digest("nonce", self.secret)},
+            sub={"essential": True},
             exp={"essential": True},
             iat={"essential": True},
         )
@@ -117,7 +119,10 @@ class Flow:
             raise NotLoggedIn(f"the provider has not verified the address {name}")
         listed = groups if isinstance(groups, list) else [groups]
         is_fresh = claims["iat"] - claims.get("auth_time", 0) < CONFIRMED_S
-        return Identity(name, tuple(one for one in listed if isinstance(one, str)), is_fresh)
+        subject = digest(spec.issuer, claims["sub"])
+        return Identity(
+            name, subject, tuple(one for one in listed if isinstance(one, str)), is_fresh
+        )
 
     @asynccontextmanager
     async def _provider(self) -> AsyncIterator[tuple[httpx2.AsyncClient, Any]]:

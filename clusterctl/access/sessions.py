@@ -6,6 +6,7 @@ store takes no writes exists in this process alone, and can only read.
 
 import re
 import secrets
+from collections import deque
 
 from clusterctl.access.accounts import find_user, sessions_of
 from clusterctl.access.audit import log_unstored
@@ -35,6 +36,7 @@ class Session(Kept):
     name: str
     method: Method
     account: str = ""
+    authority: str = ""
     member_of: tuple[str, ...] = ()
     role: Role = Role.VIEWER
     cookies: dict[str, str] = {}  # noqa: RUF012 - pydantic copies it
@@ -42,6 +44,12 @@ class Session(Kept):
     def with_cookie(self, cookie: str) -> "Session":
         pairs = [*self.cookies.items(), (digest(cookie), digest(ticket_of(cookie)))]
         return self.model_copy(update={"cookies": dict(pairs[-MOST_COOKIES:])})
+
+
+def authority_of(method: Method, login: LoginSpec) -> str:
+    """Name the PAM service or the provider. Its sessions count only where the same is trusted."""
+    spec = {Method.PAM: login.pam, Method.OIDC: login.oidc}.get(method)
+    return digest(spec.model_dump_json()) if spec else ""
 
 
 def ticket_of(cookie: str) -> str:
@@ -59,6 +67,7 @@ class Sessions:
     def __init__(self, vault: Vault) -> None:
         self._vault, self._clock = vault, vault.connection.clock
         self._unstored: dict[str, tuple[float, Session]] = {}
+        self._ended = deque[str](maxlen=MOST_SESSIONS)
 
     async def begin(self, session: Session, for_s: float, entry: Put) -> str:
         """Return the cookie of a new session. `entry` is for the audit."""
@@ -80,6 +89,7 @@ class Sessions:
         session = self._here(key) if or_old else None
         session = session or await self._vault.get(key, Session, or_old=or_old)
         if session is None and self._here(key):
+            await self._vault.write(Delete(key))  # raises the cause, if that is still there
             raise NotLoggedIn("this session could not be stored, so it only reads; log in again")
         if session is None or not (digest(cookie) in session.cookies or self._here(digest(cookie))):
             raise NotLoggedIn(_ENDED)
@@ -89,7 +99,7 @@ class Sessions:
         """Return what the session's user may do now. Raises `NotLoggedIn` if that is nothing."""
         if session.method is Method.LINK:
             return Caller(session.name, session.role, (), Method.LINK)
-        if not {Method.PAM: login.pam, Method.OIDC: login.oidc}.get(session.method, True):
+        if session.authority != authority_of(session.method, login):
             raise NotLoggedIn(_ENDED)
         user = await find_user(self._vault, session.name, or_old=or_old)
         if session.account != (user.nonce if user else ""):
@@ -119,9 +129,15 @@ class Sessions:
         return cookie
 
     async def end(self, cookie: str, entry: Put) -> None:
-        """End the session on all servers."""
-        if self._unstored.pop(self._key(cookie), None) is None:
-            await self._vault.change(self._key(cookie), Session, lambda _: None, [entry])
+        """End the session on all servers; without a quorum, at least on this one."""
+        key = self._key(cookie)
+        self._unstored.pop(digest(cookie), None)
+        self._unstored.pop(key, None)
+        try:
+            await self._vault.change(key, Session, lambda _: None, [entry])
+        except StoreError:
+            self._ended.append(key)
+            log_unstored(entry)
 
     async def confirm(self, cookie: str) -> None:
         """Note that the person behind this cookie has just proven who they are."""
@@ -154,9 +170,10 @@ class Sessions:
         return session
 
     def _key(self, cookie: str) -> str:
-        if not _COOKIE.fullmatch(cookie):
+        key = self._vault.key("sessions", cookie.partition(".")[0])
+        if not _COOKIE.fullmatch(cookie) or key in self._ended:
             raise NotLoggedIn(_ENDED)
-        return self._vault.key("sessions", cookie.partition(".")[0])
+        return key
 
     def _keep_here(self, key: str, session: Session, for_s: float) -> None:
         self._unstored[key] = (self._clock.now() + for_s, session)

@@ -4,6 +4,7 @@ A record ends with its lease, so no server's clock decides that. Since a new lea
 starts all leases afresh, and none ends without quorum, the clock is a second limit.
 """
 
+import asyncio
 import hashlib
 import secrets
 from collections.abc import Callable, Sequence
@@ -30,6 +31,7 @@ CLOCK_SLACK_S = 2 * 3600.0
 """One server's clock may be an hour ahead while another's is an hour behind."""
 
 SILENCE_S = 10.0
+REMEMBERED_S = 60.0
 MOST_REMEMBERED = 4000
 TRIES = 20
 
@@ -55,7 +57,7 @@ class Vault:
     def __init__(self, connection: Connection) -> None:
         self.connection, self._store = connection, connection.store
         self._timeout_s = connection.settings.timeout_s
-        self._last_known: dict[str, KeyValue] = {}
+        self._last_known: dict[str, tuple[float, KeyValue]] = {}
         self._silent_until = 0.0
 
     def key(self, area: str, *names: str) -> str:
@@ -78,7 +80,7 @@ class Vault:
             return self._parse(await self._old(key), model)
         self._last_known.pop(key, None)
         if found is not None:
-            self._last_known[key] = found
+            self._last_known[key] = (self.connection.clock.now(), found)
         if len(self._last_known) > MOST_REMEMBERED:
             del self._last_known[next(iter(self._last_known))]
         return self._parse(found, model)
@@ -87,9 +89,13 @@ class Vault:
         try:
             listing = await self._store.list_unconfirmed(key, timeout_s=1.0)
         except Unavailable:
-            if key not in self._last_known:
+            # Who was looking when the store went may go on. Others may have been revoked since.
+            now = self.connection.clock.now()
+            used_at, item = self._last_known.get(key, (now, None))
+            if item is None or now - used_at > REMEMBERED_S:
                 raise
-            return self._last_known[key]
+            self._last_known[key] = (now, item)
+            return item
         return next((item for item in listing.items if item.key == key), None)
 
     def _parse(self, item: KeyValue | None, model: type[_K]) -> _K | None:
@@ -105,7 +111,7 @@ class Vault:
     async def all(self, prefix: str, model: type[_K]) -> dict[str, _K]:
         """Return the records by their keys, in the order in which they were created."""
         found = ((item.key, self._parse(item, model)) for item in await self._by_age(prefix))
-        return {key: record for key, record in found if record is not None}
+        return await asyncio.to_thread(lambda: {key: one for key, one in found if one is not None})
 
     async def _by_age(self, prefix: str) -> list[KeyValue]:
         listing = await self._store.list(prefix, timeout_s=self._timeout_s)
@@ -144,6 +150,15 @@ class Vault:
                 self._last_known.pop(key, None)
                 return old
         raise Failure(f"conflict: others keep changing {key}", ExitCode.CONFLICT, "try again")
+
+    async def sweep(self, prefix: str) -> None:
+        """Delete the records without a lease that have ended by everybody's clock."""
+        wall = self.connection.clock.wall() - CLOCK_SLACK_S
+        for item in await self._by_age(prefix):
+            with suppress(ValidationError):
+                if (Kept.from_bytes(item.value).ends_wall or wall) < wall:
+                    same = Unchanged(item.key, item.mod_revision)
+                    await self._store.commit(Transaction((same,), (Delete(item.key),)))
 
     async def trim(self, prefix: str, most: int) -> None:
         """Delete the oldest records beyond a number. If that fails, the next call does it."""

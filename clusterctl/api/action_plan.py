@@ -28,6 +28,7 @@ class ActionPlan(Model):
     notes: tuple[str, ...] = ()
     refusal: str = ""
     next: str = ""
+    is_known: bool = True
     needs_password: bool = False
     digest: str = ""
 
@@ -41,7 +42,7 @@ def forecast(subject: Subject, operation: Operation) -> ActionPlan:
         model.store.put(model.store.keys.operation(operation.id), operation, model.now)
         after = model.after(Faults())
     except Failure as error:
-        return ActionPlan(notes=(f"the effects are unknown: {error.message}",))
+        return ActionPlan(notes=(f"the effects are unknown: {error.message}",), is_known=False)
     runs, effects = after.running(), []
     for group in sorted(subject.specs.groups):
         if runs.get(group) in (anyway.get(group), ran.get(group)):

@@ -120,14 +120,11 @@ async def submit(visit: Visit, action: Action, *, key: str = "", agreed: str = "
         cluster = await _checked_state(visit, action)
         if action.verb in _WITH_PASSWORD:
             await visit.require_password()
-        if agreed or visit.caller.groups:
-            plan = await _plan(visit, action, cluster)
-            if agreed not in ("", plan.digest):
-                why = next(iter(_under_way(action, cluster)), "the cluster has changed")
-                raise Failure(f"the plan is stale: {why}; nothing was done", ExitCode.CONFLICT)
-        options = (f"{name}={value}" for name, value in action.options.items())
+        needs_plan = agreed or visit.caller.groups
+        exact = await _as_planned(visit, action, cluster, agreed) if needs_plan else action
+        options = (f"{name}={value}" for name, value in exact.options.items())
         attempt.entry = (action.verb, action.target, " ".join((*options, action.why)))
-        return await _do(visit, action, cluster, attempt)
+        return await _do(visit, exact, cluster, attempt)
 
     asked = action.model_dump_json(include=set(Action.model_fields))
     result, repeated = await once(visit, key, asked, action.target, work)
@@ -172,11 +169,34 @@ async def _plan(visit: Visit, action: Action, cluster: ClusterState) -> ActionPl
     for effect in plan.effects:  # a group takes along those that must be with it
         owned = cluster.records.groups.get(effect.group)
         visit.require(Role.OPERATOR, (owned and owned.follows) or effect.group)
-    others = _under_way(action, cluster)
-    basis = [(one.group, one.stops_on, one.starts_on) for one in plan.effects]
-    acts = [note.partition(":")[0] for note in plan.notes] if action.verb == "resume" else []
-    mark = digest(action.verb, action.target, repr(basis), *others, *acts)[:32]
-    return plan.model_copy(update={"notes": (*others, *plan.notes), "digest": mark})
+    notes, mark = (*_under_way(action, cluster), *plan.notes), _digest(action, plan, cluster)
+    return plan.model_copy(update={"notes": notes, "digest": mark})
+
+
+def _digest(action: Action, plan: ActionPlan, cluster: ClusterState) -> str:
+    """Return what somebody agrees to, without durations and reasons, which keep changing."""
+    parts: list[object] = [bool(plan.refusal), plan.is_known, _under_way(action, cluster)]
+    parts += [(one.group, one.stops_on, one.starts_on) for one in plan.effects]
+    if action.verb == "resume" or action.target.startswith("resource/"):
+        parts += [note.partition(":")[0] for note in plan.notes]
+    if action.verb == "fence-confirm" and not plan.refusal:  # the boot that was seen to be off
+        parts.append(fence.boot_to_confirm(action.name, cluster.records))
+    return digest(action.verb, action.target, repr(parts))[:32]
+
+
+async def _as_planned(visit: Visit, action: Action, cluster: ClusterState, agreed: str) -> Action:
+    """Return the action, bound to the destination of its plan. Raises if that plan will not do."""
+    plan = await _plan(visit, action, cluster)
+    if agreed not in ("", plan.digest):
+        why = next(iter(_under_way(action, cluster)), "the cluster has changed")
+        raise Failure(f"the plan is stale: {why}; nothing was done", ExitCode.CONFLICT)
+    # Without effects, nothing says that other people's groups are left alone.
+    if visit.caller.groups and plan.refusal:
+        raise Failure(f"refused: {plan.refusal}", ExitCode.REFUSED, plan.next)
+    if not plan.is_known:
+        visit.require(Role.OPERATOR)
+    to = next((one.starts_on for one in plan.effects if one.group == action.name), None)
+    return action.model_copy(update={"to": action.to or to}) if action.verb == "move" else action
 
 
 def _under_way(action: Action, cluster: ClusterState) -> list[str]:
@@ -238,7 +258,9 @@ async def _do(visit: Visit, action: Action, cluster: ClusterState, attempt: Atte
         if (found := cluster.records.pauses.get(pause_name(target))) is not None:
             await resume.end_pause(for_pauses, found)
     elif action.verb == "fence-on":
-        await fence.switch_on(_cli(visit), cluster, action.name)
+        await visit.audit("fence-on-attempt", target)  # a device may obey and not answer
+        now = replace(cluster, records=await read_run(visit.connection))
+        await fence.switch_on(_cli(visit), now, action.name)
     else:
         prefix = keys.operations
         connection = attempt.connection(prefix, lambda put: put.key.removeprefix(prefix))

@@ -5,6 +5,7 @@ Everything needs a login unless it is listed as public, so a new page cannot for
 
 import asyncio
 import hmac
+from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from urllib.parse import parse_qsl
@@ -28,7 +29,7 @@ from specs.listener import ListenerSpec
 BODY_BYTES, SPECS_BYTES = 64 * 1024, 4 * 2**20
 BODY_S = 30.0
 MOST_FIELDS = 5000
-MOST_OPEN = 400
+MOST_OPEN, FEW_OPEN, CROWDED = 400, 10, 600
 """Requests of one caller at a time. Streams stay open, and must leave room for others."""
 
 PUBLIC = ("/login", "/handover", "/api/v1/login", "/api/v1/openapi.json")
@@ -93,16 +94,16 @@ class Gate:
         async def receive_again() -> Message:
             return unread.pop() if unread else await receive()
 
-        name = visit.caller.name
-        if self.site.open_requests[name] >= MOST_OPEN:
+        name, counts = visit.caller.name or visit.client, self.site.open_requests
+        if counts[name] >= (MOST_OPEN if counts.total() < CROWDED else FEW_OPEN):
             raise TooOften(5)
-        self.site.open_requests[name] += 1
+        counts[name] += 1
         before = ACTING_FOR.set(name)
         try:
             await self._router(visit.http.scope, receive_again, send)
         finally:
             ACTING_FOR.reset(before)
-            self.site.open_requests[name] -= 1
+            counts -= Counter((name,))  # which also forgets a name at zero
 
 
 async def _admit(visit: Visit, request: Request) -> bytes:

@@ -11,6 +11,7 @@ from clusterctl.access.limits import TooOften
 from clusterctl.access.roles import NotFound, NotLoggedIn, PasswordNeeded
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure, explained
+from reconciler.ports.store import Denied
 from specs.document import Model
 
 _BY_CLASS = {
@@ -40,6 +41,9 @@ def failure_of(error: Exception) -> tuple[Failure, int]:
     if isinstance(error, HTTPException):
         is_missing, text = error.status_code == 404, error.detail
         return NotFound(text) if is_missing else Failure(text, ExitCode.USAGE), error.status_code
+    if isinstance(error, Denied):
+        text = "this server has no valid administrator's key, so it only shows; use another one"
+        return Failure(text, ExitCode.NOT_PERMITTED, "clusterctl console"), 403
     failure = invalid(error) if isinstance(error, ValidationError) else explained(error)
     if failure is None:
         traceback.print_exception(error)

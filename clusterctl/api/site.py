@@ -19,6 +19,7 @@ class Site:
         self.connection, self.types, self.server = connection, types, server
         self.vault = Vault(connection)
         self.sessions, self.passwords = Sessions(self.vault), Passwords(self.vault)
+        self.confirmations = Passwords(self.vault)
         self.live = Live(connection, types, self.vault.note_silence)
         self.requests = RateLimit(connection.clock, 2000, 0.005)
         self.changes = RateLimit(connection.clock, 200, 2.0)

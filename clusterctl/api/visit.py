@@ -1,6 +1,5 @@
 """Gives a request's handler the caller, their rights, and the cluster as they may see it."""
 
-import re
 from collections.abc import AsyncGenerator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -13,6 +12,7 @@ from starlette.responses import Response
 
 from clusterctl.access.accounts import Accounts, caller_of_token, find_user
 from clusterctl.access.audit import Auditor
+from clusterctl.access.consoles import consoles_of
 from clusterctl.access.limits import TooOften
 from clusterctl.access.roles import (
     ANY_GROUP,
@@ -33,7 +33,6 @@ from specs.load import TypeCatalogue
 
 KEEP_ALIVE_S = 5.0
 RECHECK_S = 10.0
-_URL = re.compile(r"https?://[\w.:\[\]-]+", re.ASCII)
 
 
 @dataclass
@@ -120,13 +119,8 @@ class Visit:
 
     def other_consoles(self, view: View) -> dict[str, str]:
         """Return the URL of this Listener on each other server, dead or alive."""
-        found = view.cluster.records.listener_status if self.listener.network else {}
-        return {
-            server: status.url
-            for (server, name), status in sorted(found.items())
-            if name == self.listener_name and server != self.site.server
-            if f"Server/{server}" in view.cluster.stored.objects and _URL.fullmatch(status.url)
-        }
+        found = consoles_of(view.cluster, self.listener_name, self.listener)
+        return {server: url for server, url in found.items() if server != self.site.server}
 
     async def recognise(self, *, or_old: bool) -> None:
         """Find out who calls. Raises `NotLoggedIn`. `or_old` is for requests that only read."""
@@ -148,8 +142,10 @@ class Visit:
             raise NotLoggedIn("log in, or send a token", "clusterctl token create NAME")
 
     async def check_password(self, name: str, password: str) -> Session:
+        # Strangers who guess must not keep somebody who is logged in from fencing.
+        passwords = self.site.confirmations if self.cookie else self.site.passwords
         try:
-            return await self.site.passwords.check(name, password, self.client, self.listener.login)
+            return await passwords.check(name, password, self.client, self.listener.login)
         except NotLoggedIn as error:
             # What is typed as an unknown name is often a password.
             is_known = await find_user(self.site.vault, name, or_old=True)

@@ -8,6 +8,7 @@ import click
 
 from clusterctl import local_console
 from clusterctl.access.command_line import role_option
+from clusterctl.access.consoles import consoles_of
 from clusterctl.access.roles import Role
 from clusterctl.access.sessions import LINK_S, Sessions
 from clusterctl.access.vault import Vault
@@ -18,8 +19,6 @@ from clusterctl.failure import Failure
 from clusterctl.global_options import ClusterCommand
 from clusterctl.operations import who
 from clusterctl.quorum import QuorumLost
-from clusterctl.render.table import clean
-from clusterctl.views.notices import listener_status
 from reconciler.ports.store import Indeterminate, NoLeader, Unavailable
 
 
@@ -66,12 +65,13 @@ async def _of_listeners(cli: CliContext, role: Role) -> tuple[list[str], str]:
     """Return the consoles of the servers, this one's first, and the secret of a link to them."""
     with suppress(QuorumLost, NoLeader):
         async with connected(cli) as connection:
-            cluster = await read_cluster_state(connection, ("Listener",), cli.types())
+            cluster = await read_cluster_state(connection, ("Listener", "Server"), cli.types())
             found = sorted(
-                (server != socket.gethostname(), clean(url))
+                (server != socket.gethostname(), url)
                 for name, one in (cluster.specs.listeners if cluster.specs else {}).items()
-                if "console" in one.spec.serve and one.spec.network
-                for server, url in listener_status(name, cluster.records)["urls"].items()
+                if "console" in one.spec.serve
+                for server, url in consoles_of(cluster, name, one.spec).items()
+                if server in cluster.records.sessions
             )
             if found:
                 with suppress(Unavailable, Indeterminate):  # a store that is full can be looked at

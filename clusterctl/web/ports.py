@@ -18,6 +18,7 @@ UNREAD_S = 30.0
 """Time for which a client may take nothing of what is sent to it."""
 CLOSING_S = 3.0
 MOST_CONNECTIONS = 1000
+MOST_OF_ONE_ADDRESS = 600
 
 
 class _Impatient(H11Protocol):
@@ -28,6 +29,10 @@ class _Impatient(H11Protocol):
         self._deadline = self.loop.call_later(REQUEST_S, self._check, None)
         self._unread: asyncio.TimerHandle | None = None
         self.app_state = _peer(transport)
+        if self.client and len(self.connections) > MOST_OF_ONE_ADDRESS:
+            addresses = [one.client[0] for one in self.connections if one.client]
+            if addresses.count(self.client[0]) > MOST_OF_ONE_ADDRESS:
+                transport.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._deadline.cancel()

@@ -14,7 +14,14 @@ from starlette.routing import Match, Route
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from clusterctl.connection import Connection
-from clusterctl.sidecar import AgentLink, connection_of, inherited_sockets, start_anew, wait
+from clusterctl.sidecar import (
+    AgentLink,
+    admin_files,
+    connection_of,
+    inherited_sockets,
+    start_anew,
+    wait,
+)
 from clusterctl.web.events import EventsEndpoint
 from clusterctl.web.groups import GroupsEndpoint
 from clusterctl.web.metrics import MetricsEndpoint
@@ -46,16 +53,13 @@ class _Binding:
 
     @property
     def url(self) -> str:
-        if self.server in self.spec.urls:
-            return self.spec.urls[self.server]
-        host = f"[{self.address}]" if ":" in self.address else self.address
-        return f"{'https' if self.files else 'http'}://{host}:{self.spec.port}"
+        return self.spec.url_of(self.server, self.address)
 
 
 class WebService:
     """All Listeners on one server."""
 
-    def __init__(self, link: AgentLink, connection: Connection) -> None:
+    def __init__(self, link: AgentLink, admin_files, connection: Connection) -> None:
         self._link = link
         self._endpoints: Mapping[str, Endpoint] = {
             "metrics": MetricsEndpoint(link, connection),
@@ -104,16 +108,17 @@ class WebService:
             if wanted.get(name) != self._bindings[name].spec:
                 self._ports.pop(name).close()
         self._status = {name: said for name, said in self._status.items() if name in wanted}
+        read_only = admin_files(self._link.setup.config) is None
         were_open = bool(self._inherited)
         for name, spec in wanted.items():
             try:
-                status = ListenerStatus(url=await self._open(name, spec))
+                status = ListenerStatus(url=await self._open(name, spec), read_only=read_only)
             except OSError as error:
                 status = ListenerStatus(error=str(error))
             if status == self._status.get(name):
                 continue
             self._status[name] = status
-            self._link.tell("listening", name=name, url=status.url, error=status.error)
+            self._link.tell("listening", name=name, status=status.model_dump(by_alias=True))
             if status.error:
                 self._link.emit("listener_failed", listener=name, reason=status.error)
             elif status.url and not were_open:

@@ -230,8 +230,8 @@ class Sidecars:
             wake.set()
             return "anew"
 
-        def listening(name: str, url: str, error: str) -> None:
-            self._unsaved[name] = ListenerStatus(url=url, error=error)
+        def listening(name: str, status: object) -> None:
+            self._unsaved[name] = ListenerStatus.model_validate(status)
             wake.set()
 
         answers: Mapping[str, Callable[..., object]] = {

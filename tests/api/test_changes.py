@@ -59,6 +59,21 @@ async def test_of_two_operators_with_one_plan_the_second_is_told(world: World) -
     answers = {answer.status_code: answer.text for answer in await asyncio.gather(*posts)}
     (operation,) = world.cluster.operations()
     assert f"{operation.who} has already asked" in answers[409]
+    assert operation.to == "n2"
+
+
+async def test_a_confirmation_is_for_the_boot_of_its_plan(world: World) -> None:
+    client, confirm = await world.program("admin"), FENCE | {"verb": "fence-confirm"}
+    for key in (KEYS.session("n1"), KEYS.server_status("n2"), KEYS.server_status("n3")):
+        world.cluster.remove(key)
+    confirm["agreed"] = (await client.post(f"{V1}/operations/plan", json=confirm)).json()["digest"]
+    key = KEYS.group("web")
+    owned = world.cluster.records(key)[key]
+    for boot, status in ((b"later", 409), (b"boot-n1", 202)):
+        world.cluster.put(key, owned.replace(b"boot-n1", boot))
+        assert (await client.post(f"{V1}/operations", json=confirm)).status_code == status
+    cancel = {"verb": "cancel", "target": f"operation/{world.cluster.operations()[0].id}"}
+    assert (await client.post(f"{V1}/operations", json=cancel)).status_code == 202
 
 
 async def test_a_late_repetition_does_not_end_a_newer_pause(world: World) -> None:

@@ -61,8 +61,10 @@ async def test_pam_checks_password_and_account(world: World) -> None:
     assert (await client.post(f"{V1}/confirm", json={"password": "right"})).json()[
         "role"
     ] == "operator"
-    without_pam = await world.same_on(world.site, client)
-    assert (await without_pam.get(f"{V1}/me")).status_code == 401
+    rules = [{"memberOf": "ops", "role": "admin"}]
+    elsewhere = await world.client(login={"pam": {"service": "another"}, "roles": rules})
+    elsewhere.cookies = client.cookies
+    assert (await elsewhere.get(f"{V1}/me")).status_code == 401
 
 
 @pytest.mark.filterwarnings("ignore::DeprecationWarning")
@@ -96,6 +98,12 @@ async def test_a_provider_logs_in_with_clocks_an_hour_apart(world: World) -> Non
             assert (answer := await client.get(back)).status_code == status, answer.text[-1200:]
         assert answer.headers["location"] == "/groups"
         assert (await client.get(f"{V1}/me")).json()["role"] == "operator"
+        await world.accounts.add_user(NewUser(name="ann@x.test", login="oidc"))
+        for subject, status in (("1", 303), ("2", 401), ("1", 303)):
+            await browser.put(f"{issuer}/users/{subject}", json=usual)
+            there = (await client.get("/login/oidc")).headers["location"]
+            back = (await browser.post(there, data={"sub": subject})).headers["location"]
+            assert (await client.get(back)).status_code == status
     server.server_close()
     assert (await client.get("/login/oidc")).status_code == 503
 

@@ -66,6 +66,7 @@ async def test_an_operator_stays_within_the_groups(world: World) -> None:
     ):
         answer = await client.post(f"{V1}/operations", json={"verb": verb, "target": target})
         assert answer.status_code == status, answer.text
+    assert (await scoped.post(f"{V1}/operations", json=MOVE | {"to": "n3"})).status_code == 409
     follower = document("Group", "cache", "{with: [{group: web}]}")
     (await whole.post(f"{V1}/apply", json={"yaml": follower})).raise_for_status()
     assert (await scoped.post(f"{V1}/operations", json=MOVE)).status_code == 403

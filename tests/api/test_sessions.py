@@ -6,9 +6,11 @@ import httpx2
 import pytest
 
 from clusterctl.access import audit
-from clusterctl.access.accounts import NewToken, UserChange
+from clusterctl.access.accounts import NewToken, NewUser, UserChange
 from clusterctl.access.audit import read_audit
+from reconciler.adapters.memory.faults import Fate
 from reconciler.decide.records.notices import ListenerStatus
+from reconciler.ports.store import Denied
 from tests.api.conftest import MOVE, V1, World
 from tests.api.given import PASSWORD, accounts_of, log_in, login_url
 from tests.clusterctl.conftest import KEYS, FakeCluster
@@ -71,6 +73,8 @@ async def test_guessing_is_slowed_and_pushes_no_change_out_of_the_audit(world: W
     assert [await log_in(client, "ann", "guess") for _ in range(6)] == [401] * 5 + [429]
     kinds = [entry.kind for entry in await read_audit(world.site.vault)]
     assert kinds == ["refusal", "refusal", "login", "change"]
+    client.headers["X-CSRF-Token"] = (await client.get(f"{V1}/me")).json()["csrf"]
+    assert (await client.post(f"{V1}/confirm", json={"password": PASSWORD})).is_success
 
 
 async def test_a_link_logs_in_once_and_a_new_one_stands_for_the_password(world: World) -> None:
@@ -88,7 +92,7 @@ async def test_a_link_logs_in_once_and_a_new_one_stands_for_the_password(world: 
 
 @pytest.mark.parametrize("is_lost", [False, True])
 async def test_a_ticket_carries_a_session_to_another_server(world: World, is_lost: bool) -> None:
-    world.cluster.put(KEYS.listener_status("n1", "main"), ListenerStatus(url=N1))
+    world.cluster.put(KEYS.listener_status("n1", "main"), ListenerStatus(url="https://127.0.0.9"))
     first, other = (
         await world.client("viewer"),
         await world.client(on=world.server("n2"), network="private"),
@@ -124,6 +128,30 @@ async def test_without_a_quorum_people_log_in_and_read(world: World) -> None:
     world.quorum.is_lost = False
     assert (await later.post(f"{V1}/operations", json=MOVE)).status_code == 401
     assert (await earlier.post(f"{V1}/operations", json=MOVE)).status_code == 202
+
+
+async def test_a_logout_without_a_quorum_holds_on_its_server(world: World) -> None:
+    client = await world.client("viewer")
+    copy = await world.same_on(world.site, client)
+    world.quorum.is_lost = True
+    await client.post("/logout")
+    assert not client.cookies
+    assert not await is_in(copy)
+
+
+async def test_a_server_without_the_admin_key_says_so(world: World) -> None:
+    await world.accounts.add_user(NewUser(name="ann", role="operator", password=PASSWORD))
+    world.quorum.fate = lambda what, _: Fate(error=Denied() if what == "commit" else None)
+    client = await world.client()
+    assert await log_in(client, "ann") == 200
+    assert "administrator's key" in (await client.post(f"{V1}/operations", json=MOVE)).text
+
+
+async def test_long_tokens_expire_and_are_swept(world: World) -> None:
+    later = world.server("n2", 91 * 86400)
+    assert not await is_in(await world.same_on(later, await world.program("viewer")))
+    await accounts_of(later).create_token(NewToken(name="new"))
+    assert len(world.cluster.records(KEYS.access("tokens", ""))) == 1
 
 
 def test_commands_manage_users_and_tokens(two_groups: FakeCluster) -> None:

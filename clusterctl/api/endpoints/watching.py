@@ -25,7 +25,7 @@ class WatchQuery(Model):
 async def watch(visit: Visit, query: WatchQuery) -> StreamingResponse:
     """Follow objects and events.
 
-    `snapshot` has all objects; then come `changed` and `deleted`. Each `event` is sent once.
+    `snapshot` has all objects; then come `changed`, `deleted` and `event`.
     `synced` ends a batch. Its id resumes the stream on any server, as `since` or Last-Event-ID.
     """
     last = visit.http.headers.get("last-event-id") or query.since

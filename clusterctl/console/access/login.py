@@ -8,7 +8,7 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
 
-from clusterctl.access.accounts import find_user
+from clusterctl.access.accounts import bind_subject, find_user
 from clusterctl.access.login import session_for
 from clusterctl.access.roles import NOBODY, Method, NotFound, NotLoggedIn, PasswordNeeded
 from clusterctl.api.visit import Visit, visit_of
@@ -114,6 +114,8 @@ async def _from_provider(request: Request) -> Response:
     try:
         who = await flow.finish(query.get("state", ""), query.get("code", ""), wall)
         user = await find_user(visit.site.vault, who.name, or_old=True)
+        if user is not None and user.account.login is Method.OIDC:
+            await bind_subject(visit.site.vault, user, who.subject)
         login = visit.listener.login
         await visit.log_in(session_for(who.name, Method.OIDC, user, who.groups, login))
     except NotLoggedIn as error:
