@@ -12,7 +12,7 @@ from clusterctl.access.accounts import find_user, sessions_of
 from clusterctl.access.audit import log_unstored
 from clusterctl.access.roles import Caller, Method, NotLoggedIn, Role
 from clusterctl.access.vault import Kept, Vault, digest
-from reconciler.ports.store import Denied, Put, StoreError
+from reconciler.ports.store import Delete, Denied, Put, StoreError
 from specs.login import LoginSpec
 
 LINK_S = 600.0

@@ -30,7 +30,8 @@ class _Impatient(H11Protocol):
         self._unread: asyncio.TimerHandle | None = None
         self.app_state = _peer(transport)
         if self.client and len(self.connections) > MOST_OF_ONE_ADDRESS:
-            addresses = [one.client[0] for one in self.connections if one.client]
+            clients = (one.client for one in self.connections if isinstance(one, H11Protocol))
+            addresses = [client[0] for client in clients if client]
             if addresses.count(self.client[0]) > MOST_OF_ONE_ADDRESS:
                 transport.abort()
 

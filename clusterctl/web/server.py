@@ -59,7 +59,7 @@ class _Binding:
 class WebService:
     """All Listeners on one server."""
 
-    def __init__(self, link: AgentLink, admin_files, connection: Connection) -> None:
+    def __init__(self, link: AgentLink, connection: Connection) -> None:
         self._link = link
         self._endpoints: Mapping[str, Endpoint] = {
             "metrics": MetricsEndpoint(link, connection),
