@@ -25,6 +25,7 @@ from reconciler.ports.store import Delete, Indeterminate, Put, StoreError, Trans
 
 REFRESH_S = 5.0
 SETTLE_S = 0.02
+BUSY_SETTLE_S = 0.25
 OPERATIONS_PER_WRITE = 60
 
 
@@ -58,7 +59,9 @@ class StatusLoop:
                 await state.clock.sleep(state.jitter(0.5))
                 continue
             await until_next_look(state, self._wake, REFRESH_S)
-            await state.clock.sleep(SETTLE_S)
+            # Each write wakes all agents, so gather longer while many groups start.
+            starting = sum(group.phase is Phase.STARTING for group in state.local_groups.values())
+            await state.clock.sleep(BUSY_SETTLE_S if starting > 2 else SETTLE_S)
 
     async def _publish(self) -> None:
         wanted = self._wanted()
