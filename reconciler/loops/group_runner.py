@@ -370,7 +370,12 @@ class GroupRunner:
 
     async def _watch(self, want: LocalWant, revision: int) -> None:
         """Return when a resource has deviated, or the spec or the desired state has changed."""
-        changed: list[str] = []
+
+        def is_calm() -> bool:
+            same = self._want == want and self._revision == revision
+            return same and self._asked is None and self._beside is None
+
+        alarms, changed = (self._kick, self._alarm), list[str]()
         while self._want == want and self._revision == revision:
             self._alarm.clear()
             if self._is_alarmed():
@@ -384,7 +389,7 @@ class GroupRunner:
                 n: s for n, s in self.slots.items() if s.is_up or (s.was_left and n not in resting)
             }
             changed = [name for name in changed if name in up]
-            changed = changed or await first_change(up, (self._kick, self._alarm), self._state)
+            changed = changed or await first_change(up, alarms, self._state, is_calm)
             if changed and await self._deviates(changed.pop(0)):
                 return
 

@@ -2,7 +2,7 @@
 
 import asyncio
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -20,6 +20,8 @@ from specs.resource import Resource
 
 RETRY_PAUSE_S = 0.2
 OBSERVE_EVERY_S = 10.0
+LOOKS_PER_WAIT = 6
+"""Waiters outlast this many periodic looks, while all is well: they cost more than a look."""
 UNKNOWN_PAUSE_S = 0.5
 HOLDS_S = 1.0
 """A repair that lasts this long has worked. A later deviation counts as a new one."""
@@ -259,11 +261,15 @@ class ResourceSlot:
 
 
 async def first_change(
-    slots: Mapping[str, ResourceSlot], alarms: Sequence[asyncio.Event], state: AgentState
+    slots: Mapping[str, ResourceSlot],
+    alarms: Sequence[asyncio.Event],
+    state: AgentState,
+    is_calm: Callable[[], bool] = lambda: False,
 ) -> list[str]:
     """Return the resources that may have changed, or none after an alarm or a time-out.
 
-    After a start that is all of them, and each call costs a waiter for every resource.
+    After a start that is all of them, and each call costs a waiter for every resource. While
+    `is_calm()` holds, the caller needs no return after each periodic look.
     """
     waiters = {
         asyncio.ensure_future(slot.driver.changed()): name for name, slot in sorted(slots.items())
@@ -272,7 +278,13 @@ async def first_change(
     timer = asyncio.ensure_future(state.clock.sleep(OBSERVE_EVERY_S))
     others: list[asyncio.Future[Any]] = [*alarmed, timer]
     try:
-        done, _ = await asyncio.wait({*waiters, *others}, return_when=asyncio.FIRST_COMPLETED)
+        for look in range(1, LOOKS_PER_WAIT + 1):
+            done, _ = await asyncio.wait({*waiters, *others}, return_when=asyncio.FIRST_COMPLETED)
+            if done != {timer} or look == LOOKS_PER_WAIT or not is_calm():
+                break
+            if found := await _first_deviating(slots):
+                return found
+            others[-1] = timer = asyncio.ensure_future(state.clock.sleep(OBSERVE_EVERY_S))
     finally:
         for task in (*waiters, *others):
             task.cancel()
@@ -282,9 +294,12 @@ async def first_change(
             # If waiting for a change fails, pause before looking at the resource.
             await state.clock.sleep(state.jitter(UNKNOWN_PAUSE_S))
         return [waiters[task] for task in ended]
-    if timer in done:
-        for name, slot in sorted(slots.items()):
-            found = (await slot.observe()).state
-            if slot.is_left if found is ResourceState.ACTIVE else not slot.is_reported(found):
-                return [name]
+    return await _first_deviating(slots) if timer in done else []
+
+
+async def _first_deviating(slots: Mapping[str, ResourceSlot]) -> list[str]:
+    for name, slot in sorted(slots.items()):
+        found = (await slot.observe()).state
+        if slot.is_left if found is ResourceState.ACTIVE else not slot.is_reported(found):
+            return [name]
     return []

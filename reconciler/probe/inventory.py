@@ -46,10 +46,8 @@ async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
     """Settings: `paths`, whose stamps are returned; or `checks`, each of needs as (code, name,
     path, directory, compared) and of what is mounted later, with the `versions` known from before.
     The output is JSON."""
-    what = (
-        "inventory",
-        json.dumps([[needs for needs, _ in settings.get("checks", ())], settings.get("paths")]),
-    )
+    needs = settings.get("needs") or [each for each, _ in settings.get("checks", ())]
+    what = ("inventory", json.dumps([needs, settings.get("paths")]))
     try:
         return await answer_of(what, lambda: _look(settings), timeout_s)
     except NoAnswer:
@@ -59,6 +57,8 @@ async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
 def _look(settings: Mapping[str, Any]) -> Answer:
     if "paths" in settings:
         said: Any = {path: stamp(path) for path in settings["paths"]}
+    elif "needs" in settings:  # from an agent that has run since before an upgrade
+        said = check(settings["needs"], settings["mounted_later"], settings["versions"])
     else:
         said, known = [], dict(settings["versions"])
         for needs, mounted_later in settings["checks"]:

@@ -1,6 +1,7 @@
 """What is found out about a server without starting anything."""
 
 import asyncio
+import json
 import socket
 from collections.abc import Mapping
 from pathlib import Path
@@ -202,3 +203,8 @@ async def test_a_path_that_hangs_spoils_no_other_answer_and_is_then_asked_alone(
     for _ in range(2):
         assert await codes_for(found, "/", "/hangs", "/etc") == [[], ["other"], []]
     assert forks.sizes == [3, 1, 1, 1, 1, 2]
+
+
+def test_the_question_of_an_agent_from_before_an_upgrade_is_answered() -> None:
+    asked = {"needs": [["file", "/nowhere", "", "/", False]], "mounted_later": [], "versions": {}}
+    assert json.loads(str(inventory._look(asked)["output"]))["lacks"] == [["file", "/nowhere"]]

@@ -10,7 +10,7 @@ from reconciler.adapters.etcd import EtcdStore
 from reconciler.adapters.etcd.campaign import campaign
 from reconciler.adapters.etcd.store import StoreTiming
 from reconciler.adapters.etcd.watch import WatchTiming
-from reconciler.adapters.etcd.wire import MemberStatus
+from reconciler.adapters.etcd.wire import LeaseAnswer, MemberStatus, Wire
 from reconciler.ports.store import Put, Transaction, Unavailable, Unchanged
 from tests.integration import etcd_cluster
 from tests.integration.etcd_cluster import RELEASES, EtcdCluster
@@ -71,7 +71,7 @@ async def test_a_lost_leader_is_replaced_and_the_write_that_went_to_it_is_stored
     await store.move_leader("m2")
     term = (await status(store)).term
     assert await store.failover.replace_leader("m3", STEP_S) is None
-    await campaign(cluster.peers["m1"], before, before.leader_id, cluster.admin, STEP_S)
+    await campaign(cluster.peers["m1"], before, cluster.admin, STEP_S)
     await store.get("/k")
     assert (await status(store)).term == term
 
@@ -81,9 +81,13 @@ async def test_nobody_stands_without_a_majority_or_in_an_unknown_store(
 ) -> None:
     before = await status(store)
     foreign = replace(before, header=replace(before.header, cluster_id=1))
-    for wrong, why in ((replace(before, version="4.0.0"), "not tested"), (foreign, "refused")):
+    for wrong, why in (
+        (replace(before, version="4.0.0"), "not tested"),
+        (foreign, "refused"),
+        (replace(before, applied=0), "not applied"),
+    ):
         with pytest.raises(Unavailable, match=why):
-            await campaign(cluster.peers["m1"], wrong, before.leader_id, cluster.admin, STEP_S)
+            await campaign(cluster.peers["m1"], wrong, cluster.admin, STEP_S)
     cluster.members[1].kill()
     cluster.members[2].kill()
     assert await store.failover.replace_leader("m3", STEP_S) is None
@@ -108,3 +112,21 @@ async def test_calls_and_watches_leave_a_member_that_is_gone(cluster: EtcdCluste
     finally:
         await batches.aclose()
         await store.close()
+
+
+async def test_a_renewal_from_before_a_change_of_the_leader_is_made_again(
+    store: EtcdStore, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    lease = (await store.grant(60)).lease
+    await store.commit(Transaction((), (Put("/k", b"v", lease),)))
+    renew, terms = Wire.keep_alive, []
+
+    async def overtaken(wire: Wire, lease: int, timeout_s: float) -> LeaseAnswer:
+        answer = await renew(wire, lease, timeout_s)
+        terms.append(answer.header.term)
+        await store.move_leader("m2")
+        return answer
+
+    monkeypatch.setattr(Wire, "keep_alive", overtaken)
+    await store.keep_alive(lease, key="/k", timeout_s=10)
+    assert terms == [terms[0], terms[0] + 1]

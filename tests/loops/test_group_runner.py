@@ -452,3 +452,27 @@ async def test_nothing_starts_on_what_ended_while_it_waited_for_its_permit() -> 
         runner.want(RUN)
         await until(lambda: runner.is_settled)
     assert found == [True, True]
+
+
+@pytest.mark.parametrize("ends_at", [3, 99])
+async def test_periodic_looks_keep_their_waiter_and_find_what_it_misses(
+    monkeypatch: pytest.MonkeyPatch, ends_at: int
+) -> None:
+    class Counting(GatedDriver):
+        looks = waiters = 0
+
+        async def observe(self) -> Observation:
+            self.looks += 1
+            self.is_active = self.looks < ends_at
+            return await super().observe()
+
+        async def changed(self) -> None:
+            self.waiters += 1
+            await super().changed()
+
+    monkeypatch.setattr(resource_slot, "OBSERVE_EVERY_S", 0.0)
+    async with running(driver := Counting()) as runner:
+        runner._here.hold(runner._specified())
+        found = await resource_slot.first_change(runner.slots, (), runner._state, lambda: True)
+    assert found == (["address"] if ends_at == 3 else [])
+    assert (driver.waiters, driver.looks) == (1, min(ends_at, resource_slot.LOOKS_PER_WAIT))

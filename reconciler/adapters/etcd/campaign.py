@@ -17,7 +17,7 @@ _TIMEOUT_NOW = 14
 
 
 async def campaign(
-    peer_url: str, member: MemberStatus, leader_id: int, tls: TlsFiles | None, timeout_s: float
+    peer_url: str, member: MemberStatus, tls: TlsFiles | None, timeout_s: float
 ) -> None:
     """Return once the member has taken the message. Raises `Unavailable`.
 
@@ -25,8 +25,11 @@ async def campaign(
     """
     if not member.version.startswith(RELEASES):
         raise Unavailable(f"an early election is not tested with etcd {member.version}")
+    if member.applied < member.index:
+        # It may count votes by an old list of members, and etcd 3.4 does not check that here.
+        raise Unavailable(f"{peer_url} has not applied all that is committed")
     url = urlsplit(peer_url)
-    body = _message(_TIMEOUT_NOW, member.header.member_id, leader_id, member.term)
+    body = _message(_TIMEOUT_NOW, member.header.member_id, member.leader_id, member.term)
     head = (
         f"POST /raft HTTP/1.0\r\nContent-Length: {len(body)}\r\n"
         f"X-Etcd-Cluster-ID: {member.header.cluster_id:x}\r\n"

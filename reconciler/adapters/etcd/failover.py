@@ -61,35 +61,48 @@ class EtcdFailover:
     async def replace_leader(self, server: str, timeout_s: float) -> str | None:
         voters = await self._members.voters(timeout_s)
         lost = next((each.member_id for each in voters if each.name == server), 0)
-        others = [each for each in voters if each.name != server]
-        found = await asyncio.gather(*(self._status(each, timeout_s) for each in others))
-        said = {each: status for each, status in zip(others, found, strict=True) if status}
+        majority = len(voters) // 2 + 1
+        said = await self._first_answers(
+            [m for m in voters if m.name != server], majority, timeout_s
+        )
         # A candidate without a majority would only raise its term, and upset the others later.
-        if not lost or len(said) * 2 <= len(voters):
+        if not lost or len(said) < majority:
             return None
         if any(status.leader_id != lost for status in said.values()):
             return None
-        # A member whose log is behind gets no votes. Then the next one tries.
-        for member in sorted(said, key=lambda each: (-said[each].index, each.name)):
-            if elected := await self._stand(member, lost, timeout_s):
-                self._calls.try_again()
-                return _name(voters, elected)
-        raise Unavailable("no member was elected in time")
+        # One candidate, once: a second one could unseat a first whose votes are merely slow.
+        member = min(said, key=lambda each: (-said[each].index, each.name))
+        await campaign(member.peer_urls[0], said[member], self._endpoints.tls, timeout_s)
+        elected = await self._next_leader(member, lost, timeout_s)
+        self._calls.try_again()
+        return _name(voters, elected)
 
-    async def _stand(self, member: Member, lost: int, timeout_s: float) -> int:
-        """Let a member stand unless it knows a new leader. Return that leader's id, or 0."""
+    async def _first_answers(
+        self, members: Sequence[Member], enough: int, timeout_s: float
+    ) -> dict[Member, MemberStatus]:
+        """Ask all at once, and wait for no more than `enough`: another one may be dead, too."""
+        asked = {asyncio.create_task(self._status(each, timeout_s)): each for each in members}
+        said: dict[Member, MemberStatus] = {}
+        waiting = set(asked)
+        try:
+            while waiting and len(said) < enough:
+                done, waiting = await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
+                said |= {asked[task]: status for task in done if (status := task.result())}
+        finally:
+            for task in waiting:
+                task.cancel()
+        return said
+
+    async def _next_leader(self, member: Member, lost: int, timeout_s: float) -> int:
+        """Return the id of the new leader as soon as this member knows one."""
         loop = asyncio.get_running_loop()
-        end = None
-        while status := await self._status(member, timeout_s):
-            if status.leader_id not in (0, lost):
-                return status.leader_id
-            if end is None:
-                await campaign(member.peer_urls[0], status, lost, self._endpoints.tls, timeout_s)
-                end = loop.time() + timeout_s
-            elif loop.time() >= end:
-                break
+        end = loop.time() + timeout_s
+        while loop.time() < end:
             await asyncio.sleep(_ASK_EVERY_S)
-        return 0
+            status = await self._status(member, timeout_s)
+            if status is not None and status.leader_id not in (0, lost):
+                return status.leader_id
+        raise Unavailable(f"{member.name} stands for election, but has not won yet")
 
     async def _status(self, member: Member, timeout_s: float) -> MemberStatus | None:
         if url := self._members.url_of(member):

@@ -14,7 +14,7 @@ from reconciler.adapters.etcd.failover import EtcdFailover
 from reconciler.adapters.etcd.failure import AttemptFailed, Kind
 from reconciler.adapters.etcd.members import Members
 from reconciler.adapters.etcd.watch import Watch, WatchTiming
-from reconciler.adapters.etcd.wire import Page, Wire, prefix_end
+from reconciler.adapters.etcd.wire import LeaseAnswer, Page, Wire, prefix_end
 from reconciler.adapters.transaction_rules import check_transaction, guard_value, may_still_hold
 from reconciler.ports.clock import Clock
 from reconciler.ports.store import (
@@ -176,7 +176,7 @@ class EtcdStore:
             self._watermark.same_cluster(answer.header)
             if key is not None:
                 left = deadline - asyncio.get_running_loop().time()
-                await self._find_held(wire, max(left, 0.0), key, lease)
+                await self._find_held(wire, max(left, 0.0), key, answer)
             return LeaseProof(lease, sent_at, answer.ttl_s)
 
         try:
@@ -184,15 +184,19 @@ class EtcdStore:
         except Indeterminate as error:
             raise Unavailable(str(error)) from None
 
-    async def _find_held(self, wire: Wire, budget_s: float, key: str, lease: int) -> None:
+    async def _find_held(self, wire: Wire, budget_s: float, key: str, renewal: LeaseAnswer) -> None:
         """Raise unless the cluster has this key under the lease, as seen through this very member.
 
         A leader that was replaced while its disk hung renews leases that the cluster has ended, but
-        it cannot answer this read (etcd before 3.4.31, 3.5.0 to 3.5.12).
+        it cannot answer this read (etcd before 3.4.31, 3.5.0 to 3.5.12). Once it follows the new
+        leader it can, but in another term.
         """
+        lease = renewal.lease
         page = await self._page(wire, budget_s, start=key.encode(), end=None)
         if not page.items or page.items[0].lease != lease:
             raise AttemptFailed(Kind.LEASE_LOST, f"{key} is gone, lease {lease:x} holds it no more")
+        if page.header.term != renewal.header.term:
+            raise AttemptFailed(Kind.BUSY, "the leader changed during the renewal")
         wire.confirmed = asyncio.get_running_loop().time(), page.header.revision
 
     async def revoke(self, lease: int, *, timeout_s: float = 2.0) -> None:

@@ -56,6 +56,7 @@ class Header:
     cluster_id: int
     member_id: int
     revision: int
+    term: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,7 +87,7 @@ class LeaseAnswer:
 
 @dataclass(frozen=True, slots=True)
 class MemberStatus:
-    """Sizes are bytes: of the file, and of what is used in it. `term` and `index` are raft's."""
+    """Sizes are bytes: of the file, and of what is used in it. The last three are raft's."""
 
     header: Header
     leader_id: int
@@ -96,6 +97,7 @@ class MemberStatus:
     version: str = ""
     term: int = 0
     index: int = 0
+    applied: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -234,6 +236,7 @@ class Wire:
             answer.version,
             answer.raftTerm,
             answer.raftIndex,
+            answer.raftAppliedIndex,
         )
 
     async def voting_members(self, timeout_s: float) -> tuple[Member, ...]:
@@ -390,7 +393,7 @@ def _operation(operation: Put | Delete) -> Any:
 
 def _header(answer: Any) -> Header:
     header = answer.header
-    return Header(header.cluster_id, header.member_id, header.revision)
+    return Header(header.cluster_id, header.member_id, header.revision, header.raft_term)
 
 
 def _key_value(kv: Any) -> KeyValue:
