@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from clusterctl.demo.console import login_link
 from clusterctl.demo.story import Lab
 from tests.console.chromium import PHONE, Chromium, findings, link_is, screenshot
 from tests.integration.lab_under_test import LabUnderTest, missing
@@ -64,7 +65,7 @@ async def operate(page: Any, path: str, button: str, plan: str) -> None:
         await page.get_by_label("Type the server's name").fill(path.rpartition("/")[2])
     await page.locator("#plan button").click()
     await page.locator("#plan").wait_for(state="detached")
-    if button not in ("Pause", "Resume"):
+    if button not in ("Fence", "Pause", "Resume"):
         await page.locator("#result.ok").wait_for()
 
 
@@ -85,13 +86,17 @@ async def the_server_of_the_console_dies(page: Any, lab: Lab) -> None:
     assert await page.evaluate("window.wasNotReloaded")
 
 
-async def each_operation_works(page: Any) -> None:
+async def each_operation_works(page: Any, lab: Lab) -> None:
     await page.locator('[id="web@n1"] a').click()
     await sees(page, "plan", "Expect an outage of about")
     await screenshot(page, "plan")
     await page.locator("#plan button").click()
     await page.locator("#result.ok").wait_for()
+    await operate(page, "/group/web", "Clear failures", "What will happen")
     await operate(page, "/server/n1", "Fence", "web stops on n1 and starts on n2")
+    # A session that came from another server has to prove anew who it is.
+    await page.locator("[name=current_password]").fill(await asyncio.to_thread(login_link, lab))
+    await page.keyboard.press("Enter")
     await sees(page, "web@n2", "online")
     await sees(page, "server:n1", "fenced")
     await go(page, "/act/fence-on?target=server/n1")
@@ -102,7 +107,6 @@ async def each_operation_works(page: Any) -> None:
     await operate(page, "/server/n3", "Drain", "mail stops on n3 and starts on n2")
     await sees(page, "mail@n2", "online")
     await operate(page, "/server/n3", "End the drain", "What will happen")
-    await operate(page, "/group/web", "Clear failures", "What will happen")
     await operate(page, "/", "Pause", "nothing is recovered")
     await sees(page, "paused", "has paused the cluster")
     await operate(page, "/", "Resume", "What will happen")
@@ -118,7 +122,6 @@ async def the_calm_cluster_is_shown(page: Any) -> None:
     await screenshot(page, "timeline")
     for path in ("/server/n1", "/group/web", "/events", "/health", "/logs/group/mail"):
         await go(page, path)
-        await screenshot(page, f"lab-{path.split('/')[1]}")
     assert "<script>1</script>" in await page.locator("pre").inner_text()
     assert await findings(page) == []
     for language, theme in (("ja", "dark"), ("zh-Hans", "light"), ("en", "auto")):
@@ -133,7 +136,7 @@ async def test_a_night_at_the_console(demo: tuple[Lab, str], chromium: Chromium)
         await link_is(page, "live")
         await the_calm_cluster_is_shown(page)
         await the_server_of_the_console_dies(page, lab)
-        await each_operation_works(page)
+        await each_operation_works(page, lab)
         for server in {"n1", "n2", "n3"} - {await serving(page)}:
             await asyncio.to_thread(lab.lab, "bmc", server, "dead")
             await asyncio.to_thread(lab.lab, "crash", server)
