@@ -13,7 +13,6 @@ from pathlib import Path
 
 import pytest
 
-from clusterctl.exit_codes import ExitCode
 from tests.packaging.debian_release import debian_12
 from tests.packaging.installed_servers import (
     NAMES,
@@ -96,29 +95,13 @@ def run_update(servers: InstalledServers) -> None:
     for name in NAMES:
         servers.put(name, "/root/to-trixie", script)
     grants = told(servers, "group_granted")
-    words = shlex.split(command)
-    print(servers.run("n1", *words, "--no-wait").stdout, flush=True)
-    for _ in NAMES:  # watching ends with the reboot of the server on which one watches
-        watched = watch_update(servers)
-        if "3 of 3 servers" in watched:
-            break
-    assert "is done (3 of 3 servers)" in watched
-    assert told(servers, "group_granted") == grants + 1
-
-
-def watch_update(servers: InstalledServers) -> str:
-    """Return what `update status` says when the update, or watching it on n1, has ended."""
-
-    def status() -> str:
-        return servers.run("n1", "clusterctl", "update", "status", check=False).stdout
-
     servers.command_timeout_s = len(NAMES) * APT_TIMEOUT_S
-    done = servers.run("n1", "clusterctl", "update", "resume", check=False)
-    print(time.strftime("%X"), done.stdout, done.stderr, flush=True)
-    assert done.returncode not in (ExitCode.FAILED, ExitCode.TIMEOUT)
-    eventually(lambda: bool(status()), "n1 answers", 180)
+    # n1 has the group, so it comes last. Its reboot ends the command, but not the update.
+    watched = servers.run("n1", *shlex.split(command), check=False)
+    assert "n1: rebooting" in watched.stdout, watched
+    assert "is done (3 of 3" in servers.run("n2", "clusterctl", "update", "resume").stdout
     assert told(servers, "procedure_halted") == 0
-    return status()
+    assert told(servers, "group_granted") == grants + 1
 
 
 def upgrade_all(servers: InstalledServers) -> None:
