@@ -9,6 +9,7 @@ from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.views.maintenance import older_agents
 from clusterctl.views.stored import StoredRecords
+from specs.cluster import NEWER_FIELDS
 from specs.spec_set import ObjectRef, SpecSet
 
 _OLDER_KINDS = frozenset({"Cluster", "Server", "ServerGroup", "Group", "Resource", "Monitor"})
@@ -26,15 +27,16 @@ _NEWER_FIELDS = {
 
 def refuse_beside_older_agents(proposal: Proposal, records: StoredRecords) -> None:
     """Raise `Failure` (5) for the first changed object that some agent could not read."""
-    if not (older := older_agents(records)):
-        return
+    sessions, oldest = sorted(records.sessions.items()), older_agents(records)
+    behind = [name for name, one in sessions if not set(NEWER_FIELDS) <= set(one.features)]
     # Types in use may be somebody's own, which are installed on the older servers, too.
     known = _OLDER_TYPES.union(
         (one.spec.type for one in proposal.old.resources.values()),
         (one.spec.type for one in proposal.old.monitors.values()),
     )
     for ref in map(ObjectRef.parse, proposal.texts):
-        if what := _newer_part(proposal.new, ref, known):
+        older = behind if ref.kind == "Cluster" else oldest
+        if older and (what := _newer_part(proposal.new, ref, known)):
             item = proposal.new.objects[ref]
             text = f"the agent of {', '.join(older)} is too old for {what}; upgrade it first"
             where = f"{item.source}:{item.line}"
@@ -47,7 +49,7 @@ def _newer_part(specs: SpecSet, ref: ObjectRef, known_types: frozenset[str]) -> 
         return f"kind {ref.kind}"
     if ref.kind == "Cluster" and specs.cluster is not None:
         whole = specs.cluster.spec
-        used = whole.model_fields_set & {"heartbeat_neighbours", "store_election"}
+        used = whole.model_fields_set & set(NEWER_FIELDS)
         return f"field {type(whole).model_fields[min(used)].alias}" if used else ""
     if ref.kind == "Group":
         return "mode: ask" if specs.groups[ref.name].spec.failover.mode == "ask" else ""

@@ -12,6 +12,9 @@ from specs.scalars import Cidr, Duration, Name
 
 T = TypeVar("T")
 
+NEWER_FIELDS = ("heartbeat_neighbours", "store_election")
+"""Fields of the Cluster that an agent can read only if its session names them as features."""
+
 ProfileName = Literal["default", "fast-lan", "no-realtime", "wan"]
 
 

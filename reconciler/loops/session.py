@@ -20,6 +20,7 @@ from reconciler.ports.store import (
     Transaction,
     Unchanged,
 )
+from specs.cluster import NEWER_FIELDS
 
 RETRY_S = 0.3
 REREAD_S = 30.0  # there are many records, and all servers read them at the same time
@@ -81,7 +82,7 @@ class SessionLoop:
         record = Session(
             schema=OLDEST_SCHEMA,
             reads_schema=SCHEMA,
-            features=(maintenance.FEATURE,),
+            features=(maintenance.FEATURE, *NEWER_FIELDS),
             nonce=incarnation,
             server=state.me,
             boot_id=state.boot_id,

@@ -3,9 +3,10 @@
 import pytest
 
 from clusterctl.version_rules import _newer_part
+from reconciler.decide.records import Session
 from reconciler.plugin import Registry, installed
 from specs.load import ObjectRef, Source, load
-from tests.clusterctl.conftest import SPECS, FakeCluster, TestPdu
+from tests.clusterctl.conftest import KEYS, SPECS, FakeCluster, TestPdu
 
 WEB = "target: group/web"
 
@@ -34,7 +35,11 @@ def test_it_is_refused_with_its_place(
 )
 def test_neighbours_are_refused(cluster: FakeCluster, count: int, code: int, text: str) -> None:
     specs = SPECS.replace("  networks:", f"  heartbeatNeighbours: {count}\n  networks:")
-    result = cluster.online().run("apply", "-f", cluster.file("specs.yaml", specs))
+    for key, value in cluster.online().records(KEYS.session("n")).items():
+        cluster.put(
+            key, Session.from_bytes(value).model_copy(update={"features": ("maintenance",)})
+        )
+    result = cluster.run("apply", "-f", cluster.file("specs.yaml", specs))
     assert result.code == code
     assert text in result.err
 
