@@ -183,7 +183,7 @@ class Watch:
     ) -> None:
         """Wait for an answer, or for a renewal which shows that the stream has missed nothing."""
         loop = asyncio.get_running_loop()
-        silent_since = self._heard_at
+        silent_since, is_asked = self._heard_at, False
         while True:
             if loop.time() >= self._relist_at:
                 raise _ListAgain
@@ -191,7 +191,7 @@ class Watch:
             every_s, now = self._timing.progress_s, loop.time()
             limit_s = 2 * every_s if ahead else self._patience_s(endpoint)
             pause_s = min(until_tick(now, every_s), silent_since + limit_s - now)
-            await asyncio.wait({reader}, timeout=pause_s)
+            await asyncio.wait({reader}, timeout=pause_s if is_asked else until_tick(now, every_s))
             if reader.done():
                 return
             confirmed_at = self._confirmed_at(endpoint)
@@ -201,9 +201,12 @@ class Watch:
             silent_s = loop.time() - silent_since
             if ahead and silent_s >= 2 * self._timing.progress_s:
                 raise _Unanswered
-            if silent_s >= self._patience_s(endpoint):
+            if is_asked and silent_s >= self._patience_s(endpoint):
                 raise AttemptFailed(Kind.UNKNOWN, f"silent for {silent_s:.1f} s")
             if loop.time() - confirmed_at > 2.5 * every_s:  # else the next renewal is about to tell
+                if not is_asked:  # the member gets time to answer, however late it is asked
+                    earliest = loop.time() + every_s - self._patience_s(endpoint)
+                    silent_since, is_asked = max(silent_since, earliest), True
                 await self._within(stream.ask_progress())
 
     def _confirmed_at(self, endpoint: Endpoint) -> float:
