@@ -122,7 +122,7 @@ class Judge:
         self.pauses = 0
         self.alarm = 0  # the highest alarm number heard
         self.judgements = 0
-        self._resumed_at = now
+        self._resumed_at = self._grace_since = now
         self._late: deque[tuple[float, float]] = deque()
         self._dirty = True
         self._due = now
@@ -255,6 +255,8 @@ class Judge:
         self._late.append((now, late))
         if late > self.settings.interval:
             self.pauses += 1
+            if due > self._resumed_at + self.settings.detection:
+                self._grace_since = now
             self._resumed_at = now
             self._dirty = True
 
@@ -359,6 +361,20 @@ class Judge:
             for peer in self.peers.values()
             if not peer.silent and (peer.answer_due is None or now + _ROUNDING < peer.answer_due)
         ]
+
+    def despite_pauses(self, now: float) -> tuple[bool | None, bool | None]:
+        """Return `hears_majority` and `is_linked`, also while one pause follows the other.
+
+        Such a pulse blames nobody, but must still find out that it is alone. It goes by the
+        kernel's times of arrival then, and never counts as linked.
+        """
+        within, me = self.settings.detection, self.settings.server
+        if not self.in_grace(now) or now - self._grace_since < within:
+            return self.hears_majority(now), self.is_linked(now)
+        peers, needed = self.peers.values(), (len(self.peers) + 1) // 2
+        heard = [p for p in peers if not p.watched or now - (p.heard_at or 0.0) < within]
+        both = sum(me not in peer.silent_there for peer in heard)
+        return len(heard) >= needed, None if both >= needed else False
 
     def is_storeless(self, own_store: str) -> bool:
         """Return whether this server and all that are heard report a store without quorum."""

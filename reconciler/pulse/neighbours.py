@@ -7,7 +7,7 @@ Nothing is ever concluded from that presumption, because:
 * whatever dies or is cut off, each remaining part of the ring has a server that misses a neighbour.
   It raises the alarm number. Whoever hears a higher number passes it on, and for a while all watch
   all. So suspicion, silence and majorities rest on direct heartbeats, as without neighbours;
-* a server that is missed stays watched by all that miss it, and the ring closes around it;
+* a server that is missed by anybody stays watched by all, and the ring closes around it;
 * a server without a fresh proof from the store watches all, for its dead-man counts them;
 * a heartbeat says whether its sender expects heartbeats, and who expects them gets them. Pulses
   without this setting always expect them, so the servers need not agree on setting or ring.
@@ -53,7 +53,7 @@ class Neighbours:
             self._follow_alarm(judge, now, is_proven=is_proven)
             self.near = _nearest(judge, count)
             if is_proven and now >= self._all_until:
-                self.expected = self.near | {n for n, p in judge.peers.items() if not p.is_known}
+                self.expected = self.near | _doubtful(judge)
         watched = self.expected | {name for name, peer in judge.peers.items() if peer.expects}
         judge.watch(watched, now)
         # A peer misses our heartbeats until it has read that we expect none, so say it repeatedly.
@@ -71,10 +71,16 @@ class Neighbours:
         doubts = [(name, p.suspect, p.silent, p.suspect_there) for name, p in judge.peers.items()]
         if doubts != self._doubts and now >= self._alarm_at + lasts / 2:
             self.alarm, self._alarm_at = self.alarm + 1, now
-        own = is_proven, judge.pauses
-        since = self._alarm_at if own == self._own else now  # all must learn our new state
-        self._doubts, self._own = doubts, own
+        since = self._alarm_at if is_proven == self._own else now  # all must learn our new state
+        self._doubts, self._own = doubts, is_proven
         self._all_until = max(self._all_until, since + lasts)
+
+
+def _doubtful(judge: Judge) -> set[str]:
+    """Return the peers that we or others miss. We may have been paused while the others noticed."""
+    reports = {peer.suspect_there for peer in judge.peers.values() if not peer.suspect}
+    missed = frozenset[str]().union(*reports)
+    return {name for name, peer in judge.peers.items() if name in missed or not peer.is_known}
 
 
 def _nearest(judge: Judge, count: int) -> frozenset[str]:

@@ -26,7 +26,7 @@ from reconciler.pulse.neighbours import Neighbours
 from reconciler.pulse.packet import STORE_STATES, Heartbeat, KeyRing, Refused
 from reconciler.pulse.paths import AnyHeartbeatPath, Paths
 from reconciler.pulse.peer_views import ManyPeers, peer_view
-from reconciler.pulse.realtime import Share, harden
+from reconciler.pulse.realtime import BUSY_SHARE, Share, harden
 from reconciler.pulse.watch import DeadMan
 from reconciler.pulse.watchdog import Watchdog
 
@@ -37,7 +37,7 @@ _UPKEEP_EVERY_S = 1.0
 _COLLECT_EVERY = 60  # upkeeps
 _SETTLE_S = 10.0
 _MANY_PEERS = 32
-_OVERLOADED = "the pulse is overloaded, and has left real-time scheduling until that ends"
+_OVERLOADED = "the pulse is flooded with datagrams, and has left real time until that ends"
 
 Seal = Callable[[int], bytes]
 Told = tuple[frozenset[str], frozenset[str], str, bool]
@@ -125,7 +125,25 @@ class Pulse:
 
     def _pass(self) -> None:
         ready = self._selector.select(max(0.0, self._wake_at() - time.monotonic()))
-        self._work(time.monotonic(), ready)
+        now = time.monotonic()
+        if self._configuration and self._configuration.neighbours:
+            used_s, is_tick = time.thread_time(), now >= self._tick_at
+            self._work(now, ready)
+            self._slow_down(now, time.thread_time() - used_s, is_tick=is_tick)
+        else:
+            self._work(now, ready)
+
+    def _slow_down(self, began: float, used_s: float, *, is_tick: bool) -> None:
+        """Put off the next tick after a pass that took most of an interval, as in an alarm.
+
+        Our own work is no pause: the kernel has received meanwhile. A slow server that took it for
+        one would never call anybody silent, and so prevent every failover. Only a tick is followed
+        by a rest, so that other passes cannot keep the next one away.
+        """
+        if self._judge is not None:
+            longest = self._judge.settings.interval * self._judge.settings.misses
+            busy_s = used_s / BUSY_SHARE if is_tick else used_s
+            self._tick_at = max(self._tick_at, began + min(busy_s, longest))
 
     def _work(self, now: float, ready: Sequence[tuple[selectors.SelectorKey, int]] = ()) -> None:
         ticking = self._judge is not None and now >= self._tick_at
@@ -175,10 +193,12 @@ class Pulse:
         suspect = frozenset(name for name, peer in judge.peers.items() if peer.suspect)
         may_wait = judge.settings.interval <= _BATCHED_UP_TO_S
         ticks_only = may_wait and count > 0 and len(judge.peers) > _MANY_PEERS
+        usual = judge.hears_majority(now), judge.is_linked(now)
+        majority, linked = judge.despite_pauses(now) if count else usual
         self._summary = _Summary(
             told=(silent, suspect, store, agent_alive),
-            majority=judge.hears_majority(now),
-            linked=judge.is_linked(now),
+            majority=majority,
+            linked=linked,
             storeless=judge.is_storeless(self._store),
             calm=ticks_only or (may_wait and judge.is_calm),
             ticks_only=ticks_only,
@@ -438,8 +458,8 @@ class Pulse:
     def _upkeep(self, now: float) -> None:
         self._upkeep_at = now + _UPKEEP_EVERY_S
         self._upkeeps += 1
-        if self._realtime:
-            self._share.bound(now, time.thread_time())
+        if self._realtime and self._judge is not None:
+            self._share.bound(now, time.thread_time(), self._judge.refusals.total())
         if self._pace is not None and now >= self._settled_at:
             self._pace = None
             if self._judge is not None and self._configuration is not None:

@@ -9,6 +9,7 @@ from contextlib import suppress
 PRIORITY = 50
 BUSY_SHARE = 0.8
 CALM_SHARE = 0.4
+FLOOD = 5000  # refused datagrams between two looks
 _BUSY_NICE = -20
 _MCL_CURRENT_FUTURE = 3
 
@@ -47,17 +48,19 @@ class Share:
 
     def __init__(self, now: float, used_s: float) -> None:
         self._since, self._used_s = now, used_s
+        self._refused = 0
         self.is_lowered = False
 
-    def bound(self, now: float, used_s: float) -> None:
-        """Leave or enter real time by the processor time used since the last call."""
+    def bound(self, now: float, used_s: float, refused: int) -> None:
+        """Leave or enter real time by the totals of processor time and of refused datagrams."""
         share = (used_s - self._used_s) / max(now - self._since, 1.0)
         self._since, self._used_s = now, used_s
+        is_flooded, self._refused = refused - self._refused > FLOOD, refused
         with suppress(OSError):  # it stays as it is, and tries again
-            if share > BUSY_SHARE:
+            if share > BUSY_SHARE and is_flooded:
                 os.setpriority(os.PRIO_PROCESS, 0, _BUSY_NICE)
                 _schedule(os.SCHED_OTHER, 0)
                 self.is_lowered = True
-            elif self.is_lowered and share < CALM_SHARE:
+            elif self.is_lowered and (share < CALM_SHARE or not is_flooded):
                 _schedule(os.SCHED_RR, PRIORITY)
                 self.is_lowered = False

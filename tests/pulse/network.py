@@ -68,6 +68,8 @@ class Network:
         self.unproven: set[str] = set()
         self.suspected: set[str] = set()  # by anybody, ever
         self.unlinked_at: dict[str, float] = {}
+        self.send_s: dict[str, float] = {}  # what a datagram costs a slow server
+        self.busy_until: dict[str, float] = {}
         self._rng = random.Random(seed)
         for name in self.ring:
             self.start(name, neighbours)
@@ -102,7 +104,13 @@ class Network:
                     self._wake(name, pulse)
 
     def _wake(self, name: str, pulse: process.Pulse) -> None:
+        if self.now < self.busy_until.get(name, 0.0):
+            return
+        before, is_tick = self.sent, self.now >= pulse._tick_at
         pulse._work(self.now)
+        if used_s := (self.sent - before) * self.send_s.get(name, 0.0):
+            self.busy_until[name] = self.now + used_s
+            pulse._slow_down(self.now, used_s, is_tick=is_tick)
         if name not in self.unproven and self.now >= (pulse._reported_at or 0) + 1:
             pulse._report({"store": "quorum", "proven_at": self.now}, self.now)
         self.suspected |= pulse._summary.told[1]

@@ -84,6 +84,46 @@ def test_a_server_without_a_proof_presumes_nothing() -> None:
     assert network.pulses[lost]._summary.majority is False
 
 
+@pytest.mark.parametrize("tick_s", [0.066, 0.12])
+def test_a_server_too_slow_for_an_alarm_prevents_no_failover(tick_s: float) -> None:
+    network = calm()
+    dead, slow, other = network.ring[0], network.ring[3], network.ring[5]
+    network.send_s[slow] = tick_s / 6
+    del network.pulses[dead]
+    network.run(1.5)
+    assert network.view(other).peers[slow].sees_silent == {dead}
+    network.run(SETTLED_S)
+    assert network.view(other).peers[slow].sees_silent == {dead}
+    assert tick_s > 2 * INTERVAL or len(network.pulses[slow]._neighbours.recipients) == 3
+
+
+@pytest.mark.parametrize("tick_s", [0.066, 0.12, 0.3])
+def test_a_server_too_slow_for_an_alarm_finds_out_that_it_is_alone(tick_s: float) -> None:
+    network = calm()
+    slow = network.ring[0]
+    network.pulses = {slow: network.pulses[slow]}
+    network.send_s[slow] = tick_s / 6
+    network.run(1.0)
+    for _ in range(50):
+        network.run(0.1)
+        summary = network.pulses[slow]._summary
+        assert (summary.majority, summary.linked) == (False, False)
+
+
+def test_a_server_that_was_paused_throughout_an_alarm_still_misses_the_dead() -> None:
+    network = calm()
+    dead, late = network.ring[0], network.ring[3]
+    del network.pulses[network.ring[5]]
+    network.run(0.4)
+    del network.pulses[dead]
+    judge = network.pulses[late]._judge
+    assert judge is not None
+    for _ in range(35):
+        judge.woke(network.now, network.now - 2 * INTERVAL)
+        network.run(0.1)
+    assert judge.peers[dead].watched
+
+
 def test_servers_may_switch_one_by_one_and_beside_pulses_that_raise_no_alarm() -> None:
     network = Network(7, 0)
     victim = network.ring[1]

@@ -1,6 +1,8 @@
 """A hundred servers on the real loops. Heartbeats are the simulator's model, in which all hear all;
 `tests/pulse/test_neighbours.py` shows that pulses with neighbours come to the same."""
 
+from unittest.mock import patch
+
 import pytest
 
 from reconciler.pulse.ring import nearest
@@ -19,7 +21,9 @@ async def _loses_a_neighbourhood(cluster: SimCluster) -> None:
         {"n1", cluster.coordinator() or "n1", *nearest("n1", cluster.names, NEIGHBOURS)}
     ):
         cluster.set_power(name, False)
-    isolate(cluster, "n2")
+    with patch.object(cluster.world, "changed"):  # once for all its links
+        isolate(cluster, "n2")
+    cluster.world.changed()
 
     def has_moved() -> bool:
         return cluster.is_converged() and not {"n1", "n2"} & set(map(cluster.owner, "ab"))
@@ -30,6 +34,7 @@ async def _loses_a_neighbourhood(cluster: SimCluster) -> None:
 
 
 @pytest.mark.long
+@pytest.mark.timeout(450)
 @pytest.mark.parametrize("servers", [11, 100])
 def test_groups_outlive_the_coordinator_a_neighbourhood_and_a_cut(servers: int) -> None:
     assert play(1, _loses_a_neighbourhood, servers).violation is None
