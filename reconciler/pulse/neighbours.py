@@ -67,8 +67,7 @@ class Neighbours:
         lasts = _ALARM_DETECTIONS * judge.settings.detection
         if judge.alarm > self.alarm:
             self.alarm, self._alarm_at = judge.alarm, now
-        # What others report counts too: an older pulse raises no alarm for its neighbour.
-        doubts = [(name, p.suspect, p.silent, p.suspect_there) for name, p in judge.peers.items()]
+        doubts = [(name, p.suspect, p.silent) for name, p in judge.peers.items()]
         if doubts != self._doubts and now >= self._alarm_at + lasts / 2:
             self.alarm, self._alarm_at = self.alarm + 1, now
         since = self._alarm_at if is_proven == self._own else now  # all must learn our new state
@@ -77,7 +76,10 @@ class Neighbours:
 
 
 def _doubtful(judge: Judge) -> set[str]:
-    """Return the peers that we or others miss. We may have been paused while the others noticed."""
+    """Return the peers that we or others miss.
+
+    An older pulse raises no alarm, and we may have been paused during one.
+    """
     reports = {peer.suspect_there for peer in judge.peers.values() if not peer.suspect}
     missed = frozenset[str]().union(*reports)
     return {name for name, peer in judge.peers.items() if name in missed or not peer.is_known}

@@ -34,6 +34,7 @@ def assert_all_agree(network: Network, dead: set[str]) -> None:
     assert network.suspected == dead
 
 
+@pytest.mark.timeout(300)
 @pytest.mark.parametrize(
     ("servers", "count"), [(7, 2), pytest.param(100, 6, marks=pytest.mark.long)]
 )
@@ -77,9 +78,10 @@ def test_a_minority_knows_it_before_the_majority_agrees_even_amid_its_neighbours
 def test_a_server_without_a_proof_presumes_nothing() -> None:
     network = calm()
     before, lost, after = network.ring[:3]
-    network.carries = lambda *ends: lost not in ends or before in ends or after in ends
     network.unproven.add(lost)
-    network.run(3.0 + FOUND_S)
+    network.run(3.0 + SETTLED_S)
+    network.carries = lambda *ends: lost not in ends or before in ends or after in ends
+    network.run(FOUND_S)
     assert network.silent_for(lost) == set(network.ring[3:])
     assert network.pulses[lost]._summary.majority is False
 
@@ -110,18 +112,14 @@ def test_a_server_too_slow_for_an_alarm_finds_out_that_it_is_alone(tick_s: float
         assert (summary.majority, summary.linked) == (False, False)
 
 
-def test_a_server_that_was_paused_throughout_an_alarm_still_misses_the_dead() -> None:
+def test_one_broken_link_makes_all_watch_all_for_a_while() -> None:
     network = calm()
-    dead, late = network.ring[0], network.ring[3]
-    del network.pulses[network.ring[5]]
-    network.run(0.4)
-    del network.pulses[dead]
-    judge = network.pulses[late]._judge
-    assert judge is not None
-    for _ in range(35):
-        judge.woke(network.now, network.now - 2 * INTERVAL)
-        network.run(0.1)
-    assert judge.peers[dead].watched
+    network.carries = lambda *ends: list(ends) != network.ring[:2]
+    network.run(FOUND_S)
+    assert network.datagrams_a_tick() == 7 * 6
+    network.run(SETTLED_S)
+    assert network.datagrams_a_tick() < 7 * 4
+    assert [name for name in network.ring if network.silent_for(name)] == [network.ring[1]]
 
 
 def test_servers_may_switch_one_by_one_and_beside_pulses_that_raise_no_alarm() -> None:

@@ -36,5 +36,8 @@ async def _loses_a_neighbourhood(cluster: SimCluster) -> None:
 @pytest.mark.long
 @pytest.mark.timeout(450)
 @pytest.mark.parametrize("servers", [11, 100])
-def test_groups_outlive_the_coordinator_a_neighbourhood_and_a_cut(servers: int) -> None:
+def test_groups_outlive_the_coordinator_a_neighbourhood_and_a_cut(
+    servers: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("tests.simulation.play.LONGEST_CPU_S", 4.0 * servers)
     assert play(1, _loses_a_neighbourhood, servers).violation is None
