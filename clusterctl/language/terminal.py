@@ -46,7 +46,7 @@ def chosen_language() -> str:
 @contextmanager
 def in_chosen_language() -> Iterator[None]:
     """Translate help and standard error, for the run of one command line."""
-    if (tag := chosen_language()) == ENGLISH:
+    if (tag := chosen_language()) == ENGLISH or sys.stderr is None:
         yield
         return
     from clusterctl.language.help import translated_help

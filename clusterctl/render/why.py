@@ -3,7 +3,7 @@
 from datetime import UTC, datetime
 
 from clusterctl.language import _, translated
-from clusterctl.language.terminal import verbatim
+from clusterctl.language.terminal import phrases, verbatim
 from clusterctl.render.columns import padded, width
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, table
@@ -19,7 +19,7 @@ def why_lines(told: Explanation, style: Style) -> list[str]:
     rows.append(("proof", told.proof))
     rows += [(key, value) for key, value in told.more.items()]
     rows.append(("next", told.next_command))
-    rows = [(translated(key), translated(clean(text))) for key, text in rows if text]
+    rows = [(translated(key), phrases(clean(text))) for key, text in rows if text]
     widest = max((width(key) for key, _text in rows), default=0)
     before = ""
     for key, text in rows:

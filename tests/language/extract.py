@@ -23,7 +23,8 @@ DECLARATIONS = re.compile(r"clusterctl/(?!lab/|demo/|notices/)|reconciler/plugin
 # The values of these modules' enums are shown as words.
 STATES = re.compile(r"clusterctl/(views/|doctor|forecast/)|reconciler/decide/records/")
 
-_REFUSALS = re.compile(r"Failure|ValueError|UsageError|BadParameter|\w*(Problem|Finding|Refus\w+)")
+# Calls whose strings people always read, and calls whose strings they never do.
+_SHOWN = re.compile(r"Failure|ValueError|UsageError|BadParameter|\w*(Refus\w+|_field|_command)")
 _NEVER_SHOWN = re.compile(
     r"compile|(full)?match|search|sub|findall|str[fp]time|(starts|ends)with|remove(pre|suf)fix"
     r"|r?split|r?partition|[lr]?strip|cast|create_task|(Type|Assertion|Runtime)Error"
@@ -31,7 +32,7 @@ _NEVER_SHOWN = re.compile(
 _DATA_ARGUMENTS = {"example", "examples", "metavar", "pattern", "default"}
 # A command to type, a line of a file, SQL, or a format for the log.
 _NO_SENTENCE = re.compile(
-    r"(clusterctl|systemctl|journalctl) (?!.*(, | \(|: | or | on ))|[#<]|.*%[sd(]|\w+ ?="
+    r"(clusterctl|systemctl|journalctl) (?!.*(, | \(|: | or | on ))|[#<]|.*%[sd(]|\w+="
     r"|(SELECT|INSERT|UPDATE|CREATE|SET|SHOW|WHERE|FROM|WHEN|CASE|ELSE) "
 )
 _PROSE = re.compile(r"(?<![^ (])[A-Za-z][a-z]+(?![^ ,.:;?)'\0])")
@@ -91,7 +92,7 @@ def _walk(node: ast.AST, file: str, *, shown: bool) -> Iterator[Text]:
         case ast.Call(ast.Name(called) | ast.Attribute(attr=called)):
             if _NEVER_SHOWN.fullmatch(called):
                 node = node.func
-            shown = shown or called.endswith("_field") or bool(_REFUSALS.fullmatch(called))
+            shown = shown or bool(_SHOWN.fullmatch(called))
         case ast.keyword(argument):
             described = argument in ("help", "description", "default_text") and "/api/" not in file
             shown = (shown or described) and argument not in _DATA_ARGUMENTS

@@ -1,14 +1,23 @@
 """The command line in another language: what changes, and what never does."""
 
 import io
+import os
 import subprocess
 import sys
+from collections.abc import Iterator
 
 import click
 import pytest
 
+from clusterctl.app import cli
+from clusterctl.language import translated, use_language
 from clusterctl.language.terminal import VARIABLE, chosen_language, in_chosen_language
+from clusterctl.quick_status import service
+from clusterctl.quick_status.client import TERMINAL_VARIABLES
 from clusterctl.render.columns import width
+from clusterctl.render.table import table
+from reconciler.plugin import Registry
+from specs.schema import json_schema, topics
 from tests.clusterctl.conftest import SPECS, FakeCluster
 
 
@@ -96,6 +105,50 @@ def test_a_japanese_locale_counts_only_on_request(
     monkeypatch.setenv("LC_ALL", "ja_JP.UTF-8")
     monkeypatch.setenv(VARIABLE, value)
     assert chosen_language() == expected
+
+
+def test_a_closed_standard_error_keeps_the_exit_code(cluster: FakeCluster) -> None:
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv(VARIABLE, "ja")
+        patch.setattr("sys.stderr", None)
+        assert cluster.run("nothing").code == 2
+
+
+def test_the_status_service_speaks_the_language_of_its_client(cluster: FakeCluster) -> None:
+    asked = {name: "ja" if name == VARIABLE else os.getenv(name) for name in TERMINAL_VARIABLES}
+    cluster.monkeypatch.setenv(VARIABLE, "en")
+    request = {"argv": ["status", "-o"], "terminal": False, "encoding": "utf-8"}
+    assert "引数が必要です" in service._answer({**request, "variables": asked})["errors"]
+
+
+def test_names_and_quoted_lines_are_printed_as_they_are(cluster: FakeCluster) -> None:
+    cluster.monkeypatch.setenv(VARIABLE, "ja")
+    lines = ["online", "    + metadata.labels.x: first start", "        + a; first start"]
+    with in_chosen_language():
+        click.echo("\n".join(lines), err=True)
+        assert table(("NAME", "STATE"), [("online", "online")])[1] == "online  オンライン"
+    assert cluster.capsys.readouterr().err.splitlines() == lines
+
+
+def help_texts(command: click.Command) -> Iterator[str]:
+    yield from (" ".join(one.split()) for one in (command.help or "").split("\n\n"))
+    yield from (getattr(parameter, "help", None) or "" for parameter in command.params)
+    if isinstance(command, click.Group):
+        ctx = click.Context(command)
+        for name in command.list_commands(ctx):
+            yield from help_texts(command.get_command(ctx, name))
+
+
+@pytest.mark.long
+def test_extraction_misses_no_help_and_no_description_of_the_running_program() -> None:
+    types, texts = Registry.discover(), set(help_texts(cli))
+    for schema in (json_schema(topic, types) for topic in topics(types)):
+        for model in (schema, *schema.get("$defs", {}).values()):
+            texts |= {one.get("description", "") for one in model.get("properties", {}).values()}
+    prose = [text for text in texts if " " in text and "\b" not in text]
+    assert len(prose) > 900
+    with use_language("zh"):
+        assert [text for text in prose if translated(text) == text] == []
 
 
 def test_english_loads_no_catalogue() -> None:
