@@ -1,6 +1,7 @@
 """How `make test` divides the tests between its workers."""
 
 import gc
+import os
 import signal
 
 import pytest
@@ -13,6 +14,8 @@ MACHINE = "machine"
 settings.register_profile("full", max_examples=200, deadline=None, derandomize=True)
 settings.register_profile("quick", settings.get_profile("full"), max_examples=40)
 settings.load_profile("full")
+
+os.environ.pop("CLUSTERCTL_LANG", None)  # tests read English, whatever the developer does
 
 if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
     # `make test &` in a script begins so, and every command that a test interrupts would go on.
