@@ -33,7 +33,7 @@ _ITEM = rf"(?>{_QUOTED}|{_QUANTITY}|[^\s,]++(?<![;:]))"
 _VALUE = re.compile(rf"{_ITEM}(?:(?:, ?| → | -> | (?=\d)){_ITEM})*")
 _NO_ENGLISH_WORD = re.compile(r"[\d@]|--|(group|resource|server|monitor|notifier|listener)/")
 _SEVERAL_CLAUSES = re.compile(r"[:;]( |$)|  | - | \[")
-_FIELD_END = re.compile(r"(?=[ ,;:])|$")
+_FIELD_END = re.compile(r"(?=[ ,;:])|$")  # where a field follows another directly
 _BREAK = re.compile(
     rf"""{_QUOTED}  # never cut
     | (?P<gap>
@@ -78,13 +78,11 @@ class _Template:
 
     def accepts(self, number: int, value: str) -> bool:
         """Return whether a field can hold this value."""
-        before, after = self.literals[number : number + 2]
-        if number and not before and value[:1] not in " ,;:":
-            return False  # what follows another field directly brings its own punctuation
         if (kind := self.kinds[number]) == "raw":
             return True
         if value.count("(") != value.count(")"):
             return False
+        before, after = self.literals[number : number + 2]
         enclosed = bool(before.strip() and after.strip())
         if kind != "text":
             return (enclosed and self.length >= _DISTINCTIVE) or bool(_VALUE.fullmatch(value))

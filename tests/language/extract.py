@@ -1,7 +1,6 @@
 """Finds the texts that people are shown, in the syntax trees of modules and in page templates."""
 
 import ast
-import inspect
 import itertools
 import re
 from collections.abc import Iterator
@@ -99,16 +98,22 @@ def _walk(node: ast.AST, file: str, *, shown: bool) -> Iterator[Text]:
         case ast.Tuple(items) if shown and file.startswith("clusterctl/"):
             words = (str(item.value) for item in items if isinstance(item, ast.Constant))
             yield from map(Text, filter(_HEADING.fullmatch, words))
+        case ast.Module() if re.match(r"clusterctl/recipes/[a-z]", file):  # the wizard shows it
+            yield from map(Text, _paragraphs(node)[:1])
         case ast.FunctionDef() | ast.ClassDef():
             yield from map(Text, _declared(node, file))
     for child in ast.iter_child_nodes(node):
         yield from _walk(child, file, shown=shown)
 
 
+def _paragraphs(node: ast.Module | ast.FunctionDef | ast.ClassDef) -> list[str]:
+    paragraphs = (ast.get_docstring(node) or "").split("\n\n")
+    return [" ".join(one.split()) for one in paragraphs if one and "\b" not in one]
+
+
 def _declared(node: ast.FunctionDef | ast.ClassDef, file: str) -> list[str]:
     """Return the help of a command, the summary of a kind or a type, or the words of an enum."""
-    documentation = inspect.cleandoc(ast.get_docstring(node) or "").split("\n\n")
-    paragraphs = [" ".join(one.split()) for one in documentation if one and "\b" not in one]
+    paragraphs = _paragraphs(node)
     if isinstance(node, ast.FunctionDef):
         calls = [ast.unparse(one.func) for one in node.decorator_list if isinstance(one, ast.Call)]
         is_command = any(call.endswith(("command", "group", "recipe")) for call in calls)

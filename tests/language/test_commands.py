@@ -10,6 +10,7 @@ import click
 import pytest
 
 from clusterctl.app import cli
+from clusterctl.global_options import ClusterCommand
 from clusterctl.language import translated, use_language
 from clusterctl.language.terminal import VARIABLE, chosen_language, in_chosen_language
 from clusterctl.quick_status import service
@@ -128,6 +129,15 @@ def test_names_and_quoted_lines_are_printed_as_they_are(cluster: FakeCluster) ->
         click.echo("\n".join(lines), err=True)
         assert table(("NAME", "STATE"), [("online", "online")])[1] == "online  オンライン"
     assert cluster.capsys.readouterr().err.splitlines() == lines
+
+
+@pytest.mark.parametrize(("name", "expected"), [("logs", "first start"), ("why", "初回の起動")])
+def test_the_output_of_programs_stays(cluster: FakeCluster, name: str, expected: str) -> None:
+    cluster.monkeypatch.setenv(VARIABLE, "ja")
+    command = ClusterCommand(name, callback=lambda: click.echo("first start"))
+    with in_chosen_language():
+        command.main([], f"clusterctl {name}", standalone_mode=False)
+    assert cluster.capsys.readouterr().out == expected + "\n"
 
 
 def help_texts(command: click.Command) -> Iterator[str]:
