@@ -3,14 +3,13 @@
 from dataclasses import replace
 
 from reconciler.decide.fencing.store_failover import is_gone, may_call_election, suspected
-from reconciler.decide.records.maintenance import FEATURE
 from tests.decide.build import Scene
 
 
 def upgraded(me: str) -> Scene:
     scene = Scene(me)
     for name in ("n1", "n2", "n3"):
-        scene.session(name, features=(FEATURE,))
+        scene.session(name, features=("store_election",))
     return scene.lead("n1").silence("n1")
 
 
@@ -36,7 +35,7 @@ def test_only_the_deputy_calls_the_election() -> None:
 
 
 def test_no_early_election_beside_an_older_agent_or_against_the_spec() -> None:
-    assert not may_call_election(upgraded("n2").session("n1").snapshot())
+    assert not may_call_election(upgraded("n2").session("n1", features=("maintenance",)).snapshot())
     scene = upgraded("n2")
     scene.cluster["storeElection"] = "wait"
     assert not may_call_election(scene.snapshot())

@@ -4,7 +4,6 @@ Invariants: a server that is late, or hears no majority, gives up on nobody, bec
 one that is cut off; a leader is replaced only when all agree that its server is silent.
 """
 
-from reconciler.decide.records.maintenance import FEATURE
 from reconciler.decide.servers.membership import (
     Role,
     agreed_silent,
@@ -32,11 +31,13 @@ def is_gone(snapshot: Snapshot, server: str) -> bool:
 def may_call_election(snapshot: Snapshot) -> bool:
     """Return whether this server is the one that starts an election early.
 
-    An agent of the first release believes a replaced leader that renews its session. Its margin
+    An older agent may believe a replaced leader that renews its session. Its margin
     includes the time of an ordinary election.
     """
     return (
         snapshot.specs.cluster.spec.store_election == "early"
         and role(snapshot) is not Role.NONE
-        and all(FEATURE in session.record.features for session in snapshot.sessions.values())
+        and all(
+            "store_election" in session.record.features for session in snapshot.sessions.values()
+        )
     )
