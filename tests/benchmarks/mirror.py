@@ -56,7 +56,7 @@ def measure(runs: int) -> Iterator[Run]:
                 yield {"run": number, "load": machine.load(), **found}
         disk_mib = candidates["base"].measure("seq").rate
         for number in range(runs):
-            for found in _failures(*sync):
+            for found in _failures(*sync, disk_mib):
                 yield {"run": number, "load": machine.load(), **found}
         most = max(_peak_mib(side) for side in (*sync, *far))
         yield {"benchmark": "mirror-memory", "value": most}
@@ -252,17 +252,17 @@ class Writer:
         self._thread.join(DEADLINE_S)
 
 
-def _failures(a: Side, b: Side) -> Iterator[Run]:
+def _failures(a: Side, b: Side, disk_mib: float) -> Iterator[Run]:
     a.wait(stage="both")
     yield _death(a, b)
-    yield from _resync(a, b)
+    yield from _resync(a, b, disk_mib)
     yield _silence(a, b)
 
 
 def _death(a: Side, b: Side) -> Run:
     """Until the first write is answered after the other side's engine died."""
     writer = Writer(a)
-    writer.wait(SAMPLES)
+    before = writer.wait(SAMPLES)
     assert b.process is not None
     at = time.monotonic()
     b.process.send_signal(signal.SIGKILL)
@@ -272,10 +272,14 @@ def _death(a: Side, b: Side) -> Run:
     b.kill()
     # one that was answered before the engine noticed says nothing: the longest does
     longest = max(last - max(first, at) for first, last in writer.done if last >= at)
-    return {"benchmark": "mirror-peer-dies", "value": round(longest * 1000, 1)}
+    return {
+        "benchmark": "mirror-peer-dies",
+        "value": round(longest * 1000, 1),
+        "because": f"Without any fault, a write took up to {max(before):.1f} ms.",
+    }
 
 
-def _resync(a: Side, b: Side) -> Iterator[Run]:
+def _resync(a: Side, b: Side, disk_mib: float) -> Iterator[Run]:
     """The copy of `COPIED` bytes while somebody writes and syncs."""
     with (a.mount / "much").open("wb") as file:
         for _ in range(COPIED >> 20):
@@ -297,6 +301,8 @@ def _resync(a: Side, b: Side) -> Iterator[Run]:
         "benchmark": "mirror-resync",
         "value": round(rates[-1][2] / (1 << 20)) if rates else 0,
         "copied_mib": rates[-1][0] >> 20 if rates else 0,
+        "because": "The copy reads and writes this machine's one disk, which took "
+        f"{disk_mib:.0f} MiB/s from a plain writer.",
     }
     yield {
         "benchmark": "mirror-resync-latency",

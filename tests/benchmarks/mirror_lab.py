@@ -91,6 +91,7 @@ def _one(lab: Lab, writer: "Writes", fault: tuple[str, ...]) -> Run:
         "value": found["longest_ms"],
         "quiet_ms": quiet["longest_ms"],
         "median_ms": quiet["median_ms"],
+        "because": f"Without any fault, a write took up to {quiet['longest_ms']:.1f} ms.",
         "record_ms": [round(ms, 1) for ms in records if ms > 0],
     }
 
