@@ -84,7 +84,7 @@ def with_disk(cook: Cook) -> Cook:
         click.option(
             "--engine",
             type=click.Choice(["own", "drbd"]),
-            help="What mirrors the disk. DRBD is faster, but needs its module and programs on both"
+            help="What mirrors the disk. DRBD works in the kernel; it must be installed on both"
             " servers, and its disk cannot grow.  [default: own]",
         ),
         click.option(
