@@ -1,7 +1,6 @@
 """Finds the texts that people are shown, in the syntax trees of modules and in page templates."""
 
 import ast
-import inspect
 import itertools
 import re
 from collections.abc import Iterator
@@ -23,7 +22,8 @@ DECLARATIONS = re.compile(r"clusterctl/(?!lab/|demo/|notices/)|reconciler/plugin
 # The values of these modules' enums are shown as words.
 STATES = re.compile(r"clusterctl/(views/|doctor|forecast/)|reconciler/decide/records/")
 
-_REFUSALS = re.compile(r"Failure|ValueError|UsageError|BadParameter|\w*(Problem|Finding|Refus\w+)")
+# Calls whose strings people always read, and calls whose strings they never do.
+_SHOWN = re.compile(r"Failure|ValueError|UsageError|BadParameter|\w*(Refus\w+|_field|_command)")
 _NEVER_SHOWN = re.compile(
     r"compile|(full)?match|search|sub|findall|str[fp]time|(starts|ends)with|remove(pre|suf)fix"
     r"|r?split|r?partition|[lr]?strip|cast|create_task|(Type|Assertion|Runtime)Error"
@@ -31,7 +31,7 @@ _NEVER_SHOWN = re.compile(
 _DATA_ARGUMENTS = {"example", "examples", "metavar", "pattern", "default"}
 # A command to type, a line of a file, SQL, or a format for the log.
 _NO_SENTENCE = re.compile(
-    r"(clusterctl|systemctl|journalctl) (?!.*(, | \(|: | or | on ))|[#<]|.*%[sd(]|\w+ ?="
+    r"(clusterctl|systemctl|journalctl) (?!.*(, | \(|: | or | on ))|[#<]|.*%[sd(]|\w+="
     r"|(SELECT|INSERT|UPDATE|CREATE|SET|SHOW|WHERE|FROM|WHEN|CASE|ELSE) "
 )
 _PROSE = re.compile(r"(?<![^ (])[A-Za-z][a-z]+(?![^ ,.:;?)'\0])")
@@ -91,23 +91,29 @@ def _walk(node: ast.AST, file: str, *, shown: bool) -> Iterator[Text]:
         case ast.Call(ast.Name(called) | ast.Attribute(attr=called)):
             if _NEVER_SHOWN.fullmatch(called):
                 node = node.func
-            shown = shown or called.endswith("_field") or bool(_REFUSALS.fullmatch(called))
+            shown = shown or bool(_SHOWN.fullmatch(called))
         case ast.keyword(argument):
             described = argument in ("help", "description", "default_text") and "/api/" not in file
             shown = (shown or described) and argument not in _DATA_ARGUMENTS
         case ast.Tuple(items) if shown and file.startswith("clusterctl/"):
             words = (str(item.value) for item in items if isinstance(item, ast.Constant))
             yield from map(Text, filter(_HEADING.fullmatch, words))
+        case ast.Module() if re.match(r"clusterctl/recipes/[a-z]", file):  # the wizard shows it
+            yield from map(Text, _paragraphs(node)[:1])
         case ast.FunctionDef() | ast.ClassDef():
             yield from map(Text, _declared(node, file))
     for child in ast.iter_child_nodes(node):
         yield from _walk(child, file, shown=shown)
 
 
+def _paragraphs(node: ast.Module | ast.FunctionDef | ast.ClassDef) -> list[str]:
+    paragraphs = (ast.get_docstring(node) or "").split("\n\n")
+    return [" ".join(one.split()) for one in paragraphs if one and "\b" not in one]
+
+
 def _declared(node: ast.FunctionDef | ast.ClassDef, file: str) -> list[str]:
     """Return the help of a command, the summary of a kind or a type, or the words of an enum."""
-    documentation = inspect.cleandoc(ast.get_docstring(node) or "").split("\n\n")
-    paragraphs = [" ".join(one.split()) for one in documentation if one and "\b" not in one]
+    paragraphs = _paragraphs(node)
     if isinstance(node, ast.FunctionDef):
         calls = [ast.unparse(one.func) for one in node.decorator_list if isinstance(one, ast.Call)]
         is_command = any(call.endswith(("command", "group", "recipe")) for call in calls)
