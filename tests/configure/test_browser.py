@@ -116,7 +116,6 @@ async def test_axe_finds_nothing(chromium: Chromium, site: Site) -> None:
         await page.wait_for_url(f"{url}/")
         await page.goto(url + WEB)
         await field(page, "spec.servers", 1).fill("n33")
-        await page.keyboard.press("Enter")
         await sees(page, "did you mean 'n3'?")
         await look("editor")
         await field(page, "spec.servers", 1).fill("n3")

@@ -124,13 +124,13 @@ class Walk:
         await self.an_agent_offers_its_parameters()
         await self.press("Continue")
         await self.look("monitors", "Suggestions")
-        await self.press("Add these monitors", "Continue")
+        await self.press("Continue")
+        await sees(self.page, "+ monitor/web-program-check")
 
     async def an_agent_offers_its_parameters(self) -> None:
         await self.page.locator("[name=topic]").select_option("resource/ocf")
         await self.press("Add")
         await self.input("agent").fill("heartbeat:Dummy")
-        await self.press("Check")
         for choice in ('agent [value="heartbeat:Dummy"]', "parameter [value=state]"):
             await self.page.locator(f"#choices-{choice}").wait_for(state="attached")
         await self.press("Cancel")

@@ -15,7 +15,7 @@ const form = document.querySelector("form[data-keep]");
 const key = `typed ${keeping.dataset.account} ${location.pathname}${location.search}`;
 let queue = Promise.resolve();
 let keystrokes = 0;
-let timer, isLeaving, isPressed;
+let timer, typingIn, isLeaving, isPressed;
 
 function tell(news, detail = "") {
   for (const one of keeping.children) one.hidden = one.dataset.news !== news;
@@ -64,7 +64,10 @@ async function send(button, fields = typed()) {
   if (!fresh) return tell("failed", page.querySelector("[role=alert]")?.textContent);
   // The answer knows nothing of what was typed while it was on its way.
   if (keystrokes !== sentAt) return button && send(button);
-  if (isLeaving) return;
+  // It must not tidy what is still being typed, such as "1." on the way to "1.5".
+  const active = document.activeElement;
+  const isTidied = active === typingIn && page.getElementById(active.id)?.value !== active.value;
+  if (isLeaving || (!button && active.matches(".setting *") && isTidied)) return;
   tell(null);
   morph(form, fresh);
   if (button?.[0] === "add") revealAdded(button[1]);
@@ -129,10 +132,11 @@ document.addEventListener("htmx:sendError", askAgain);
 document.addEventListener("htmx:timeout", askAgain);
 if (form) {
   const check = () => "checks" in form.dataset && enqueue(() => send());
-  form.addEventListener("input", ({ target }) => {
+  form.addEventListener("input", ({ target, isComposing }) => {
     keystrokes += 1;
+    typingIn = target.matches("select") ? null : target;
     clearTimeout(timer);
-    if (target.id === "text") timer = setTimeout(check, CHECK_AFTER_MS);
+    if (target.value && !isComposing) timer = setTimeout(check, CHECK_AFTER_MS);
     remember();
   });
   form.addEventListener("change", check);

@@ -69,4 +69,4 @@ async def act(space: Workspace) -> str:
         if name in space.posted.get("monitor", ())
     }
     await space.save(chosen)
-    return space.home
+    return "/wizard/7" if "continue" in space.posted else space.home
