@@ -128,6 +128,8 @@ def chain_of_group(
         if event.name == "group_online" and (troubled or event.at_wall < decided_wall):
             found.clear()  # what led to an earlier decision
             continue
+        if event.name == "operation_finished" and not found and event.at_wall < decided_wall:
+            continue  # a move is done only after its group is online
         if _is_over(found, event):
             found.clear()
         found.append(event)

@@ -24,6 +24,11 @@ def test_a_crash_has_four_stages() -> None:
     assert spans() == SPANS
 
 
+def test_the_end_of_an_earlier_move_is_not_its_beginning() -> None:
+    done = event("operation_finished", -29, kind="move", target="group/web")
+    assert spans(event("group_online", -30, group="web"), done) == SPANS
+
+
 def test_a_suspicion_that_passed_is_not_its_beginning() -> None:
     passed = event("server_suspected", -9, server="n2"), event("server_heard", -8, server="n2")
     assert spans(*passed) == SPANS
