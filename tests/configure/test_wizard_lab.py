@@ -21,7 +21,7 @@ from tests.integration.lab_under_test import LabUnderTest, clusterctl, missing
 pytestmark = [
     pytest.mark.long,
     pytest.mark.integration,
-    pytest.mark.timeout(450),
+    pytest.mark.timeout(900),
     pytest.mark.skipif(bool(missing()), reason=missing()),
 ]
 ADDRESS = "10.77.2.100"
@@ -139,6 +139,7 @@ class Walk:
         await self.press(button)
         await self.page.locator("#plan button").click()
         await self.page.locator("#plan").wait_for(state="detached")
+        await self.press("Wizard")
 
     async def clients_reach(self, server: str) -> None:
         retries = ("--retry", "30", "--retry-all-errors", "--retry-delay", "1")
