@@ -39,6 +39,7 @@ class Member:
 
     def __init__(self) -> None:
         self.stream = DeafStream()
+        self.watches: set[DeafStream] = set()
 
     def in_order(self) -> list["Member"]:
         return [self]
