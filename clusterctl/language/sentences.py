@@ -32,7 +32,7 @@ _QUANTITY = r"\d[\d.:]* (?:[KMGT]i?B|B|ms|s|min|h|UTC)\b"
 _ITEM = rf"(?>{_QUOTED}|{_QUANTITY}|[^\s,]++(?<![;:]))"
 _VALUE = re.compile(rf"{_ITEM}(?:(?:, ?| → | -> | (?=\d)){_ITEM})*")
 _NO_ENGLISH_WORD = re.compile(r"[\d@]|--|(group|resource|server|monitor|notifier|listener)/")
-_SEVERAL_CLAUSES = re.compile(r"[:;]( |$)|  | - | \[")
+_SEVERAL_CLAUSES = re.compile(r"[:;]( |$)|  | - | [(\[]")
 _FIELD_END = re.compile(r"(?=[ ,;:])|$")  # where a field follows another directly
 _BREAK = re.compile(
     rf"""{_QUOTED}  # never cut
@@ -218,8 +218,8 @@ class _Parser:
         return _Reading(template.length + sum(part.explained for part in parts), text)
 
     def _value(self, kind: str, text: str) -> _Reading:
-        if kind != "text":
-            return _Reading(len(text) if kind == "raw" else 0, text)
+        if kind != "text":  # commas count, so that a list is rather kept whole than cut
+            return _Reading(len(text) if kind == "raw" else text.count(", "), text)
         word = text.strip(" ,;:()")
         if " " not in word and word in self._translations:
             return _Reading(len(word), text.replace(word, self._translations[word]))

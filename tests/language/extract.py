@@ -95,7 +95,7 @@ def _walk(node: ast.AST, file: str, *, shown: bool) -> Iterator[Text]:
         case ast.keyword(argument):
             described = argument in ("help", "description", "default_text") and "/api/" not in file
             shown = (shown or described) and argument not in _DATA_ARGUMENTS
-        case ast.Tuple(items) if shown and file.startswith("clusterctl/"):
+        case ast.Tuple(items) | ast.List(items) if shown and file.startswith("clusterctl/"):
             words = (str(item.value) for item in items if isinstance(item, ast.Constant))
             yield from map(Text, filter(_HEADING.fullmatch, words))
         case ast.Module() if re.match(r"clusterctl/recipes/[a-z]", file):  # the wizard shows it
@@ -112,7 +112,7 @@ def _paragraphs(node: ast.Module | ast.FunctionDef | ast.ClassDef) -> list[str]:
 
 
 def _declared(node: ast.FunctionDef | ast.ClassDef, file: str) -> list[str]:
-    """Return the help of a command, the summary of a kind or a type, or the words of an enum."""
+    """Return the help of a command, the summary of a model of specs, or the words of an enum."""
     paragraphs = _paragraphs(node)
     if isinstance(node, ast.FunctionDef):
         calls = [ast.unparse(one.func) for one in node.decorator_list if isinstance(one, ast.Call)]
@@ -123,6 +123,8 @@ def _declared(node: ast.FunctionDef | ast.ClassDef, file: str) -> list[str]:
         return [value.value for value in values if isinstance(value, ast.Constant) and value.value]
     for line in node.body:
         match line:
+            case ast.AnnAssign(value=ast.Call(ast.Name(called))) if called.endswith("_field"):
+                return paragraphs[:1]
             case ast.AnnAssign(ast.Name("kind" | "type"), ast.Subscript(ast.Name("Literal"))):
                 return [] if file.startswith("clusterctl/") else paragraphs[:1]
     return []
