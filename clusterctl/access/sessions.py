@@ -7,9 +7,11 @@ store takes no writes exists in this process alone, and can only read.
 import re
 import secrets
 from collections import deque
+from contextlib import suppress
 
 from clusterctl.access.accounts import find_user, sessions_of
 from clusterctl.access.audit import log_unstored
+from clusterctl.access.limits import RateLimit, TooOften
 from clusterctl.access.roles import Caller, Method, NotLoggedIn, Role
 from clusterctl.access.vault import Kept, Vault, digest
 from reconciler.ports.store import Delete, Denied, Put, StoreError
@@ -67,6 +69,7 @@ class Sessions:
     def __init__(self, vault: Vault) -> None:
         self._vault, self._clock = vault, vault.connection.clock
         self._unstored: dict[str, tuple[float, Session]] = {}
+        self._late_writes = RateLimit(self._clock, 2, 30.0)
         self._ended = deque[str](maxlen=MOST_SESSIONS)
 
     async def begin(self, session: Session, for_s: float, entry: Put) -> str:
@@ -93,6 +96,11 @@ class Sessions:
             raise NotLoggedIn("this session could not be stored, so it only reads; log in again")
         if session is None or not (digest(cookie) in session.cookies or self._here(digest(cookie))):
             raise NotLoggedIn(_ENDED)
+        if digest(cookie) not in session.cookies and not self._vault.is_silent:
+            # It was handed over without a quorum. The next server must know its ticket.
+            with suppress(StoreError, TooOften):
+                self._late_writes.take(key)
+                await self._vault.change(key, Session, lambda old: old and old.with_cookie(cookie))
         return await self.rights(session, login, or_old=or_old)
 
     async def rights(self, session: Session, login: LoginSpec, *, or_old: bool = True) -> Caller:

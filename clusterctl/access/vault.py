@@ -67,9 +67,13 @@ class Vault:
         """Note whether the store has a quorum, so that readers need not wait for a time-out."""
         self._silent_until = self.connection.clock.now() + SILENCE_S if is_silent else 0.0
 
+    @property
+    def is_silent(self) -> bool:
+        return self.connection.clock.now() < self._silent_until
+
     async def get(self, key: str, model: type[_K], *, or_old: bool = False) -> _K | None:
         """Return a record unless it has ended. With `or_old`, an answer without quorum will do."""
-        if or_old and self.connection.clock.now() < self._silent_until:
+        if or_old and self.is_silent:
             return self._parse(await self._old(key), model)
         try:
             found = await self._store.get(key, timeout_s=self._timeout_s)

@@ -20,7 +20,10 @@ from clusterctl.api.gate import PUBLIC
 from clusterctl.api.once import LONGEST_KEY
 from clusterctl.api.problems import Problem
 from clusterctl.api.visit import visit_of
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
 from clusterctl.objects import KINDS
+from specs.errors import suggestion
 
 PREFIX = "/api/v1"
 _SCHEMAS = "#/components/schemas/"
@@ -47,6 +50,10 @@ class Endpoint:
             data = await request.body()
             given["body"] = self.hints["body"].model_validate_json(data, strict=True)
         if "query" in self.hints:
+            known = self.hints["query"].model_fields
+            if unknown := sorted(request.query_params.keys() - known.keys()):
+                text = f"unknown key {unknown[0]!r}{suggestion(unknown[0], known)}"
+                raise Failure(text, ExitCode.USAGE)
             given["query"] = self.hints["query"].model_validate(dict(request.query_params))
         if "key" in self.hints:
             given["key"] = request.headers.get("idempotency-key", "")

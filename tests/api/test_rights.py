@@ -46,6 +46,7 @@ async def test_reads_reveal_only_what_the_role_may_know(world: World) -> None:
     editor, viewer = await world.program("editor"), await world.program("viewer")
     await editor.post(f"{V1}/operations", json={"verb": "start", "target": "group/payroll"})
     scoped = await world.client("editor", "web")
+    assert "about" in (await viewer.get(f"{V1}/events?group=web")).json()["error"]
     for path in ("events", "objects/resources", "objects/resource/pay"):
         assert "hunter2" in (await editor.get(f"{V1}/{path}")).text
         assert "hunter2" not in (await viewer.get(f"{V1}/{path}")).raise_for_status().text

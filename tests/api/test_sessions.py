@@ -8,6 +8,7 @@ import pytest
 from clusterctl.access import audit
 from clusterctl.access.accounts import NewToken, NewUser, UserChange
 from clusterctl.access.audit import read_audit
+from clusterctl.access.sessions import ticket_of
 from reconciler.adapters.memory.faults import Fate
 from reconciler.decide.records.notices import ListenerStatus
 from reconciler.ports.store import Denied
@@ -93,9 +94,10 @@ async def test_a_link_logs_in_once_and_a_new_one_stands_for_the_password(world: 
 @pytest.mark.parametrize("is_lost", [False, True])
 async def test_a_ticket_carries_a_session_to_another_server(world: World, is_lost: bool) -> None:
     world.cluster.put(KEYS.listener_status("n1", "main"), ListenerStatus(url="https://127.0.0.9"))
+    second = world.server("n2")
     first, other = (
         await world.client("viewer"),
-        await world.client(on=world.server("n2"), network="private"),
+        await world.client(on=second, network="private"),
     )
     (ticket,) = re.findall(r'name="ticket" value="(.*?)"', (await first.get("/settings")).text)
     as_cookie = {"Cookie": f"{next(iter(first.cookies))}={ticket}"}
@@ -110,6 +112,10 @@ async def test_a_ticket_carries_a_session_to_another_server(world: World, is_los
         assert answer.status_code == status
     assert N1 in (await other.get(f"{V1}/status")).headers["content-security-policy"]
     world.quorum.is_lost = False
+    await second.live.close()
+    second.vault.note_silence(False)
+    assert await is_in(other)
+    assert await world.server("n3").sessions.hand_over(ticket_of(*other.cookies.values()))
     await first.post("/logout")
     assert not await is_in(other)
 
