@@ -162,7 +162,8 @@ def _of_cluster(cluster: ClusterState, members: Sequence[MemberHealth]) -> list[
     if away:
         left = len(members) - len(away) - (len(members) // 2 + 1)
         text = f"no answer from store member {', '.join(away)}"
-        text += f"; {left} more may fail" if left > 0 else "; no other member may fail"
+        if left >= 0:
+            text += f"; {left} more may fail" if left > 0 else "; no other member may fail"
         found.append(Attention(Severity.WARNING, "store", text))
     if alarm := next((member.alarm for member in members if member.alarm), ""):
         text = f"{alarm}: nothing can be started, moved or fenced"
@@ -314,7 +315,9 @@ def _of_server(view: ServerView, away: Set[str]) -> list[Attention]:
         text = f"{view.state}: {reasons}" if reasons else view.state
         severe = view.state == "unknown" and view.groups
         severity = Severity.CRITICAL if severe else Severity.WARNING
-        found.append(Attention(severity, subject, text, look))
+        stays_off = view.state == "fenced" and view.last_fence and not view.last_fence.power_on_due
+        step = f"clusterctl fence on {view.name}" if stays_off else look
+        found.append(Attention(severity, subject, text, step))
     found += [Attention(Severity.WARNING, subject, text, look) for text in view.warnings]
     if view.hold is not None:
         until = datetime.fromtimestamp(view.hold.until_wall, UTC).strftime("%H:%M:%S UTC")

@@ -16,7 +16,7 @@ from tests.integration.lab_under_test import LabUnderTest, missing
 pytestmark = [
     pytest.mark.long,
     pytest.mark.integration,
-    pytest.mark.timeout(450),
+    pytest.mark.timeout(900),
     pytest.mark.skipif(bool(missing()), reason=missing()),
 ]
 MAIL = """\

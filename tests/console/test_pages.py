@@ -10,6 +10,7 @@ import pytest
 from clusterctl.access.roles import Role
 from clusterctl.console.frame.render import local_path
 from clusterctl.console.frame.templates import operation_of
+from reconciler.decide.records import FenceRecord
 from tests.api.given import PASSWORD, client_of, site_of
 from tests.clusterctl.conftest import KEYS, FakeCluster
 from tests.console.shop import GRANT, MARKUP, OPERATION, PAGES, event, lose_n1, probe, trouble
@@ -64,6 +65,15 @@ async def test_a_lost_owner_is_not_green(shop: FakeCluster) -> None:
         monitor = (await client.get("/monitor/web-answers")).text
     assert "blocked" in cell
     assert "mark ok" not in cell + monitor
+
+
+async def test_a_server_that_stays_off_can_be_switched_on_from_the_first_page(
+    shop: FakeCluster,
+) -> None:
+    off = FenceRecord(server="n3", outcome="confirmed-off", covers=("boot-n3",), executor="n1")
+    shop.put(KEYS.fence("n3"), off)
+    async with client_of(site_of(shop.state, shop.catalogue)) as client:
+        assert "/act/fence-on?target=server/n3" in (await client.get("/")).text
 
 
 async def test_a_group_is_as_bad_as_its_monitor(shop: FakeCluster) -> None:

@@ -7,7 +7,7 @@ from itertools import islice
 from clusterctl.access.roles import NotFound
 from clusterctl.access.visibility import group_of
 from clusterctl.api.live import View
-from clusterctl.health import WORDS, Attention
+from clusterctl.health import WORDS, Attention, Severity
 from clusterctl.mirrors import mirrors_of
 from clusterctl.objects import Ref
 from clusterctl.render.events import concerns
@@ -36,6 +36,9 @@ class Moment:
         self.specs = view.cluster.specs or SpecSet.of(())
         self.event_revisions = view.event_revisions
         self.alarms = self.health.alarms
+        if self.stale_since and 2 * sum(one.reachable for one in self.members) <= len(self.members):
+            text = "the store has no quorum: nothing starts or moves"
+            self.alarms = (Attention(Severity.CRITICAL, "store", text), *self.alarms)
         self.verdict = "unknown" if self.stale_since else WORDS[self.health.severity]
         self._ranks: dict[str, int] = {}
         for item in self.health.attention:  # the worst comes first; a group is as bad as its parts

@@ -25,6 +25,7 @@ _OPERATIONS = {
     "clear": ("clear", "group"),
     "resume": ("resume", ""),
     "undrain": ("undrain", "server"),
+    "fence on": ("fence-on", "server"),
     "fence confirm": ("fence-confirm", "server"),
 }
 """The verb of each command, and the kind that a bare name has there."""

@@ -33,7 +33,8 @@ def _steps(now: Moment, operation: Operation) -> list[EventRecord]:
         return operation.is_open or order[event.id] <= order[last.id] or was_late
 
     ids = {event.id for event in own}
-    return [event for event in now.events if event.id in ids or is_step(event)]
+    steps = (e for e in now.events if e.id in ids or (e.name != "group_judged" and is_step(e)))
+    return sorted(steps, key=lambda event: event is not first)  # it is written after its first step
 
 
 def _one(now: Moment, query: Query) -> Values:
