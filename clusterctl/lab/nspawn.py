@@ -56,6 +56,7 @@ def run(lab: plan.Plan, node: plan.Node, from_board: int, to_board: int) -> Endi
         raise OSError("the board went away")
     os.close(from_board)
     init.set_up_network(lab, node)
+    cgroup = os.open(lab.cgroup / node.name, os.O_PATH | os.O_CLOEXEC)  # a mount may hide it next
     _mount(lab, node)
     disk.prepare(lab, node, ROOT)
     keys = firmware.make_keys()
@@ -67,7 +68,7 @@ def run(lab: plan.Plan, node: plan.Node, from_board: int, to_board: int) -> Endi
     server = os.pidfd_open(leader)
     os.write(to_board, f"{boot_id} {leader}\n".encode())
     os.close(to_board)
-    return _wait(nspawn, server, keys, listener, lab.cgroup / node.name)
+    return _wait(nspawn, server, keys, listener, Path(f"/proc/self/fd/{cgroup}"))
 
 
 def _mount(lab: plan.Plan, node: plan.Node) -> None:

@@ -272,3 +272,12 @@ def test_a_job_goes_on_after_a_crash(lab: LabUnderTest) -> None:
 
     eventually(ran_elsewhere, "a run on the next server, with its own output", 120)
     assert "site-report" in ctl("status")
+
+
+def test_a_stopped_command_of_lab_exec_does_not_hold_up_a_reboot(lab: LabUnderTest) -> None:
+    before = boots()
+    clusterctl(
+        "lab", "exec", "n3", "--", "sh", "-c", "systemctl reboot; kill -STOP $$", check=False
+    )
+    until_well()
+    assert boots()["n3"] != before["n3"]
