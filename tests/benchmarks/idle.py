@@ -13,6 +13,7 @@ from tests.benchmarks import machine, place, scale
 GROUPS, OWNER = 10, "n1"
 SECONDS = 15.0
 SETTLE_S = 5.0
+ONLINE_S = 120.0
 PARTS = {"reconciler.agent": "agent", "reconciler.pulse": "pulse", "reconciler.probe": "probe"}
 PARTS |= {"reconciler.runner": "runner", "etcd --config-file": "etcd"}
 COUNTED = ("agent", "pulse", "probe")
@@ -44,7 +45,7 @@ def measure(lab: Lab, seconds: float = SECONDS, groups: int = GROUPS) -> list[di
     """One run for each server: {"server", "parts": {part: {cpu, rss, pss, wakes}}, sums}."""
     more = scale.small_groups(groups - GROUPS)
     place.apply(lab, f"{specs()}---\n{more}" if more else specs())
-    end = time.monotonic() + scale.LIMIT_S
+    end = time.monotonic() + ONLINE_S
     while _online(lab) < groups:
         if time.monotonic() > end:
             raise TimeoutError(f"not all of {groups} groups came online")
