@@ -31,7 +31,8 @@ def emissions_of(path: Path) -> Iterator[Emission]:
     What passes a name on (a function called emit or _emit, the loop over stored reasons) emits
     nothing of its own; the fields it adds belong to every call of it in the same file.
     """
-    tree = ast.parse(path.read_text(encoding="utf-8"))
+    text = path.read_text(encoding="utf-8")
+    tree = ast.parse(text if "emit" in text or "Reason" in text else "")
     added: set[str] = set()
     found: list[tuple[Emission, bool]] = []
     for function, call in _calls(tree):
