@@ -1,7 +1,7 @@
 """`make bench ARGS=console`: how fast the console is in Chromium, and what it costs a server.
 
 The 200 browsers are TLS connections that read the stream of the first page, while a group moves
-every few seconds.
+every few seconds. Run it alone: Chromium drops its requests when another lab adds an interface.
 """
 
 import asyncio
@@ -24,7 +24,9 @@ from tests.console.chromium import Chromium, link_is, running_chromium
 BROWSERS, SECONDS, MOVE_EVERY_S = 200, 10.0, 3.0
 Run = dict[str, Any]
 
-_FIRST_VIEW = """() => {
+_FIRST_VIEW = """async () => {
+  while (!performance.getEntriesByName("first-contentful-paint").length)
+    await new Promise(requestAnimationFrame);
   const [page] = performance.getEntriesByType("navigation");
   const files = [page, ...performance.getEntriesByType("resource")];
   const [paint] = performance.getEntriesByName("first-contentful-paint");
