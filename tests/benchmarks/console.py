@@ -39,9 +39,12 @@ _AWAIT_ONLINE = """cell => { window.seen = new Promise(resolve => new MutationOb
 
 
 def measure(runs: int) -> Iterator[Run]:
-    async def in_browser() -> list[Run]:
+    found: list[Run] = []
+
+    async def in_browser() -> None:
         async with running_chromium() as chromium:
-            return [run async for run in _while_used(lab, chromium, pid, runs)]
+            async for run in _while_used(lab, chromium, pid, runs):
+                found.append(run)  # noqa: PERF401 - kept if a later one fails
 
     with place.lab_of("default", place.web_specs()) as lab:
         place.settle(lab, "web")
@@ -50,7 +53,10 @@ def measure(runs: int) -> Iterator[Run]:
         cost = machine.cost_of({pid: ""}, SECONDS)[pid]
         yield {"benchmark": "console-idle-cpu", "value": cost.cpu}
         yield {"benchmark": "console-idle-memory", "value": cost.pss, "rss": cost.rss}
-        yield from asyncio.run(in_browser())
+        try:
+            asyncio.run(in_browser())
+        finally:
+            yield from found
 
 
 def _http_process(lab: Lab) -> int:
@@ -120,8 +126,11 @@ async def _crowd(lab: Lab, url: str, cookie: str, pid: int, moves: int) -> machi
         while not cost.done():
             await asyncio.gather(_move(lab, moves), asyncio.sleep(MOVE_EVERY_S))
             moves += 1
+        if min(changes) < 2:  # a loaded machine may not have sent the last move yet
+            await asyncio.wait(readers, timeout=SECONDS)
+        ended = sum(reader.done() for reader in readers)
         for reader in readers:
             reader.cancel()
-    if min(changes) < 2:
-        raise TimeoutError("a browser has seen no change")
+    if (blind := sum(count < 2 for count in changes)) or ended:
+        raise TimeoutError(f"{blind} browsers have seen no change; {ended} streams have ended")
     return cost.result()[pid]

@@ -3,7 +3,7 @@
 import asyncio
 import json
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Any
 
 import httpx2
@@ -97,3 +97,14 @@ async def test_an_account_that_has_used_its_processor_time_holds_up_nobody(
         await site.live.until(lambda view: bool(view.health.attention), 50)
         assert "failed: news" in (await other.get("/")).text
         assert line.empty()
+
+
+@pytest.mark.long
+async def test_two_hundred_browsers_see_each_change(shop: FakeCluster) -> None:
+    site = site_of(shop.state, shop.catalogue)
+    async with client_of(site) as client, AsyncExitStack() as stack:
+        lines = [await stack.enter_async_context(stream_of(site, client)) for _ in range(200)]
+        for number in range(5):
+            report(shop, "failed", f"try {number}")
+            seen = await asyncio.gather(*(read_until(line, f"try {number}") for line in lines))
+            assert len({pages[-1] for pages in seen}) == 1
