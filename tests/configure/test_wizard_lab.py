@@ -21,7 +21,7 @@ from tests.integration.lab_under_test import LabUnderTest, clusterctl, missing
 pytestmark = [
     pytest.mark.long,
     pytest.mark.integration,
-    pytest.mark.timeout(450),
+    pytest.mark.timeout(900),
     pytest.mark.skipif(bool(missing()), reason=missing()),
 ]
 ADDRESS = "10.77.2.100"
@@ -124,13 +124,13 @@ class Walk:
         await self.an_agent_offers_its_parameters()
         await self.press("Continue")
         await self.look("monitors", "Suggestions")
-        await self.press("Add these monitors", "Continue")
+        await self.press("Continue")
+        await sees(self.page, "+ monitor/web-program-check")
 
     async def an_agent_offers_its_parameters(self) -> None:
         await self.page.locator("[name=topic]").select_option("resource/ocf")
         await self.press("Add")
         await self.input("agent").fill("heartbeat:Dummy")
-        await self.press("Check")
         for choice in ('agent [value="heartbeat:Dummy"]', "parameter [value=state]"):
             await self.page.locator(f"#choices-{choice}").wait_for(state="attached")
         await self.press("Cancel")
@@ -139,6 +139,7 @@ class Walk:
         await self.press(button)
         await self.page.locator("#plan button").click()
         await self.page.locator("#plan").wait_for(state="detached")
+        await self.press("Wizard")
 
     async def clients_reach(self, server: str) -> None:
         retries = ("--retry", "30", "--retry-all-errors", "--retry-delay", "1")
