@@ -88,7 +88,7 @@ class _Template:
             return (enclosed and self.length >= _DISTINCTIVE) or bool(_VALUE.fullmatch(value))
         # A field at the edge may have swallowed its neighbours, which must not change places.
         field = f"{{{number}:text}}"
-        stays_first = number == 0 and self.translation.startswith(field)
+        stays_first = number == 0 and not before and self.translation.startswith(field)
         stays_last = not after and not FIELD.sub("", self.translation.partition(field)[2])
         return enclosed or stays_first or stays_last or not _SEVERAL_CLAUSES.search(value)
 

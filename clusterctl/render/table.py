@@ -6,8 +6,6 @@ from clusterctl.language import translated
 from clusterctl.language.terminal import phrases, verbatim
 from clusterctl.render.columns import padded, width
 
-__all__ = ["GAP", "age", "clean", "since", "table", "width"]
-
 GAP = "  "
 # These columns hold our own words. The others hold names, numbers, or what somebody else wrote.
 _TRANSLATED_COLUMNS = frozenset(
