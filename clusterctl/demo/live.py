@@ -11,8 +11,9 @@ import click
 
 from clusterctl.cluster_state import ClusterState, follow
 from clusterctl.connection import CliContext, connected
+from clusterctl.render.columns import width
 from clusterctl.render.style import Style
-from clusterctl.render.table import table, width
+from clusterctl.render.table import table
 from reconciler.ports.store import StoreError
 
 if TYPE_CHECKING:
