@@ -1,7 +1,7 @@
 """`make bench ARGS=console`: how fast the console is in Chromium, and what it costs a server.
 
 The 200 browsers are TLS connections that read the stream of the first page, while a group moves
-every few seconds.
+every few seconds. Run it alone: Chromium drops its requests when another lab adds an interface.
 """
 
 import asyncio
@@ -24,7 +24,9 @@ from tests.console.chromium import Chromium, link_is, running_chromium
 BROWSERS, SECONDS, MOVE_EVERY_S = 200, 10.0, 3.0
 Run = dict[str, Any]
 
-_FIRST_VIEW = """() => {
+_FIRST_VIEW = """async () => {
+  while (!performance.getEntriesByName("first-contentful-paint").length)
+    await new Promise(requestAnimationFrame);
   const [page] = performance.getEntriesByType("navigation");
   const files = [page, ...performance.getEntriesByType("resource")];
   const [paint] = performance.getEntriesByName("first-contentful-paint");
@@ -37,9 +39,12 @@ _AWAIT_ONLINE = """cell => { window.seen = new Promise(resolve => new MutationOb
 
 
 def measure(runs: int) -> Iterator[Run]:
-    async def in_browser() -> list[Run]:
+    found: list[Run] = []
+
+    async def in_browser() -> None:
         async with running_chromium() as chromium:
-            return [run async for run in _while_used(lab, chromium, pid, runs)]
+            async for run in _while_used(lab, chromium, pid, runs):
+                found.append(run)  # noqa: PERF401 - kept if a later one fails
 
     with place.lab_of("default", place.web_specs()) as lab:
         place.settle(lab, "web")
@@ -48,7 +53,10 @@ def measure(runs: int) -> Iterator[Run]:
         cost = machine.cost_of({pid: ""}, SECONDS)[pid]
         yield {"benchmark": "console-idle-cpu", "value": cost.cpu}
         yield {"benchmark": "console-idle-memory", "value": cost.pss, "rss": cost.rss}
-        yield from asyncio.run(in_browser())
+        try:
+            asyncio.run(in_browser())
+        finally:
+            yield from found
 
 
 def _http_process(lab: Lab) -> int:
@@ -118,8 +126,11 @@ async def _crowd(lab: Lab, url: str, cookie: str, pid: int, moves: int) -> machi
         while not cost.done():
             await asyncio.gather(_move(lab, moves), asyncio.sleep(MOVE_EVERY_S))
             moves += 1
+        if min(changes) < 2:  # a loaded machine may not have sent the last move yet
+            await asyncio.wait(readers, timeout=SECONDS)
+        ended = sum(reader.done() for reader in readers)
         for reader in readers:
             reader.cancel()
-    if min(changes) < 2:
-        raise TimeoutError("a browser has seen no change")
+    if (blind := sum(count < 2 for count in changes)) or ended:
+        raise TimeoutError(f"{blind} browsers have seen no change; {ended} streams have ended")
     return cost.result()[pid]
