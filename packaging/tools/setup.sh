@@ -197,7 +197,7 @@ if [ "$wish" = long ] && ! "$venv/bin/python" -c 'import pg8000, pymysql, oracle
 fi
 if [ "$wish" = long ] && [ ! -x "$venv/bin/schemathesis" ]; then
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
-    'schemathesis>=4.30,<5' 'oidc-provider-mock>=0.4,<0.5' || die "pip could not install schemathesis"
+    'schemathesis>=4.30,<5' 'oidc-provider-mock>=0.3.4,<0.4' || die "pip could not install schemathesis"
 fi
 if [ "$wish" = bench ] && ! "$venv/bin/python" -c 'import pg8000' 2>/dev/null; then
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
