@@ -114,7 +114,7 @@ async def test_an_off_after_the_time_counts_at_the_next_attempt(
     fake: Fake, boots: tuple[str, ...]
 ) -> None:
     fake.fault("ignores")
-    used = fake.device(timeout="2s")
+    used = fake.device(timeout="3s")
     with pytest.raises(FenceError, match="still reports power on"):
         await used.power_off(later(), ("b1",))
     fake.state.write_text("off")

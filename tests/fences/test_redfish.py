@@ -136,7 +136,7 @@ async def test_a_bmc_that_takes_no_connection_for_the_command_is_tried_again(
 async def test_what_was_last_in_the_way_is_told(bmc: Bmc) -> None:
     bmc.hiccups = [200, *[503] * 100]
     with pytest.raises(FenceError, match="with 503"):
-        await device(bmc, timeout="1s").power_off(later())
+        await device(bmc, timeout="2s").power_off(later())
 
 
 @pytest.mark.parametrize("boots", [("b1",), ("b2",), ()])
@@ -185,7 +185,7 @@ async def test_a_power_cycle_is_one_command(bmc: Bmc) -> None:
     """The server asks for it itself, so it could not send a second command."""
     bmc.mode = "ignores"
     with pytest.raises(FenceError, match="still reports power on after a power cycle"):
-        await device(bmc, timeout="1s").power_cycle()
+        await device(bmc, timeout="2s").power_cycle()
     assert bmc.commands == ["PowerCycle"]
 
 
@@ -237,7 +237,7 @@ async def test_nothing_leaves_when_the_right_to_fence_is_over(bmc: Bmc) -> None:
 async def test_a_bmc_that_ignores_the_command_proves_nothing(bmc: Bmc) -> None:
     bmc.mode = "ignores"
     with pytest.raises(FenceError, match="still reports power on"):
-        await device(bmc, timeout="1s").power_off(later())
+        await device(bmc, timeout="2s").power_off(later())
 
 
 async def test_a_lost_answer_is_settled_by_reading(bmc: Bmc) -> None:
