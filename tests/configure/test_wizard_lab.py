@@ -135,8 +135,10 @@ class Walk:
             await self.page.locator(f"#choices-{choice}").wait_for(state="attached")
         await self.press("Cancel")
 
-    async def confirm(self, button: str) -> None:
+    async def confirm(self, button: str, typed: str = "") -> None:
         await self.press(button)
+        if typed:
+            await self.page.locator("#plan input[required]").fill(typed)
         await self.page.locator("#plan button").click()
         await self.page.locator("#plan").wait_for(state="detached")
         await self.press("Wizard")
@@ -153,7 +155,7 @@ class Walk:
         await self.confirm("Move the group")
         await sees(self.page, "web went from n1 to n2", "#move")
         await sees(self.page, "not tested", "#power")
-        await self.confirm("Switch n2 off")
+        await self.confirm("Switch n2 off", typed="n2")
         await self.look("failover", "web went from n2 to n1")
         assert self.lab.bmc("n2", "status").endswith("off")
         await self.clients_reach("n1")
