@@ -20,6 +20,7 @@ from reconciler.ports.host import Host, HostError, RunnerState, RunnerView, Stop
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.probes import Sample
 from reconciler.resources._checks import OwnPath, refuse_newer
+from reconciler.resources._ports import look_for_with_ports
 from reconciler.resources._program import ended, last_words
 from specs.declaration import resource_field
 from specs.program import DEFAULT_PATH
@@ -110,9 +111,7 @@ class Daemon(ResourceType):
     async def readiness(self, place: Place) -> StartCheck:
         needs = [Need(LackCode.PROGRAM, self.programs[0], compared=True)]
         needs += [Need(LackCode.PROGRAM, name) for name in self.programs[1:]]
-        if (await place.host.runners.observe(place.name)).state is RunnerState.ABSENT:
-            needs += self._ports()
-        return await place.look_for(*needs)
+        return await look_for_with_ports(place, place.host.runners, needs, self._ports())
 
     async def activate(self, place: Place, permit: Permit) -> None:
         host, run = place.host, place.host.daemons.directory(place.name)

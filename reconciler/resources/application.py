@@ -12,6 +12,7 @@ from reconciler.plugin import Place, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import HostError, Runners, RunnerState, RunnerView, StopPlan, Workload
 from reconciler.ports.inventory import Need, StartCheck
+from reconciler.resources._ports import look_for_with_ports
 from reconciler.resources._program import Program, ended, last_line
 from specs.declaration import live_field, resource_field
 from specs.document import Model
@@ -168,11 +169,9 @@ class Application(Program):
         needs += [self._needs_program(command[0]) for command in commands]
         needs += [Need(LackCode.USER, self.user)] if self.user else []
         needs += [Need(LackCode.USER_GROUP, self.user_group)] if self.user_group else []
-        view = await self._runners(place).observe(place.name)
-        if self.started_when is not None and view.state is RunnerState.ABSENT:
-            served = f"{self.started_when.address}:{self.started_when.port}"
-            needs.append(Need(LackCode.PORT, served))
-        found = await place.look_for(*needs)
+        served = self.started_when
+        ports = [Need(LackCode.PORT, f"{served.address}:{served.port}")] if served else []
+        found = await look_for_with_ports(place, self._runners(place), needs, ports)
         try:
             await self._runners(place).prepare()
         except HostError as error:

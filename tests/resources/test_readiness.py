@@ -2,7 +2,9 @@
 
 import pytest
 
-from reconciler.ports.inventory import StartCheck
+from reconciler.decide.records.readiness import Lack, LackCode
+from reconciler.ports.host import Workload
+from reconciler.ports.inventory import Need, StartCheck
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import driver_of, permit, resource_from
 
@@ -103,3 +105,19 @@ async def test_a_script_may_do_without_what_it_calls_on_a_condition(text: str) -
     host = MemoryHost()
     await check(host, f'type: script\n  start: {{text: "#!/bin/sh\\n{text}\\n"}}\n')
     assert [need.name for need in host.inventory.asked] == ["/", "/bin/sh"]
+
+
+async def test_the_port_of_a_program_that_starts_during_the_check_is_no_lack(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    host = MemoryHost()
+
+    async def after_the_start(needs: tuple[Need, ...], _: object) -> StartCheck:
+        if not any(need.code is LackCode.PORT for need in needs):
+            return StartCheck()
+        await host.runners.start("app", Workload(("/opt/app",)), permit())
+        return StartCheck((Lack(code=LackCode.PORT, name="8080"),))
+
+    monkeypatch.setattr(host.inventory, "check", after_the_start)
+    assert (await check(host, APPLICATION)).lacks == ()
+    assert "app" in host.runners.names()
