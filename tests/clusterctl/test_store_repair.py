@@ -49,6 +49,7 @@ async def write(cluster: EtcdCluster, times: int) -> bool:
     return True
 
 
+@pytest.mark.long
 def test_a_full_store_is_named_with_the_command_that_empties_it(
     tmp_path: Path, small: EtcdCluster
 ) -> None:

@@ -55,6 +55,7 @@ def _finish(process: "subprocess.Popen[str]", text: str = "") -> tuple[int, str,
     return process.returncode, output, errors
 
 
+@pytest.mark.long
 @pytest.mark.timeout(300)
 def test_init_and_join_killed_half_way_are_repeated_with_the_same_command(
     bare: LabUnderTest,

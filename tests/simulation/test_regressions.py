@@ -5,12 +5,13 @@ import pytest
 from tests.simulation import regressions
 from tests.simulation.chaos import run_seed
 from tests.simulation.play import Story, play
+from tests.simulation.seeds import with_seeds
 
 
 @pytest.mark.parametrize(("line", "story", "size"), regressions.STORIES)
-def test_story(line: str, story: Story, size: int) -> None:
-    for seed in (1, 2, 3):
-        assert play(seed, story, size).violation is None, line
+@with_seeds([1, 2, 3])
+def test_story(line: str, story: Story, size: int, seed: int) -> None:
+    assert play(seed, story, size).violation is None, line
 
 
 @pytest.mark.long  # what made each of them matter is also a story
