@@ -196,8 +196,10 @@ if [ "$wish" = long ] && ! "$venv/bin/python" -c 'import pg8000, pymysql, oracle
     -e "$root[$drivers]" || die "pip could not install the extras named in pyproject.toml"
 fi
 if [ "$wish" = long ] && [ ! -x "$venv/bin/schemathesis" ]; then
+  # The last provider for Python 3.11 uses what authlib 1.10 has removed.
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
-    'schemathesis>=4.30,<5' 'oidc-provider-mock>=0.3.4,<0.4' || die "pip could not install schemathesis"
+    'schemathesis>=4.30,<5' 'oidc-provider-mock>=0.3.4,<0.4' 'authlib<1.10' ||
+    die "pip could not install schemathesis"
 fi
 if [ "$wish" = bench ] && ! "$venv/bin/python" -c 'import pg8000' 2>/dev/null; then
   "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
