@@ -144,6 +144,8 @@ class BoundDriver:
                 await waiter
             except HostError as error:
                 raise ResourceError(str(error), output=error.output) from error
+            except OSError as error:
+                raise ResourceError(str(error)) from error
             finally:
                 await _ended(waiter)
 
@@ -158,10 +160,10 @@ class BoundDriver:
         try:
             async with asyncio.timeout(self.spec.observe_timeout):
                 return await self.spec.observe(self.place)
-        except HostError as error:
-            return Observation(ResourceState.UNKNOWN, reason=str(error))
         except TimeoutError:
             return Observation(ResourceState.UNKNOWN, reason="the host did not answer in time")
+        except (HostError, OSError) as error:  # such as no descriptor left
+            return Observation(ResourceState.UNKNOWN, reason=str(error))
 
     def _differs(self, now: Observation) -> bool:
         seen = self._seen

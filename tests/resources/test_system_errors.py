@@ -1,0 +1,21 @@
+"""An error of the system during a look at a resource does not end the agent."""
+
+import errno
+
+import pytest
+
+from reconciler.ports.driver import ResourceState
+from tests.resources.memory_host import MemoryHost
+from tests.resources.places import driver_of, resource_from
+from tests.resources.test_readiness import APPLICATION, HEAD
+
+
+async def test_without_descriptors_the_state_is_unknown(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def used_up(_: str) -> None:
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    host = MemoryHost()
+    monkeypatch.setattr(host.runners, "observe", used_up)
+    seen = await driver_of(resource_from(HEAD + APPLICATION), host).observe()
+    assert seen.state is ResourceState.UNKNOWN
+    assert "Too many open files" in seen.reason
