@@ -247,7 +247,8 @@ class AgentState:
         self._note_pause(view, now)
         if self.proof_at <= max(self.stood_still_at, now - self.specs.timing.dead_man / 2):
             return None
-        pulse = view.holds, view.condemned, view.frozen, view.stretched_until
+        missed = {name: p.silent for name, p in view.peers.items() if p.suspect or p.silent}
+        pulse = view.holds, view.condemned, view.frozen, view.stretched_until, missed
         local = self.local_groups.copy(), self.dropped.copy(), self.machine_actions
         return self._woken, self.cache.changes, own.incarnation, self.specs.revision, pulse, local
 
