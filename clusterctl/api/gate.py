@@ -3,7 +3,6 @@
 Everything needs a login unless it is listed as public, so a new page cannot forget to ask.
 """
 
-import asyncio
 import hmac
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -12,13 +11,14 @@ from urllib.parse import parse_qsl
 
 from starlette.datastructures import FormData, MutableHeaders
 from starlette.exceptions import HTTPException
-from starlette.requests import ClientDisconnect, Request
+from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import BaseRoute, Router
 from starlette.types import Message, Receive, Scope, Send
 
 from clusterctl.access.limits import TooOften
 from clusterctl.access.roles import ANY_GROUP, Forbidden, Method, NotLoggedIn, Role
+from clusterctl.api.body import read_body
 from clusterctl.api.problems import failure_of, headers_for, problem_response
 from clusterctl.api.site import Site
 from clusterctl.api.visit import Visit
@@ -115,7 +115,9 @@ async def _admit(visit: Visit, request: Request) -> bytes:
     if reads:
         return b""
     await _check_origin(visit, request)
-    body = await _body(request, SPECS_BYTES if visit.may(Role.EDITOR, ANY_GROUP) else BODY_BYTES)
+    body = await read_body(
+        request, SPECS_BYTES if visit.may(Role.EDITOR, ANY_GROUP) else BODY_BYTES, BODY_S
+    )
     is_form = request.headers.get("content-type", "").startswith("application/x-www-form")
     if is_form and not path.startswith("/api/"):
         if body.count(b"&") >= MOST_FIELDS:
@@ -140,19 +142,6 @@ async def _check_origin(visit: Visit, request: Request) -> None:
             return
         raise NotLoggedIn("the page that sent you here is no console of this cluster")
     raise Forbidden("this request was made by a page of another site")
-
-
-async def _body(request: Request, most: int) -> bytes:
-    body = bytearray()
-    try:
-        async with asyncio.timeout(BODY_S):
-            async for part in request.stream():
-                body += part
-                if len(body) > most:
-                    raise HTTPException(413, f"the body is larger than {most} bytes")
-    except (TimeoutError, ClientDisconnect):
-        raise HTTPException(408, f"the body did not arrive within {BODY_S:g} s") from None
-    return bytes(body)
 
 
 def _add_headers(visit: Visit, headers: MutableHeaders) -> None:

@@ -5,10 +5,11 @@ import hmac
 from collections import deque
 
 from starlette.exceptions import HTTPException
-from starlette.requests import ClientDisconnect, Request
+from starlette.requests import Request
 from starlette.responses import JSONResponse
 from starlette.routing import Route
 
+from clusterctl.api.body import read_body
 from clusterctl.connection import Connection
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
@@ -36,7 +37,9 @@ class EventsEndpoint:
             client = request.client.host if request.client else "unknown"
             try:
                 self._check_token(request, listener, spec, client)
-                return await self._post(await _body(request), f"{client} over HTTP")
+                return await self._post(
+                    await read_body(request, BODY_BYTES, BODY_S), f"{client} over HTTP"
+                )
             except HTTPException as error:
                 return JSONResponse({"error": error.detail}, error.status_code, error.headers)
 
@@ -81,16 +84,3 @@ class EventsEndpoint:
             text = f"more than {POSTS_A_MINUTE} posts in a minute"
             raise HTTPException(429, text, {"Retry-After": str(int(left) + 1)})
         times.append(now)
-
-
-async def _body(request: Request) -> bytes:
-    body = b""
-    try:
-        async with asyncio.timeout(BODY_S):
-            async for part in request.stream():
-                body += part
-                if len(body) > BODY_BYTES:
-                    raise HTTPException(413, f"the body is larger than {BODY_BYTES} bytes")
-    except (TimeoutError, ClientDisconnect):
-        raise HTTPException(408, f"the body did not arrive within {BODY_S:g} s") from None
-    return body
