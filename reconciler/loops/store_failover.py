@@ -4,6 +4,7 @@ It is a loop of its own, because the one that decides is waiting for the store j
 """
 
 import asyncio
+from functools import partial
 
 from reconciler.decide.fencing.store_failover import is_gone, may_call_election, suspected
 from reconciler.decide.snapshot import Snapshot
@@ -52,10 +53,15 @@ class StoreFailoverLoop:
                 return
             if not await self._is_gone(server, timing.heartbeat_misses * timing.heartbeat_interval):
                 return
-            if leader := await self._store.replace_leader(server, timing.challenge_timeout):
+            wanted = partial(self._may_replace, server)
+            if leader := await self._store.replace_leader(server, timing.challenge_timeout, wanted):
                 state.events.emit("store_leader_replaced", server=server, to=leader)
         except StoreError as error:
             state.events.emit("store_election_not_early", server=server, error=str(error))
+
+    def _may_replace(self, server: str) -> bool:
+        snapshot = self._state.snapshot()
+        return snapshot is not None and is_gone(snapshot, server) and may_call_election(snapshot)
 
     async def _is_gone(self, server: str, within_s: float) -> bool:
         """Wait for all to agree. After this time, what was seen of the member is too old."""

@@ -1,6 +1,6 @@
 """What the store's client can do when heartbeats say that a member's server is gone."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from typing import Protocol
 
 
@@ -19,9 +19,12 @@ class StoreFailover(Protocol):
         Raises `StoreError` if that cannot be found out.
         """
 
-    async def replace_leader(self, server: str, timeout_s: float) -> str | None:
+    async def replace_leader(
+        self, server: str, timeout_s: float, is_wanted: Callable[[], bool]
+    ) -> str | None:
         """Have the other members elect a leader now, and return its server.
 
         Return None, and do nothing, unless a majority answers and still follows this server's
-        member. `timeout_s` limits each step. Raises `StoreError` if nobody was elected.
+        member, and `is_wanted` holds after their answers. `timeout_s` limits each step.
+        Raises `StoreError` if nobody was elected.
         """

@@ -63,14 +63,15 @@ async def test_a_lost_leader_is_replaced_and_the_write_that_went_to_it_is_stored
     write = asyncio.create_task(store.commit(WRITE, timeout_s=7))
     assert not await store.failover.is_lost_leader("m2", STEP_S)
     assert await store.failover.is_lost_leader("m3", STEP_S)
-    assert await store.failover.replace_leader("m3", STEP_S) in ("m1", "m2")
+    assert await store.failover.replace_leader("m3", STEP_S, lambda: False) is None
+    assert await store.failover.replace_leader("m3", STEP_S, lambda: True) in ("m1", "m2")
     assert (await write).succeeded
 
     # Neither a second caller nor a message that comes late starts another election.
     cluster.members[2].thaw()
     await store.move_leader("m2")
     term = (await status(store)).term
-    assert await store.failover.replace_leader("m3", STEP_S) is None
+    assert await store.failover.replace_leader("m3", STEP_S, lambda: True) is None
     await campaign(cluster.peers["m1"], before, cluster.admin, STEP_S)
     await store.get("/k")
     assert (await status(store)).term == term
@@ -90,7 +91,7 @@ async def test_nobody_stands_without_a_majority_or_in_an_unknown_store(
             await campaign(cluster.peers["m1"], wrong, cluster.admin, STEP_S)
     cluster.members[1].kill()
     cluster.members[2].kill()
-    assert await store.failover.replace_leader("m3", STEP_S) is None
+    assert await store.failover.replace_leader("m3", STEP_S, lambda: True) is None
     assert (await status(store)).term == before.term
 
 

@@ -4,7 +4,7 @@ A leader needs a majority of members that stand and reach it; without one nothin
 lease ends, and a new one prolongs all leases, as etcd does.
 """
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from contextvars import Context
 from typing import TYPE_CHECKING, Any
 
@@ -113,10 +113,14 @@ class SimFailover:
         await self._clock.sleep(timeout_s)
         return True
 
-    async def replace_leader(self, server: str, timeout_s: float) -> str | None:
+    async def replace_leader(
+        self, server: str, timeout_s: float, is_wanted: Callable[[], bool]
+    ) -> str | None:
         paths = self._world.paths
         await self._clock.sleep(timeout_s / 10)
         if server != (paths.leader or paths.lost) or not paths._has_majority(self._server):
+            return None
+        if not is_wanted():
             return None
         paths.lead_with(self._server)
         return self._server

@@ -1,7 +1,7 @@
 """Goes on without a member whose server is gone (`ports.store_failover.StoreFailover`)."""
 
 import asyncio
-from collections.abc import Awaitable, Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import suppress
 from urllib.parse import urlsplit
 
@@ -58,7 +58,9 @@ class EtcdFailover:
         )
         return not any(signs)
 
-    async def replace_leader(self, server: str, timeout_s: float) -> str | None:
+    async def replace_leader(
+        self, server: str, timeout_s: float, is_wanted: Callable[[], bool]
+    ) -> str | None:
         voters = await self._members.voters(timeout_s)
         lost = next((each.member_id for each in voters if each.name == server), 0)
         majority = len(voters) // 2 + 1
@@ -68,7 +70,7 @@ class EtcdFailover:
         # A candidate without a majority would only raise its term, and upset the others later.
         if not lost or len(said) < majority:
             return None
-        if any(status.leader_id != lost for status in said.values()):
+        if any(status.leader_id != lost for status in said.values()) or not is_wanted():
             return None
         # One candidate, once: a second one could unseat a first whose votes are merely slow.
         member = min(said, key=lambda each: (-said[each].index, each.name))
