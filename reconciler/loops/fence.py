@@ -19,6 +19,7 @@ from reconciler.decide.actions import (
 )
 from reconciler.decide.device_identity import Known
 from reconciler.decide.fencing.execution import (
+    ask_member_for_s,
     delay_s,
     ends_all,
     judge_power_off,
@@ -29,7 +30,7 @@ from reconciler.decide.snapshot import LocalFence, LocalProbe, StoreMember
 from reconciler.loops.right_to_fence import RightToFence
 from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
-from reconciler.ports.power import FenceDevice, FenceError, Power, PowerState
+from reconciler.ports.power import FenceDevice, FenceError, Power, PowerOffReport, PowerState
 from reconciler.ports.store import Denied, StoreError
 
 PREPARE_AGAIN_S = 3.0
@@ -184,9 +185,11 @@ class FenceLoop:
         if not ends_all(report.boot_id, intent.covers, self._newest_boot(intent.victim)):
             text = f"the device ended boot {report.boot_id}, but the server may run another one"
             return FenceOutcome.FAILED, text, report.guid
-        probe = LocalProbe()
+        probe, member_answers = LocalProbe(), False
         if report.after is PowerState.OFF:
-            probe = await self._probe(effect.probe_addresses)
+            probe, member_answers = await asyncio.gather(
+                self._probe(effect.probe_addresses), self._member_answers(effect, report)
+            )
             await self._listen(intent.victim, confirmed_at, effect.valid_until)
         if probe.error:
             return (
@@ -204,6 +207,7 @@ class FenceLoop:
             victim=intent.victim,
             confirmed_at=confirmed_at,
             answered=dict(probe.answered),
+            member_answers=member_answers,
         )
         return outcome, detail, report.guid
 
@@ -240,6 +244,18 @@ class FenceLoop:
             return LocalProbe(await self._prober.probe(addresses))
         except HostError as error:
             return LocalProbe(error=str(error))
+
+    async def _member_answers(self, effect: ExecuteFence, report: PowerOffReport) -> bool:
+        """Return whether the victim's etcd runs. It does so even while agent and pulse hang."""
+        state, intent = self._state, effect.intent
+        if state.specs is None or report.boot_id is not None:  # a new boot may answer by now
+            return False
+        timeout_s = ask_member_for_s(state.specs, intent, state.store_members)
+        # The result must be stored while the intent lasts.
+        left_s = effect.valid_until - state.clock.now()
+        timeout_s = min(timeout_s, max(left_s / 2, state.specs.timing.challenge_timeout))
+        members = await self._members(timeout_s) if timeout_s else ()
+        return any(m.server == intent.victim and m.answered_at is not None for m in members)
 
     async def _listen(self, victim: str, since: float, until: float) -> None:
         """Wait until the victim is silent or is heard again, but not for ever.
@@ -286,6 +302,10 @@ class FenceLoop:
         # count.
         specs = self._state.specs
         timeout_s = specs.timing.challenge_timeout if specs else 0.15
+        self._state.store_members = await self._members(timeout_s)
+
+    async def _members(self, timeout_s: float) -> tuple[StoreMember, ...]:
+        specs = self._state.specs
         members = await self._state.store.members(timeout_s=timeout_s)
         # Some versions of etcd hide the members' names from agents, so find them by their
         # addresses.
@@ -294,7 +314,7 @@ class FenceLoop:
             for name, server in (specs.servers if specs else {}).items()
             for address in server.spec.addresses.values()
         }
-        self._state.store_members = tuple(
+        return tuple(
             StoreMember(
                 names.get(m.server, m.server), m.answered_at if m.reachable else None, m.is_leader
             )

@@ -4,9 +4,10 @@ from typing import Any
 
 import pytest
 
-from reconciler.decide.fencing.execution import judge_power_off, not_wanted
+from reconciler.decide.fencing.execution import ask_member_for_s, judge_power_off, not_wanted
 from reconciler.decide.hearing import PathView, PeersView, PeerView
 from reconciler.decide.records import FenceOutcome, FenceReason
+from reconciler.decide.snapshot import StoreMember
 from tests.decide.build import Scene
 
 CONFIRMED_AT = 500.0
@@ -50,6 +51,7 @@ def judge(**changes: Any) -> tuple[FenceOutcome, str]:
         "victim": "n3",
         "confirmed_at": CONFIRMED_AT,
         "answered": {},
+        "member_answers": False,
     }
     return judge_power_off(**(values | changes))
 
@@ -68,6 +70,7 @@ def judge(**changes: Any) -> tuple[FenceOutcome, str]:
         ({"guid": "CC-DD"}, FenceOutcome.FAILED),
         ({"heard_at": CONFIRMED_AT + 0.01}, FenceOutcome.CONTRADICTED),
         ({"answered": {"10.0.0.100": "02:00:00:00:00:03"}}, FenceOutcome.CONTRADICTED),
+        ({"member_answers": True}, FenceOutcome.CONTRADICTED),
         ({"before_on": False}, FenceOutcome.CONFIRMED_OFF),
         ({"before_on": False, "guid": None}, FenceOutcome.FAILED),
         ({"before_on": False, "expected_guid": None}, FenceOutcome.CONFIRMED_OFF),
@@ -89,3 +92,23 @@ def test_a_lying_bmc_is_named_with_what_contradicts_it() -> None:
     )
     answered = {"10.0.0.100": "02:00:00:00:00:03"}
     assert "10.0.0.100 still answers from 02:00:00:00:00:03" in judge(answered=answered)[1]
+
+
+@pytest.mark.parametrize(
+    ("answered_at", "attempt", "seconds"),
+    [
+        ({"n1": 1.0, "n3": None}, 1, 0.0),
+        ({"n1": 1.0}, 1, 0.0),
+        ({"n1": 1.0, "n3": 1.0}, 1, 0.15),
+        ({}, 1, 0.15),
+        ({"n1": 1.0, "n3": None}, 2, 0.6),
+    ],
+)
+def test_the_victims_member_is_asked_unless_it_is_known_to_be_gone(
+    answered_at: dict[str, float | None], attempt: int, seconds: float
+) -> None:
+    snapshot = Scene().slot("n3").snapshot()
+    assert snapshot.fence_slot is not None
+    intent = snapshot.fence_slot.record.model_copy(update={"attempt": attempt})
+    members = [StoreMember(*each) for each in answered_at.items()]
+    assert ask_member_for_s(snapshot.specs, intent, members) == seconds

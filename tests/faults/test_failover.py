@@ -61,6 +61,23 @@ def test_a_lying_bmc_makes_no_second_owner(cluster: ClusterUnderTest) -> None:
     assert cluster.last_run().pid == life.pid, "the service never noticed"
 
 
+def test_a_lying_bmc_is_found_out_although_no_floating_address_answers(
+    cluster: ClusterUnderTest,
+) -> None:
+    owner = cluster.owner()
+    cluster.break_("bmc", owner, "says-off")
+    cluster.break_("pause", f"{owner}/agent")
+    cluster.on(owner, "ip", "address", "del", f"{ADDRESS}/24", "dev", "eth1")
+    cluster.break_("pause", f"{owner}/pulse")
+    cluster.wait_reason(f"the store's member on {owner} still answers")
+    assert cluster.group()["phase"] == "blocked"
+    cluster.beats_on(owner)
+
+    cluster.break_("bmc", owner, "ok")
+    cluster.wait_group(not_on=owner)
+    cluster.assert_safe()
+
+
 def _confirm(cluster: ClusterUnderTest, server: str) -> Answer:
     return cluster.ctl("fence", "confirm", server, "--yes-i-mean", server, check=False)
 

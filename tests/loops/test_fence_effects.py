@@ -92,7 +92,7 @@ async def run(
         me="n1",
         keys=KEYS,
         clock=MonotonicClock(),
-        store=store,
+        store=store or CountingStore(),
         peers=Peers(),
         machine=Machine(),
         events=Recorder(),
@@ -246,6 +246,8 @@ async def fenced_with_a_disk(last_heard_s: float, valid_s: float) -> FenceOutcom
         clock=SimpleNamespace(now=lambda: now[0], sleep=sleep),
         peers=SimpleNamespace(view=view),
         cache=SimpleNamespace(maps={"sessions": {}}),
+        store=CountingStore(),
+        store_members=(),
     )
     effect = ExecuteFence(slot.record, 1, began + valid_s, ())
     loop = FenceLoop(state, Device(), QuietProber())  # type: ignore[arg-type]

@@ -4,6 +4,8 @@ Invariants: an intent is executed by the incarnation that it names, while it is 
 comes of it never takes away a proof; a report that anything contradicts is none.
 """
 
+from collections.abc import Sequence
+
 from reconciler.decide.actions import Effect, ExecuteFence, Reason, Write
 from reconciler.decide.fencing.boots import boots_of
 from reconciler.decide.fencing.drills import drilled, why_in_use
@@ -31,11 +33,12 @@ from reconciler.decide.servers.membership import (
 )
 from reconciler.decide.servers.neighbours import ALARM_INTERVALS
 from reconciler.decide.servers.pause import is_spared
-from reconciler.decide.snapshot import LocalFence, Snapshot, Specs, Stored
+from reconciler.decide.snapshot import LocalFence, Snapshot, Specs, Stored, StoreMember
 from specs.guid import same_guid
 
 NOT_SENT = "no power-off was sent"
 REPORTS_OFF = "the device reports power off"
+REPEATED_ASK_FACTOR = 4
 
 
 def execution(snapshot: Snapshot, keys: Keys) -> tuple[tuple[Write, ...], tuple[Effect, ...]]:
@@ -271,6 +274,18 @@ def time_to_silence_s(specs: Specs, server: str) -> float:
     return slowest * (timing.heartbeat_misses + 2 + alarm)
 
 
+def ask_member_for_s(specs: Specs, intent: FenceIntent, members: Sequence[StoreMember]) -> float:
+    """Return how long the victim's member of the store may take to contradict a power-off.
+
+    After a crash it has just failed to answer, and is not asked again: 0. Later attempts wait
+    longer, because one late answer among them all would make a lie a proof.
+    """
+    answers = [member.answered_at for member in members if member.server == intent.victim]
+    if intent.attempt > 1:
+        return REPEATED_ASK_FACTOR * specs.timing.challenge_timeout
+    return 0.0 if members and answers in ([], [None]) else specs.timing.challenge_timeout
+
+
 def not_wanted(intent: FenceIntent, peers: PeersView) -> str | None:
     """Explain why the command must not be sent, asked right before it. A server that is fenced for
     its silence must still be silent for this server."""
@@ -296,12 +311,13 @@ def judge_power_off(
     victim: str,
     confirmed_at: float,
     answered: dict[str, str],
+    member_answers: bool,
 ) -> tuple[FenceOutcome, str]:
     """Judge a fence device's report by everything else that is known.
 
     `expected_guid` is the GUID that the device must report, typed or found. `identified` means that
     the device surely belongs to the victim. `answered` maps an address of the victim's groups to
-    the MAC that still answers for it.
+    the MAC that still answers for it. `member_answers` means that its etcd answered afterwards.
     """
     if not after_off:
         return FenceOutcome.FAILED, "the device still reports power on after the power-off command"
@@ -318,6 +334,9 @@ def judge_power_off(
     if answered:
         address, mac = sorted(answered.items())[0]
         text = f"{REPORTS_OFF}, but {address} still answers from {mac}"
+        return FenceOutcome.CONTRADICTED, text
+    if member_answers:
+        text = f"{REPORTS_OFF}, but the store's member on {victim} still answers"
         return FenceOutcome.CONTRADICTED, text
     if not peer.silent:
         text = f"{REPORTS_OFF}, but {victim} is not silent on every heartbeat path"
