@@ -42,15 +42,15 @@ class BoundDriver:
         """Run the checks of an activation before the permit exists, while the old owner goes. An
         `activate` within a second does not repeat them. Raises `ResourceError`."""
         await self._end_preparation()
-        self._preparing = asyncio.create_task(
+        preparing = self._preparing = asyncio.create_task(
             self._prepare(), name=f"preparation of resource {self.place.name}"
         )
-        self._preparing.add_done_callback(_see)
-        await asyncio.shield(self._preparing)
+        preparing.add_done_callback(_see)
+        await self.spec.warm_up(self.place)
+        await asyncio.shield(preparing)
 
     async def _prepare(self) -> None:
         self._prepared_at = None
-        self.spec.warm_up(self.place)
         limit = await self.spec.start_limit(self.place)
         try:
             async with limited(limit):

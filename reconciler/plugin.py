@@ -195,8 +195,8 @@ class ResourceType(_Typed, ResourceSpec):
         """What can be checked or made ready before the permit exists, in parallel with the grant.
         Starts nothing. Raises `ResourceError` when `activate` could not succeed."""
 
-    def warm_up(self, place: Place) -> None:
-        """Begin what is only worth doing ahead of the grant. Starts nothing, and never fails."""
+    async def warm_up(self, place: Place) -> None:
+        """Do what only pays ahead of the grant. No start waits for it, and it never fails."""
 
     async def readiness(self, place: Place) -> StartCheck:  # noqa: ARG002 - some need nothing
         """What this server lacks to start the resource now, and facts that should be equal on all

@@ -37,7 +37,7 @@ ROUNDS = 12
 GROUP_ROUNDS = 150_000
 """One decision changes only a few groups. Rounds go on until so many groups were planned in all."""
 DEFAULT_LEVEL = 60
-LEFT_OUT = ("operations", "challenges", "answers", "inquiries")
+LEFT_OUT = ("operations", "preparations", "challenges", "answers", "inquiries")
 """Areas of run/ that a forecast ignores: requests under way, and questions to servers in doubt."""
 
 

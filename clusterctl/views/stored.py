@@ -37,6 +37,7 @@ from reconciler.decide.records.jobs import JobRecord
 from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.notices import Delivery, ListenerStatus, PostedFailure
+from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, Lack, ServerReadiness
 from reconciler.decide.records.sync import SyncControl, Syncer, SyncStatus
 from reconciler.decide.records.table import OF_SERVERS, ON_SERVERS, RUN
@@ -80,6 +81,7 @@ class StoredRecords:
     fences: Mapping[str, FenceRecord] = field(default_factory=dict)
     verdicts: Mapping[str, Verdict] = field(default_factory=dict)
     operations: Mapping[str, Operation] = field(default_factory=dict)
+    preparations: Mapping[str, Prepared] = field(default_factory=dict)
     challenges: Mapping[str, Challenge] = field(default_factory=dict)
     answers: Mapping[str, Answer] = field(default_factory=dict)
     server_status: Mapping[str, ServerStatus] = field(default_factory=dict)

@@ -1,7 +1,7 @@
 """Finds what has changed in a table of records since the last decision."""
 
 from collections.abc import Mapping
-from itertools import compress
+from itertools import compress, filterfalse
 from operator import is_not
 from typing import Generic, TypeVar
 
@@ -21,9 +21,14 @@ class Changes(Generic[_Key, _Value]):
         if not known:
             known.update(table)
             return dict.fromkeys(known)
-        replaced = list(compress(table, map(is_not, table.values(), map(known.get, table))))
+        # Side by side while the keys are the same, which spares a look-up for each.
+        is_aligned = list(table) == list(known)
+        earlier = known.values() if is_aligned else map(known.get, table)
+        replaced = list(compress(table, map(is_not, table.values(), earlier)))
         before = {key: known.get(key) for key in replaced if known.get(key) != table[key]}
-        known.update((key, table[key]) for key in replaced)
-        if len(known) > len(table):
-            before |= {key: known.pop(key) for key in list(known) if key not in table}
+        if is_aligned:
+            known.update((key, table[key]) for key in replaced)
+        else:
+            before |= {key: known[key] for key in filterfalse(table.__contains__, known)}
+            self._known = dict(table.items())
         return before

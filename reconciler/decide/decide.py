@@ -35,6 +35,7 @@ from reconciler.decide.operations.plan import (
     plan_operations,
     stopped_resources,
 )
+from reconciler.decide.operations.prepared_moves import own_preparations, waits_end
 from reconciler.decide.ownership.case import (
     GroupCase,
     GroupPlan,
@@ -104,8 +105,9 @@ def decide_in_steps(snapshot: Snapshot, settled: Settled | None = None) -> Steps
         mine = Role.NONE
     fencing = plan_fencing(snapshot, keys, mine, cold=barrier_reason(snapshot) is not None)
     local = plan_local(snapshot, keys)
+    reports = own_identity(snapshot, keys) + own_preparations(snapshot, keys)
     base = Decision(
-        own_writes=local.releases + claims(snapshot, keys) + own_identity(snapshot, keys),
+        own_writes=local.releases + claims(snapshot, keys) + reports,
         effects=fencing.effects + local.effects,
         local=local.wants,
         wake_at=_earliest(snapshot, fencing.wake_at),
@@ -173,7 +175,7 @@ def _as_coordinator(
     operations = plan_operations(known, keys, fenced, cancels.ended)
     known = with_memo(_with_holds(known, operations.writes))
     barrier = None if operations.bypass else barrier_reason(known)
-    wake = [*fencing.wake_at, *drills_end(known), *maintenance_due(known)]
+    wake = [*fencing.wake_at, *drills_end(known), *maintenance_due(known), *waits_end(known)]
     if barrier is not None:
         wake.append(_barrier_end(known))
     # A slot that is freed right here leaves nothing to say about what is blocked until next time.

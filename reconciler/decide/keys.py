@@ -138,6 +138,9 @@ class Keys:
     def operations(self) -> str:
         return f"{self.root}run/operations/"
 
+    def preparation(self, server: str) -> str:
+        return f"{self.root}run/preparations/{server}"
+
     def challenge(self, server: str) -> str:
         return f"{self.root}run/challenges/{server}"
 

@@ -9,15 +9,15 @@ moves a healthy group for a new reason adds its input here.
 from typing import Any
 
 from reconciler.decide.changes import Changes
-from reconciler.decide.memo import give_answer, memoized
+from reconciler.decide.memo import memoized
 from reconciler.decide.operations.recovery_lock import group_of
 from reconciler.decide.operations.steps import open_operations
+from reconciler.decide.owner_index import OwnerIndex
 from reconciler.decide.ownership.case import GroupCase, GroupPlan
 from reconciler.decide.ownership.placement import availability
 from reconciler.decide.ownership.relations import planning_order
-from reconciler.decide.records import GroupStatus, Ownership
+from reconciler.decide.records import GroupStatus
 from reconciler.decide.servers.health import illness_of
-from reconciler.decide.servers.membership import own_groups, owned_by
 from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.snapshot import Snapshot, Specs, Stored
 
@@ -34,24 +34,13 @@ class Settled:
         self._servers: dict[str, object] = {}
         self._of_servers: list[Changes[str, Any]] = [Changes() for _ in range(5)]
         self._open: set[str] = set()  # the groups that are not settled
-        self._owned: dict[str | None, dict[str, Stored[Ownership]]] = {}
-        self._ownerships: Changes[str, Stored[Ownership]] = Changes()
-        self._releases: Changes[str, Stored[Any]] = Changes()
+        self._owners = OwnerIndex()
         self._verdicts: Changes[str, Stored[Any]] = Changes()
         self._statuses: Changes[tuple[str, str], GroupStatus] = Changes()
 
     def follow_owners(self, snapshot: Snapshot) -> None:
         """Begin a decision: answer `owned_by` from the ownership records that have changed."""
-        for name, before in self._ownerships.take(snapshot.ownerships).items():
-            self._open.add(name)
-            if before is not None:
-                del self._owned[before.record.owner][name]
-                if not self._owned[before.record.owner]:
-                    del self._owned[before.record.owner]
-            if (stored := snapshot.ownerships.get(name)) is not None:
-                self._owned.setdefault(stored.record.owner, {})[name] = stored
-        give_answer(snapshot, owned_by, self._owned)
-        give_answer(snapshot, own_groups, set(self._owned.get(snapshot.me, ())))
+        self._open |= self._owners.follow(snapshot)
 
     def unsettled(self, snapshot: Snapshot) -> list[str]:
         """Forget what has changed, and return the groups that must be planned, in order."""
@@ -65,10 +54,9 @@ class Settled:
         for name in self._servers_with_news(snapshot) & self._servers.keys():
             if self._servers[name] != _of_server(snapshot, name):
                 del self._servers[name]
-                self._open.update(self._owned.get(name, ()))
+                self._open.update(self._owners.groups_of(name))
         self._open.update(
             (group for _, group in statuses),
-            self._releases.take(snapshot.releases),
             self._verdicts.take(snapshot.verdicts),
             _asked_for(snapshot),
         )

@@ -41,6 +41,7 @@ from reconciler.decide.records.jobs import JobRecord
 from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.notices import Delivery, PostedFailure
+from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
 from specs.cluster import Cluster, Timing
 from specs.group import Group
@@ -250,7 +251,8 @@ class Snapshot:
     not be taken for absent.
 
     `system_uuid` is the UUID of this machine's firmware, "" without one. `local_power_ons` maps the
-    servers that this one has switched on to the time of the fence before.
+    servers that this one has switched on to the time of the fence before. `local_prepared` are
+    the groups of other servers that this one has prepared for.
     """
 
     now: float
@@ -276,6 +278,7 @@ class Snapshot:
     challenges: Mapping[str, Stored[Challenge]] = field(default_factory=dict)
     answers: Mapping[str, Stored[Answer]] = field(default_factory=dict)
     operations: Mapping[str, Stored[Operation]] = field(default_factory=dict)
+    preparations: Mapping[str, Stored[Prepared]] = field(default_factory=dict)
     verdicts: Mapping[str, Stored[Verdict]] = field(default_factory=dict)
     group_status: Mapping[tuple[str, str], GroupStatus] = field(default_factory=dict)
     monitor_status: Mapping[tuple[str, str], MonitorStatus] = field(default_factory=dict)
@@ -285,6 +288,7 @@ class Snapshot:
     local_fences: Mapping[str, LocalFence] = field(default_factory=dict)
     local_probes: Mapping[str, LocalProbe] = field(default_factory=dict)
     local_power_ons: Mapping[str, float] = field(default_factory=dict)
+    local_prepared: frozenset[str] = frozenset()
     unreadable: frozenset[str] = frozenset()
     store_id: str = ""
     known_store: KnownStore | None = None

@@ -23,6 +23,8 @@ from reconciler.decide.actions import (
 )
 from reconciler.decide.decide import decide, decide_in_steps, decide_locally
 from reconciler.decide.local.quiet import follows_calmly, is_quiet
+from reconciler.decide.memo import with_memo
+from reconciler.decide.owner_index import OwnerIndex
 from reconciler.decide.records import OLDEST_SCHEMA, Coordinator
 from reconciler.decide.servers.expiry import must_hold
 from reconciler.decide.servers.membership import common_schema
@@ -97,6 +99,7 @@ class LocalLoop:
         self._acting: asyncio.Task[None] | None = None
         self._wake = state.new_wake()
         self._quiet = Quiet(state)
+        self._owners = OwnerIndex()
         self._refused_at = float("-inf")
         self.prepare: Callable[[Mapping[str, str]], None] = lambda _: None
         self.until_stored: Callable[[float], Awaitable[None]] = _at_once
@@ -106,6 +109,8 @@ class LocalLoop:
             self._wake.clear()
             snapshot = None if self._quiet.lasts() else self._state.snapshot()
             if snapshot is not None:
+                snapshot = with_memo(snapshot)
+                self._owners.follow(snapshot)
                 decision = decide_locally(snapshot)
                 if must_hold(snapshot) != snapshot.peers.holds:
                     self._state.peers.hold(not snapshot.peers.holds)

@@ -38,6 +38,7 @@ class Preparation:
     def __init__(self, state: AgentState, make_driver: Callable[[Resource], Driver]) -> None:
         self._state, self._make = state, make_driver
         self._groups: dict[str, _Prepared] = {}
+        self._wanted: frozenset[str] = frozenset()
 
     def driver(self, resource: Resource) -> Driver:
         """Return the prepared driver of exactly this resource, or a new one."""
@@ -53,17 +54,21 @@ class Preparation:
             if prepared is None:
                 prepared = self._groups[group] = _Prepared("", float("-inf"), now)
             prepared.wanted_at = now
-            if prepared.stage != stage or now - prepared.begun_at >= AGAIN_S:
+            is_old = now - prepared.begun_at >= AGAIN_S and not prepared.tasks
+            if prepared.stage != stage or is_old:
                 prepared.stage, prepared.begun_at = stage, now
                 self._start(group, prepared)
         for group in [g for g, p in self._groups.items() if now - p.wanted_at > KEEP_S]:
             self._cancel(self._groups.pop(group))
+        self._wanted = frozenset(groups)
+        self._report()
 
     def close(self) -> None:
         """Cancel everything that is under way."""
         for prepared in self._groups.values():
             self._cancel(prepared)
         self._groups.clear()
+        self._wanted = frozenset()
 
     def _start(self, group: str, prepared: _Prepared) -> None:
         specs = self._state.specs
@@ -76,6 +81,16 @@ class Preparation:
             task = asyncio.create_task(_prepare(held[1]), name=f"prepare {name}")
             prepared.tasks.add(task)
             task.add_done_callback(prepared.tasks.discard)
+            task.add_done_callback(lambda _: self._report())
+
+    def _report(self) -> None:
+        """Note which groups are prepared as far as they can be: a move waits for that."""
+        state = self._state
+        done = frozenset(name for name in self._wanted if not self._groups[name].tasks)
+        before, state.local_prepared = state.local_prepared, done
+        # In a failover nobody waits, and a decision would only take the processor.
+        if any(self._groups[name].stage == "releasing" for name in done - before):
+            state.wake()
 
     def _cancel(self, prepared: _Prepared) -> None:
         for task in tuple(prepared.tasks):

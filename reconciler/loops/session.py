@@ -7,7 +7,14 @@ ownership records. So a server that still owns a group after it has owned it all
 import asyncio
 from dataclasses import replace
 
-from reconciler.decide.records import OLDEST_SCHEMA, SCHEMA, Answer, Session, maintenance
+from reconciler.decide.records import (
+    OLDEST_SCHEMA,
+    SCHEMA,
+    Answer,
+    Session,
+    maintenance,
+    preparations,
+)
 from reconciler.decide.servers.membership import named_in_slot, proven_off
 from reconciler.decide.servers.store_life import doubt, generation, left_from_before
 from reconciler.decide.snapshot import KnownStore, OwnSession, Snapshot, Stored
@@ -82,7 +89,7 @@ class SessionLoop:
         record = Session(
             schema=OLDEST_SCHEMA,
             reads_schema=SCHEMA,
-            features=(maintenance.FEATURE, *NEWER_FIELDS),
+            features=(maintenance.FEATURE, preparations.FEATURE, *NEWER_FIELDS),
             nonce=incarnation,
             server=state.me,
             boot_id=state.boot_id,

@@ -99,6 +99,7 @@ class AgentState:
         self.local_fences: dict[str, LocalFence] = {}
         self.local_probes: dict[str, LocalProbe] = {}
         self.local_power_ons: dict[str, float] = {}
+        self.local_prepared: frozenset[str] = frozenset()
         self.store_members: tuple[StoreMember, ...] = ()
         self.on_challenge: Callable[[], None] = lambda: None
         self.on_decision: Callable[..., Callable[..., None]] = lambda *_: lambda _: None
@@ -277,6 +278,7 @@ class AgentState:
             coordinator=singles["coordinator"],
             fence_slot=singles["fence-slot"],
             store_members=self.store_members,
+            local_prepared=self.local_prepared,
             unreadable=frozenset(self.cache.unreadable),
             store_id=self.cache.store_id,
             known_store=self.known_store,

@@ -199,7 +199,7 @@ class Runners(Protocol):
         """Get a holder ready, so that the next `start` is faster. Start no workload."""
         ...
 
-    def warm_up(self, name: str, workload: Workload) -> None:
+    async def warm_up(self, name: str, workload: Workload) -> None:
         """Fork a holder and load the program, which will probably be started in a moment."""
 
     async def observe(self, name: str) -> RunnerView:

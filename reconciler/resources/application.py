@@ -160,8 +160,8 @@ class Application(Program):
     async def prepare(self, place: Place) -> None:
         await self._runners(place).prepare()
 
-    def warm_up(self, place: Place) -> None:
-        self._runners(place).warm_up(place.name, self._workload(place, epoch=0))
+    async def warm_up(self, place: Place) -> None:
+        await self._runners(place).warm_up(place.name, self._workload(place, epoch=0))
 
     async def readiness(self, place: Place) -> StartCheck:
         commands = [self.command, *([self.stop_command] if self.stop_command else [])]

@@ -8,6 +8,9 @@ from itertools import pairwise
 from typing import Any
 
 from reconciler.decide.decide import decide_in_steps, decide_locally
+from reconciler.decide.memo import with_memo
+from reconciler.decide.owner_index import OwnerIndex
+from reconciler.decide.servers.expiry import must_hold
 from reconciler.decide.settled import Settled
 from reconciler.decide.snapshot import Snapshot
 from tests.decide.large import large
@@ -21,19 +24,27 @@ def measure(runs: int, servers: int = 1000, groups: int = 10_000) -> Iterator[di
     death = replace(scene.silence("n2").fenced("n2").snapshot(), specs=calm.specs)
     for _ in range(runs):
         gc.collect()
-        settled = Settled()
+        settled, owners = Settled(), OwnerIndex()
         cases = {"full": calm, "change": changed, "death": death}
-        steps = {name: _steps_ms(snapshot, settled) for name, snapshot in cases.items()}
-        for name, took in steps.items():
+        longest = {}
+        for name, snapshot in cases.items():
+            local, took = _local_ms(snapshot, owners), _steps_ms(snapshot, settled)
             spent = {"finding what to plan": took[0], "plans and writes": sum(took[1:])}
-            yield {"benchmark": f"decide-{name}", "value": round(sum(took), 1), "spent": spent}
-        began = time.process_time()
-        decide_locally(death)
-        longest = {name: max(took) for name, took in steps.items()}
-        longest["local"] = (time.process_time() - began) * 1000
+            spent["the server's own groups"] = local
+            value = round(sum(spent.values()), 1)
+            yield {"benchmark": f"decide-{name}", "value": value, "spent": spent}
+            longest[name] = max(local, *took)
         because = ", ".join(f"{name} {ms:.0f}" for name, ms in longest.items())
         value = round(max(longest.values()), 1)
         yield {"benchmark": "decide-step", "value": value, "because": f"By decision: {because}."}
+
+
+def _local_ms(snapshot: Snapshot, owners: OwnerIndex) -> float:
+    began, snapshot = time.process_time(), with_memo(snapshot)
+    owners.follow(snapshot)
+    decide_locally(snapshot)
+    must_hold(snapshot)
+    return (time.process_time() - began) * 1000
 
 
 def _steps_ms(snapshot: Snapshot, settled: Settled) -> list[float]:

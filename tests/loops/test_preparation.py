@@ -30,6 +30,9 @@ class State:
         scene = Scene("n2").group("web").resource("ip").resource("app")
         self.specs = scene.snapshot().specs
         self.time = 0.0
+        self.local_prepared: frozenset[str] = frozenset()
+        self.woken = asyncio.Event()
+        self.wake = self.woken.set
 
     @property
     def clock(self) -> "State":
@@ -52,7 +55,8 @@ def parts() -> tuple[State, Preparation, dict[str, list[Preparable]]]:
 
 async def begin(preparation: Preparation, groups: dict[str, str]) -> None:
     preparation.begin(groups)
-    await asyncio.sleep(0)
+    for _ in range(2):  # the tasks, then their callbacks
+        await asyncio.sleep(0)
 
 
 async def test_the_runner_gets_the_prepared_driver_once() -> None:
@@ -110,3 +114,24 @@ async def test_a_resource_that_was_changed_gets_a_new_driver() -> None:
     spec = old.spec.model_copy(update={"depends_on": ("app",)})
     preparation.driver(old.model_copy(update={"spec": spec}))
     assert len(made["ip"]) == 2
+
+
+async def test_a_group_counts_as_prepared_once_all_was_tried_and_while_it_is_expected() -> None:
+    state, preparation, made = parts()
+    preparation.begin({"web": "releasing"})
+    made["ip"][0].fails = True
+    assert not state.local_prepared
+    await asyncio.wait_for(state.woken.wait(), 10)
+    assert state.local_prepared == {"web"}
+    preparation.begin({})
+    assert not state.local_prepared
+
+
+async def test_a_slow_preparation_is_not_begun_again() -> None:
+    state, preparation, _ = parts()
+    preparation.begin({"web": "releasing"})
+    under_way = asyncio.all_tasks()
+    state.time = AGAIN_S
+    preparation.begin({"web": "releasing"})
+    assert asyncio.all_tasks() == under_way
+    preparation.close()

@@ -148,7 +148,7 @@ class MemoryRunners:
     async def prepare(self) -> None:
         await asyncio.sleep(0)
 
-    def warm_up(self, name: str, workload: Workload) -> None:
+    async def warm_up(self, name: str, workload: Workload) -> None:
         """Nothing is forked."""
 
     async def observe(self, name: str) -> RunnerView:

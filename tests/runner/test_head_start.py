@@ -1,5 +1,6 @@
 """What saves time before a start: spare holders, and a holder's word that nothing is left."""
 
+import asyncio
 import os
 import signal
 from dataclasses import replace
@@ -17,8 +18,8 @@ from tests.runner.workloads import NOW, directory, shell, workload
 
 
 async def spare(runners: LinuxRunners, mark: str) -> int:
-    runners.warm_up("web", workload(mark, "sleep", "1000"))
-    await until(lambda: runners._spares._ready, "the spare is ready")
+    await runners.warm_up("web", workload(mark, "sleep", "1000"))
+    assert runners._spares._ready
     (pid,) = tree.below(runners._fork_server._pid or 0)
     return pid
 
@@ -47,9 +48,11 @@ async def test_spares_are_few_and_end_unused(
     runners: LinuxRunners, mark: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(spare_holders, "KEEP_S", 0.0)
-    for number in range(20):
-        runners.warm_up(f"r{number}", workload(mark, "/no/such/program"))
+    missing = workload(mark, "/no/such/program")
+    warming = asyncio.gather(*(runners.warm_up(f"r{number}", missing) for number in range(20)))
+    await asyncio.sleep(0)
     assert len(runners._spares._keeping) == spare_holders.MOST
+    await warming
     await until(lambda: not runners._spares._keeping, "their time is over")
     await until(lambda: not tree.below(runners._fork_server._pid or 0), "they have ended")
 

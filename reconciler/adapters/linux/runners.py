@@ -79,8 +79,8 @@ class LinuxRunners:
     async def prepare(self) -> None:
         self._fork_server.start()
 
-    def warm_up(self, name: str, workload: Workload) -> None:
-        self._spares.make(name, workload)
+    async def warm_up(self, name: str, workload: Workload) -> None:
+        await self._spares.make(name, workload)
 
     async def observe(self, name: str) -> RunnerView:
         await self._settled(name)

@@ -23,11 +23,14 @@ class SpareHolders:
         self._keeping: dict[str, asyncio.Task[None]] = {}
         self._ready: dict[str, Line] = {}
 
-    def make(self, name: str, workload: Workload) -> None:
-        """Begin to make a spare, unless there is one, or no room."""
+    async def make(self, name: str, workload: Workload) -> None:
+        """Make a spare, unless there is one, or no room. It goes on if the caller gives up."""
         if name not in self._keeping and len(self._keeping) < MOST:
-            self._keeping[name] = asyncio.create_task(self._keep(name, workload))
+            over = asyncio.Event()
+            self._keeping[name] = asyncio.create_task(self._keep(name, workload, over))
             self._keeping[name].add_done_callback(lambda _: self._keeping.pop(name))
+            self._keeping[name].add_done_callback(lambda _: over.set())
+            await over.wait()
 
     def take(self, name: str) -> Line | None:
         """Return the spare if it is ready. The caller closes it."""
@@ -40,9 +43,10 @@ class SpareHolders:
         for task in self._keeping.values():
             task.cancel()
 
-    async def _keep(self, name: str, workload: Workload) -> None:
+    async def _keep(self, name: str, workload: Workload, ready: asyncio.Event) -> None:
         with suppress(HostError, OSError):  # the start gets a holder itself, and reports errors
             self._ready[name] = await self._loaded(workload)
+            ready.set()
             try:
                 await asyncio.sleep(KEEP_S)
             finally:

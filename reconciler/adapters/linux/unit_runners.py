@@ -34,7 +34,7 @@ class UnitRunners:
         if not self._units.has_systemd:
             raise HostError("this server does not run systemd, which `runtime: unit` needs")
 
-    def warm_up(self, name: str, workload: Workload) -> None:
+    async def warm_up(self, name: str, workload: Workload) -> None:
         """Do nothing, because systemd forks."""
 
     async def observe(self, name: str) -> RunnerView:

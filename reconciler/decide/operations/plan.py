@@ -14,6 +14,7 @@ from reconciler.decide.operations.fence_requests import confirm_step, fence_step
 from reconciler.decide.operations.group_order import others_before, wait_step
 from reconciler.decide.operations.mirror_requests import mirror_step
 from reconciler.decide.operations.paused import refusal_by_pause
+from reconciler.decide.operations.prepared_moves import waits_for_target
 from reconciler.decide.operations.recovery_lock import GROUP_KINDS, recovery_before
 from reconciler.decide.operations.steps import (
     CLOSED,
@@ -60,13 +61,14 @@ class OperationsPlan:
 
 
 def operation_for(snapshot: Snapshot, group: str, ended: Set[str]) -> Operation | None:
-    """Return the oldest open operation for this group, unless it ends now. The others wait
-    for it."""
+    """Return the oldest open operation for this group, unless it ends now or its target still
+    prepares. The others wait for it."""
     for stored in open_operations(snapshot):
         if recovery_before(snapshot, stored.record) or others_before(snapshot, stored.record):
             continue
         if stored.record.target == f"group/{group}" and stored.record.kind in GROUP_KINDS:
-            return None if stored.record.id in ended else stored.record
+            is_due = stored.record.id not in ended and not waits_for_target(snapshot, stored)
+            return stored.record if is_due else None
     return None
 
 
@@ -190,7 +192,7 @@ def _group_step(snapshot: Snapshot, keys: Keys, stored: Stored[Operation]) -> Wr
             return finish(snapshot, keys, stored, *refusal)
         if (wait := others_before(snapshot, operation)) is not None:
             return wait_step(snapshot, keys, stored, wait)
-        return running(keys, stored)
+        return None if waits_for_target(snapshot, stored) else running(keys, stored)
     return _group_progress(snapshot, keys, stored, name, record)
 
 

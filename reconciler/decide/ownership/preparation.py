@@ -4,10 +4,11 @@ A prediction is no right: nothing is activated for it. A wrong one costs a few m
 at the start.
 """
 
+from reconciler.decide.memo import memoized
 from reconciler.decide.ownership.placement import Placing, candidates, choose
 from reconciler.decide.records import Operation, OperationKind, Ownership, Wanted
-from reconciler.decide.servers.membership import named_in_slot
-from reconciler.decide.snapshot import Snapshot
+from reconciler.decide.servers.membership import named_in_slot, owned_by
+from reconciler.decide.snapshot import Snapshot, Stored
 
 MOST_CANDIDATES = 600
 """Bounds the work of one prediction. Groups are granted by name, so the later ones have time."""
@@ -18,13 +19,11 @@ def groups_to_prepare(snapshot: Snapshot) -> dict[str, str]:
     `fencing`, `releasing` or `released`. What fails at one stage may work at the next."""
     found, weighed = {}, 0
     # The target reads a request for a move when the coordinator does, so before the owner is told.
-    moves = {
-        stored.record.target: stored.record
-        for stored in snapshot.operations.values()
-        if stored.record.kind is OperationKind.MOVE and stored.record.is_open
-    }
-    for group, stored in sorted(snapshot.ownerships.items()):
-        move = moves.get(f"group/{group}")
+    moves = open_moves(snapshot)
+    for group in sorted(given_up(snapshot).union(moves, _of_doubted_owners(snapshot))):
+        if (stored := snapshot.ownerships.get(group)) is None:
+            continue
+        move = moves[group].record if group in moves else None
         stage = _stage(snapshot, group, stored.record, move)
         if stage is None:
             continue
@@ -34,6 +33,37 @@ def groups_to_prepare(snapshot: Snapshot) -> dict[str, str]:
         if weighed >= MOST_CANDIDATES:
             break
     return found
+
+
+@memoized
+def open_moves(snapshot: Snapshot) -> dict[str, Stored[Operation]]:
+    """Return the oldest open move of each group."""
+    return {
+        stored.record.target.removeprefix("group/"): stored
+        for _, stored in sorted(snapshot.operations.items(), reverse=True)
+        if stored.record.kind is OperationKind.MOVE and stored.record.is_open
+    }
+
+
+@memoized
+def given_up(snapshot: Snapshot) -> set[str]:
+    """Return the groups that their owners are asked to release, or have released."""
+    return {group for group in snapshot.ownerships if is_given_up(snapshot, group)}
+
+
+def is_given_up(snapshot: Snapshot, group: str) -> bool:
+    stored, release = snapshot.ownerships.get(group), snapshot.releases.get(group)
+    if stored is None or stored.record.owner is None:
+        return False
+    is_released = release is not None and release.record.epoch == stored.record.epoch
+    return stored.record.releasing or is_released
+
+
+def _of_doubted_owners(snapshot: Snapshot) -> list[str]:
+    slot = snapshot.fence_slot
+    doubted = [name for name, peer in snapshot.peers.peers.items() if peer.suspect or peer.silent]
+    doubted += [slot.record.victim] if slot else []
+    return [group for server in doubted for group in owned_by(snapshot).get(server, ())]
 
 
 def _stage(snapshot: Snapshot, group: str, record: Ownership, move: Operation | None) -> str | None:

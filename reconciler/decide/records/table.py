@@ -15,6 +15,7 @@ from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.notices import Delivery, PostedFailure
 from reconciler.decide.records.operations import Operation
+from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
 from reconciler.decide.records.servers import (
     Answer,
@@ -36,6 +37,7 @@ RUN: Mapping[str, type[Record]] = {
     "operations": Operation,
     "challenges": Challenge,
     "answers": Answer,
+    "preparations": Prepared,
     "cordons": Cordon,
     "holds": Hold,
     "pauses": Pause,

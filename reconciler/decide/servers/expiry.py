@@ -12,7 +12,7 @@ nothing of such a group before its pulse holds a deadline that is not longer.
 from reconciler.decide.keys import Keys
 from reconciler.decide.memo import memoized
 from reconciler.decide.records import Ownership, Phase, Session
-from reconciler.decide.servers.membership import session_proven, unreadable
+from reconciler.decide.servers.membership import own_groups, session_proven, unreadable
 from reconciler.decide.snapshot import Snapshot
 from specs.timing_rules import CLOCK_DRIFT, RESET_S
 
@@ -55,11 +55,11 @@ def broken_terms(snapshot: Snapshot, record: Ownership) -> str | None:
 def must_hold(snapshot: Snapshot) -> bool:
     """Return whether this server runs, or may start, something that others take over by
     time alone."""
-    for name, stored in snapshot.ownerships.items():
+    for name in own_groups(snapshot):
         local = snapshot.local_groups.get(name)
         runs = local is not None and local.phase is not Phase.OFFLINE
-        mine = stored.record.owner == snapshot.me and wait_s(stored.record) is not None
-        if mine and (runs or session_proven(snapshot)):
+        expires = wait_s(snapshot.ownerships[name].record) is not None
+        if expires and (runs or session_proven(snapshot)):
             return True
     return False
 

@@ -1,0 +1,16 @@
+"""Records that the target of a move is ready for the group."""
+
+from reconciler.decide.records.base import Record
+
+FEATURE = "preparations"
+"""In the session of an agent that writes this record."""
+
+
+class Prepared(Record):
+    """run/preparations/<server>: the ids of the moves that this server last prepared for.
+
+    It proves nothing and permits nothing: it only ends the wait of these moves.
+    """
+
+    server: str
+    operations: tuple[str, ...] = ()
