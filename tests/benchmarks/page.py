@@ -34,14 +34,14 @@ MEANINGS = {
     "idle-200-cpu": "As `idle-cpu`, with 190 more groups of one program on the three servers.",
     "idle-200-memory": "As `idle-memory`, with those groups.",
     "decide-full": "Processor time to plan 10,000 groups on 1,000 servers.",
-    "decide-change": "The next decision, after one group has changed.",
+    "decide-change": "The next decision, after one group has changed, the local one included.",
     "decide-death": "The next one, after a server was fenced.",
     "decide-step": "The longest part of these during which no lease can be renewed.",
     "pulse-250-calm": "One pulse among 250 servers on two networks, with six neighbours.",
     "pulse-250-alarm": "The same after a death, while all watch all.",
     "pulse-250-tick": "The processor time of its longest tick meanwhile.",
-    "soak": "Suspicions of healthy servers each minute under load. With `SOAK_LOAD`, spinners of "
-    "the lowest priority top other work up to that load; they compete less than other processes.",
+    "soak": "Suspicions of healthy servers each minute beside 15 ordinary processes that compute, "
+    "write and fork. Each observer counts. A witness on each core notes when no process can run.",
 }
 INTRODUCTION = """# Benchmarks
 

@@ -151,7 +151,7 @@ def reasons(runs: Sequence[Run]) -> list[str]:
         middle = sorted(own, key=lambda run: run["value"])[len(own) // 2]
         if name == "soak":
             median = str(sum(run["value"] for run in own))
-            middle = max(own, key=lambda run: run["value"])
+            middle = {"because": " ".join(filter(None, (run.get("because") for run in own)))}
         told = f"{f'Of these: {_listed(parts)}.' if parts else ''} {middle.get('because', '')}"
         profile = "" if case[1] == "default" else f" ({case[1]})"
         head = f"- `{name}`{profile}: {median} {unit}, goal {goal}."

@@ -1,24 +1,30 @@
-"""Suspicions of healthy servers while the machine is loaded: there must be none.
+"""Suspicions of healthy servers at load 15: there must be none.
 
-Burns processors, writes and syncs files, and forks, one after the other, as ordinary processes.
-With `SOAK_LOAD=15` it only tops up the load of a machine that has other work; see `top_up`.
+Fifteen ordinary processes compute. By turns some of them write and sync files, or fork, instead.
 """
 
-import json
+import ctypes
 import multiprocessing
 import os
+import signal
+import tempfile
 import time
 from collections import Counter
-from contextlib import closing
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from functools import partial
+from itertools import cycle
 from pathlib import Path
 from typing import Any
 
 from clusterctl.demo.story import Lab
-from tests.benchmarks import machine
-from tests.benchmarks.top_up import TopUp
+from reconciler.decide.records import EventRecord
+from tests.benchmarks import machine, stalls
 
-WORKERS = {"cpu": 4, "disk": 4, "fork": 16}
+LOAD = 15
+INSTEAD = {"cpu": 0, "disk": 2, "fork": 4}
 PHASE_S = 60.0
+_PR_SET_PDEATHSIG = 1
 COUNTED = (
     "server_suspected",
     "server_silent",
@@ -32,70 +38,72 @@ COUNTED = (
 FALSE = ("server_suspected", "fence_requested")
 
 
-def soak(lab: Lab, minutes: float) -> list[dict[str, Any]]:
-    """One run for each phase: {"phase", "seconds", "events": {name: count}, "false": count}."""
-    end = time.monotonic() + minutes * 60
-    if wanted := os.environ.get("SOAK_LOAD"):
-        return _beside_other_work(lab, end, float(wanted))
-    runs = []
-    while (left := end - time.monotonic()) > 1:
-        phase = list(WORKERS)[len(runs) % len(WORKERS)]
-        runs.append(_phase(lab, phase, min(PHASE_S, left)))
-        print(json.dumps(runs[-1]), flush=True)
-    return runs
+def soak(lab: Lab, minutes: float) -> Iterator[dict[str, Any]]:
+    """Yield one run for each minute. `false` counts its suspicions and fences."""
+    since, end, phases = time.time(), time.monotonic() + minutes * 60, cycle(INSTEAD)
+    seen: set[str] = set()
+    with tempfile.NamedTemporaryFile(dir="/dev/shm") as file:
+        path, known = Path(file.name), 0
+        with _running([partial(stalls.witness, core, path) for core in os.sched_getaffinity(0)]):
+            while (left := end - time.monotonic()) > 1:
+                run = _phase(lab, next(phases), min(PHASE_S, left))
+                events = [e for e in _events(lab) if e.at_wall >= since and e.id not in seen]
+                seen.update(event.id for event in events)
+                found = stalls.read(path)
+                run["longest_stall_ms"] = max((stall.ms for stall in found[known:]), default=0)
+                known = len(found)
+                yield run | judged(events, found)
 
 
-def _beside_other_work(lab: Lab, end: float, load: float) -> list[dict[str, Any]]:
-    runs, began, before = [], time.time(), Counter[str]()
-    with closing(TopUp(load)) as top_up:
-        while (left := end - time.monotonic()) > 1:
-            run = top_up.hold(min(PHASE_S, left))
-            total = _events(lab, began)
-            counts, before = total - before, total
-            false = sum(counts[word] for word in FALSE)
-            runs.append({"phase": "top-up", **run, "events": dict(counts), "false": false})
-            print(json.dumps(runs[-1]), flush=True)
-    return runs
+def judged(events: Sequence[EventRecord], found: list[stalls.Stall]) -> dict[str, Any]:
+    """Count the events, and say what the cores did at each suspicion."""
+    false = [event for event in events if event.name in FALSE]
+    causes = dict.fromkeys(_cause(stalls.around(found, event.at_wall)) for event in false)
+    counts = Counter(event.name for event in events)
+    return {"events": dict(counts), "false": len(false), "because": " ".join(causes)}
+
+
+def _cause(stall: stalls.Stall | None) -> str:
+    if stall is None:
+        return "No core stood still."
+    return f"A core stood still for {stall.ms} ms (stolen by the hypervisor: {stall.stolen_ms})."
 
 
 def _phase(lab: Lab, name: str, seconds: float) -> dict[str, Any]:
+    kinds = [name] * INSTEAD[name] + ["cpu"] * (LOAD - INSTEAD[name])
+    jobs = [partial(BURNERS[kind], lab.directory / f"burn-{n}") for n, kind in enumerate(kinds)]
+    with _running(jobs):
+        time.sleep(seconds)
+        return {"phase": name, "seconds": round(seconds, 1), "load": machine.load()}
+
+
+@contextmanager
+def _running(jobs: Sequence[Callable[[], None]]) -> Iterator[None]:
     context = multiprocessing.get_context("fork")
-    folder = lab.directory / "burn"
-    folder.mkdir(exist_ok=True)
-    workers = [
-        context.Process(target=BURNERS[name], args=(folder / str(number),), daemon=True)
-        for number in range(WORKERS[name])
-    ]
-    began = time.time()
+    workers = [context.Process(target=_work, args=(job,), daemon=True) for job in jobs]
     for worker in workers:
         worker.start()
     try:
-        time.sleep(seconds)
-        load = machine.load()
+        yield
+        assert all(worker.is_alive() for worker in workers), "a worker of the soak has ended"
     finally:
         for worker in workers:
             worker.kill()
+        for worker in workers:
             worker.join()
-    counts = _events(lab, began)
-    false = sum(counts[word] for word in FALSE)
-    return {
-        "phase": name,
-        "seconds": round(seconds, 1),
-        "load": load,
-        "events": dict(counts),
-        "false": false,
-    }
 
 
-def _events(lab: Lab, began: float) -> Counter[str]:
-    """From the servers' own files: they do not depend on a store that is slow under load."""
-    counts: Counter[str] = Counter()
+def _work(job: Callable[[], None]) -> None:
+    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
+    os.setsid()  # where sessions share the cores, fifteen in one would weigh as one
+    job()
+
+
+def _events(lab: Lab) -> Iterator[EventRecord]:
+    """Read the servers' own files: they do not depend on a store that is slow under load."""
     for path in (lab.directory / "servers").glob("*/state/events*.jsonl"):
-        for line in path.read_text().split("\n")[:-1]:  # the last one may be half written
-            event = json.loads(line)
-            if event["name"] in COUNTED and event["at_wall"] >= began:
-                counts[event["name"]] += 1
-    return counts
+        lines = path.read_bytes().split(b"\n")[:-1]  # the last one may be half written
+        yield from (event for event in map(EventRecord.from_bytes, lines) if event.name in COUNTED)
 
 
 def _burn_cpu(_path: Path) -> None:

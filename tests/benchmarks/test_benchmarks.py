@@ -8,7 +8,7 @@ import pytest
 
 from clusterctl.demo.story import Outage
 from reconciler.decide.records import EventRecord
-from tests.benchmarks import faults, growth, kept, many_peers, page, report
+from tests.benchmarks import faults, growth, kept, many_peers, page, report, soak, stalls
 from tests.benchmarks.__main__ import ALL, main
 from tests.benchmarks.machine import Machine
 from tests.integration.lab_under_test import missing
@@ -68,6 +68,13 @@ def test_the_parts_of_an_outage_add_up_to_it() -> None:
 
 def test_one_suspicion_fails_the_soak() -> None:
     assert report.missed([run for n in (0, 0, 1) for run in runs_of({"soak": n})]) == ["soak"]
+
+
+def test_a_suspicion_is_only_explained_by_a_stall_at_its_time() -> None:
+    event = EventRecord(id="0", name="server_suspected", server="n1", at_wall=10.0)
+    early, during, late = (stalls.Stall(0, end, 800, 790) for end in (9.0, 10.7, 12.0))
+    assert soak.judged([event], [early, late])["because"] == "No core stood still."
+    assert "800 ms" in soak.judged([event], [early, during])["because"]
 
 
 @pytest.mark.long
