@@ -67,7 +67,7 @@ class Daemon(ResourceType):
         """Return the command that runs the daemon in the foreground."""
 
     @abstractmethod
-    async def _set_up(self, place: Place, run: str) -> None:
+    async def _set_up(self, place: Place, run: str, permit: Permit) -> None:
         """Check the configuration before it is written, and make the directories that it names."""
 
     @abstractmethod
@@ -126,7 +126,7 @@ class Daemon(ResourceType):
             await self._require_place(place)
             await host.daemons.remove(run)
         await host.daemons.make_directory(run, 0o755)
-        await self._set_up(place, run)
+        await self._set_up(place, run, permit)
         for name, text in self._files(run, place.name).items():
             await host.daemons.write(f"{run}/{name}", text, 0o644)
         try:

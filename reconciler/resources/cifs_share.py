@@ -222,10 +222,12 @@ class CifsShare(Daemon):
         sections = (_section("global", settings), *(share.section() for share in self.shares))
         return {"smb.conf": f"# Made from resource/{name}: change it there.\n" + "".join(sections)}
 
-    async def _set_up(self, place: Place, run: str) -> None:
+    async def _set_up(self, place: Place, run: str, permit: Permit) -> None:
         daemons = place.host.daemons
+        permit.check()
         await daemons.make_directory(f"{self.state_directory}/private", 0o700)
         for share in self.shares:
+            permit.check()
             await daemons.make_directory(share.path, 0o755, share.owner)
         if self.settings or any(share.settings for share in self.shares):
             # smbd ignores what it does not know, and that may have been a restriction.

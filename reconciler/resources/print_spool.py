@@ -235,13 +235,17 @@ class PrintSpool(Daemon):
         files = _FILES.format(state=self.state_directory, run=run)
         return {"cupsd.conf": server, "cups-files.conf": files, "file.ppd": _COPYING_PPD}
 
-    async def _set_up(self, place: Place, run: str) -> None:  # noqa: ARG002
+    async def _set_up(self, place: Place, run: str, permit: Permit) -> None:  # noqa: ARG002
         daemons, spool = place.host.daemons, f"{self.state_directory}/spool"
+        permit.check()
         await daemons.make_directory(f"{self.state_directory}/etc", 0o755)
+        permit.check()
         await daemons.make_directory(f"{self.state_directory}/temporary", 0o1770, group="lp")
+        permit.check()
         await daemons.make_directory(spool, 0o710, group="lp")
         # cupsd flushes neither documents nor renames. The file system does so with these flags.
         for flags in ("+SD", "+S"):
+            permit.check()
             with suppress(HostError):
                 await run_tool(
                     place.host, "", "chattr", flags, spool, f"{self.state_directory}/etc"
