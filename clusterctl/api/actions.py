@@ -258,6 +258,8 @@ async def _do(visit: Visit, action: Action, cluster: ClusterState, attempt: Atte
         if (found := cluster.records.pauses.get(pause_name(target))) is not None:
             await resume.end_pause(for_pauses, found)
     elif action.verb == "fence-on":
+        fence.refuse_while_fencing(cluster, action.name)  # this leaves the key unused
+        await attempt.begin()
         await visit.audit("fence-on-attempt", target)  # a device may obey and not answer
         now = replace(cluster, records=await read_run(visit.connection))
         await fence.switch_on(_cli(visit), now, action.name)

@@ -1,7 +1,8 @@
 """Makes a change happen once, however often and to whichever servers its request is sent.
 
 The functions of the commands do the work, on a store that adds a receipt and the audit's entry to
-their decisive write. So a server that dies leaves either all three or none.
+their decisive write. So a server that dies leaves either all three or none. What happens outside
+the store has its receipt first, see `Attempt.begin`.
 """
 
 import secrets
@@ -28,6 +29,7 @@ class Receipt(Kept):
 
     asked: str
     result: str
+    is_done: bool = True
 
 
 class _Overtaken(Exception):
@@ -42,6 +44,19 @@ class Attempt:
         self.entry = ("", "", "")
         """Action, target and detail for the audit."""
         self.revision = 0
+        self.has_begun = False
+        self._compares: tuple[Unchanged, ...] = (Unchanged(key, 0), turn)
+
+    async def begin(self) -> None:
+        """Use the key up before a step outside the store, which no failed compare can take back."""
+        connection = self._visit.connection
+        record = Receipt(asked=self._asked, result="", is_done=False)
+        receipt = await self._visit.site.vault.leased(self._key, record, KEEP_S)
+        claim = Transaction(self._compares, (receipt,), guard=self._key)
+        done = await connection.store.commit(claim, timeout_s=connection.settings.timeout_s)
+        if not done.succeeded:
+            raise _Overtaken
+        self.has_begun, self._compares = True, (Unchanged(self._key, done.revision),)
 
     def connection(self, prefix: str, result: Callable[[Put], str]) -> Connection:
         """Return a connection whose first write under `prefix` is the decisive one."""
@@ -60,7 +75,7 @@ class Attempt:
         return replace(real, store=cast(Store, Recording()))
 
     async def commit(self, transaction: Transaction, result: str) -> CommitResult:
-        visit, ours = self._visit, (Unchanged(self._key, 0), self._turn)
+        visit, ours = self._visit, self._compares
         record = Receipt(asked=self._asked, result=result)
         receipt = await visit.site.vault.leased(self._key, record, KEEP_S)
         action, target, detail = self.entry
@@ -95,11 +110,7 @@ async def once(
     for _ in range(TURNS):
         turn = await visit.connection.store.get(turn_key)
         if (found := await visit.connection.store.get(key)) is not None:
-            receipt = Receipt.from_bytes(found.value)
-            if receipt.asked != asked:
-                text = "this idempotency key was used for another request"
-                raise Failure(text, ExitCode.CONFLICT)
-            return receipt.result, True
+            return _earlier_result(Receipt.from_bytes(found.value), asked), True
         attempt = Attempt(visit, key, asked, Unchanged(turn_key, turn.mod_revision if turn else 0))
         try:
             return await _carry_out(visit, attempt, work), False
@@ -107,9 +118,25 @@ async def once(
             continue
         except (Failure, Conflict):
             # What stands in the way may be the work of this request's twin.
-            if attempt.revision or await visit.connection.store.get(key) is None:
+            if (
+                attempt.revision
+                or attempt.has_begun
+                or await visit.connection.store.get(key) is None
+            ):
                 raise
     raise Failure(f"conflict: others keep changing {target}", ExitCode.CONFLICT, "try again")
+
+
+def _earlier_result(receipt: Receipt, asked: str) -> str:
+    if receipt.asked != asked:
+        raise Failure("this idempotency key was used for another request", ExitCode.CONFLICT)
+    if not receipt.is_done:
+        raise Failure(
+            "this request was begun before, and its outcome is not known; it is not repeated",
+            ExitCode.CONFLICT,
+            "clusterctl fence test",
+        )
+    return receipt.result
 
 
 async def _carry_out(

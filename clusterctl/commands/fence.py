@@ -97,13 +97,17 @@ def on(cli: CliContext, server: str) -> ExitCode:
     return ExitCode.DONE
 
 
+def refuse_while_fencing(cluster: ClusterState, server: str) -> None:
+    if running := cluster.server(server).fence_in_progress:
+        text = f"refused: {server} is being fenced right now ({running})"
+        raise Failure(text, ExitCode.REFUSED, "clusterctl fence status")
+
+
 async def switch_on(cli: CliContext, cluster: ClusterState, server: str) -> str:
     """Use the first fence level that works. Raises `Failure` with the error of each level."""
     from reconciler.ports.power import FenceError
 
-    if running := cluster.server(server).fence_in_progress:
-        text = f"refused: {server} is being fenced right now ({running})"
-        raise Failure(text, ExitCode.REFUSED, "clusterctl fence status")
+    refuse_while_fencing(cluster, server)
     fencing = cluster.specs.servers[server].spec.fencing if cluster.specs else None
     said = []
     for level in fencing.levels if fencing else ():
