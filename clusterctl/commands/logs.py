@@ -102,8 +102,20 @@ async def _remote(
     if logs.silent == servers:
         text, there = "no server has answered", "on a server: clusterctl logs --local resource/NAME"
         raise Failure(text, ExitCode.UNREACHABLE, there)
+    if not logs.lines and all(map(_has_failed, answers.latest.values())):
+        raise _unreadable(ref)
     if not logs.lines:
         click.echo(f"no output of {ref.short} was found", err=True)
+
+
+def _has_failed(batch: LogBatch) -> bool:
+    """Return whether a reader has only a problem to tell. That a log is long is none."""
+    notes = batch.note.split("; ") if batch.note and not batch.lines else []
+    return any(not note.startswith("only the end of ") for note in notes)
+
+
+def _unreadable(ref: Ref) -> Failure:
+    return Failure(f"the output of {ref.short} could not be read", ExitCode.FAILED)
 
 
 def query_about(query: LogQuery, ref: Ref, cluster: ClusterState | None) -> LogQuery:
@@ -127,13 +139,15 @@ async def _local(name: str, query: LogQuery, show: Callable[[Logs], None]) -> No
     ref = parse_ref(name) if "/" in name else Ref("Resource", name)
     if ref.kind == "Group":
         raise click.UsageError("only the store knows a group's resources: name resource/NAME")
-    config, found = load_config(DEFAULT_CONFIG), False
+    config, found, batch = load_config(DEFAULT_CONFIG), False, LogBatch()
     async with aclosing(answers(config, query_about(query, ref, None), {})) as batches:
         async for data in batches:
             batch = LogBatch.from_bytes(data)
             lines = [LogLine(at, config.server, source, text) for at, source, text in batch.lines]
             show(Logs(lines, {config.server: batch.note} if batch.note else {}, frozenset()))
             found |= bool(lines)
+    if _has_failed(batch):
+        raise _unreadable(ref)
     if not found:
         click.echo(f"no output of {ref.short} here; for a service: journalctl -u UNIT", err=True)
 
