@@ -9,7 +9,7 @@ import sys
 import termios
 import tty
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import AsyncExitStack, aclosing, contextmanager, suppress
 
 import click
 
@@ -21,7 +21,7 @@ from clusterctl.logs import Answers, asking
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean
 from clusterctl.render.top import ORDERS, top_json, top_lines
-from reconciler.decide.records.logs import LogQuery
+from reconciler.decide.records.logs import LogBatch, LogQuery
 from reconciler.ports.store import StoreError
 
 REFRESH_S = 1.0
@@ -62,13 +62,14 @@ class _Screen:
     def __init__(
         self, connection: Connection, state: ClusterState, usage: Answers, order: str, style: Style
     ) -> None:
-        self._connection, self._cluster, self._answers = connection, state, usage
+        self._connection, self._cluster, self._answers = connection, state, [usage]
+        self._asked = set(state.refs("Server"))
         self._order, self._style = order, style
         self._key, self._ended = asyncio.Event(), False
 
     async def lines(self, output: str = "text") -> list[str]:
         health = cluster_health(self._cluster, await self._connection.store.members())
-        usage = {name: batch.usage for name, batch in self._answers.latest.items() if batch.usage}
+        usage = {name: batch.usage for name, batch in self._latest().items() if batch.usage}
         shown = top_json(health, usage, self._order)
         if output == "json":
             return [json.dumps(shown, indent=2)]
@@ -86,17 +87,32 @@ class _Screen:
                 following.cancel()
 
     async def _follow(self) -> None:
-        while True:
-            with suppress(StoreError):  # `_draw` says so
-                async for cluster in follow(self._connection, on_silence=lambda _: None):
-                    self._cluster = cluster
-            await self._connection.clock.sleep(REFRESH_S)
+        async with AsyncExitStack() as inquiries:
+            while True:
+                states = follow(self._connection, on_silence=lambda _: None)
+                with suppress(StoreError):  # `_draw` says so
+                    async with aclosing(states):
+                        async for cluster in states:
+                            self._cluster = cluster
+                            await self._ask_newcomers(inquiries)
+                await self._connection.clock.sleep(REFRESH_S)
+
+    async def _ask_newcomers(self, inquiries: AsyncExitStack) -> None:
+        """Give servers that have joined an inquiry of their own, since each names its servers."""
+        if new := set(self._cluster.refs("Server")) - self._asked:
+            query = LogQuery(topic="usage", follow=True)
+            inquiry = asking(self._connection, (ref.name for ref in new), query, lambda _: None)
+            self._answers.append(await inquiries.enter_async_context(inquiry))
+            self._asked |= new
+
+    def _latest(self) -> dict[str, LogBatch]:
+        return {name: batch for one in self._answers for name, batch in one.latest.items()}
 
     async def _draw(self) -> None:
         try:
             await self._connection.store.get(self._connection.keys.head)
             lines = await self.lines()
-            latest = sorted(self._answers.latest.items())
+            latest = sorted(self._latest().items())
             lines[1:1] = [clean(f"  {name}: {batch.note}") for name, batch in latest if batch.note]
         except StoreError:  # an old picture would look like a healthy cluster
             lines = [self._style.mark("critical", "the store does not answer: clusterctl status")]

@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+from contextlib import nullcontext
 from functools import partial
 from types import SimpleNamespace
 
@@ -20,6 +21,8 @@ from reconciler.loops.logs import LogsLoop
 from reconciler.loops.store_cache import StoreCache
 from reconciler.runner.output import OutputLog
 from tests.clusterctl.conftest import KEYS, FakeCluster, SteadyClock, cluster
+from tests.diagnostics.site import spec
+from tests.notices.given import until
 
 __all__ = ["cluster"]
 
@@ -106,6 +109,32 @@ async def test_the_live_top_says_why_a_server_has_no_numbers(
     usage.add("n1", LogBatch(note="its reader failed"))
     await _Screen(connection, state, usage, "cpu", CliContext().style)._draw()
     assert "n1: its reader failed" in capsys.readouterr().out
+
+
+def test_the_live_top_asks_a_server_that_joins(cluster: FakeCluster) -> None:
+    settings = Settings("demo", (), None, 10.0)
+    connection = Connection(MemoryStore(cluster.online().state), KEYS, settings, SteadyClock())
+    before = asyncio.run(read_cluster_state(connection))
+    addresses = "addresses: {private: 10.77.1.14, public: 10.77.2.14}"
+    n4 = spec(
+        "Server", "n4", f"{{{addresses}, fencing: {{levels: [{{type: test-pdu, outlet: 4}}]}}}}"
+    )
+    assert cluster.run("apply", "-f", cluster.file("n4.yaml", n4)).code == 0
+    cluster.monkeypatch.setattr("clusterctl.commands.top._terminal", nullcontext)
+    cluster.monkeypatch.setattr("clusterctl.commands.top.REFRESH_S", 0.05)
+    cluster.monkeypatch.setattr("reconciler.loops.logs.AT_ONCE", 0)  # an answer without a reader
+    screen = _Screen(connection, before, Answers(connection, LogQuery()), "cpu", CliContext().style)
+
+    async def look() -> None:
+        async with asyncio.TaskGroup() as tasks:
+            joined = tasks.create_task(agent(cluster, "n4"))
+            tasks.create_task(screen.run())
+            await until(lambda: "n4: it answers 0 other" in cluster.capsys.readouterr().out)
+            screen._pressed(b"q")
+            joined.cancel()
+
+    asyncio.run(look())
+    assert not cluster.records(KEYS.inquiry(""))
 
 
 def test_followed_logs_say_once_that_a_server_has_gone(cluster: FakeCluster) -> None:
