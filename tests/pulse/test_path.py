@@ -7,7 +7,7 @@ from contextlib import closing
 from hypothesis import given
 from hypothesis import strategies as st
 
-from reconciler.pulse.path import HeartbeatPath, arrival
+from reconciler.pulse.path import _SO_SNDBUFFORCE, HeartbeatPath, arrival
 from reconciler.pulse.settings import PathSettings
 
 times = st.floats(-1e9, 1e9, allow_nan=False)
@@ -35,3 +35,16 @@ def test_a_heartbeat_that_names_hundreds_of_servers_arrives_whole() -> None:
             sender.sendto(bytes(34_000), path._socket.getsockname())
         select.select([path], [], [], 10)
         assert [len(datagram) for datagram, _ in path.drain(0, 0)] == [34_000]
+
+
+def test_the_send_buffer_has_room_for_what_waits_for_dead_peers() -> None:
+    peers = {f"n{number}": ("127.0.0.1", 0) for number in range(32)}
+    needed = len(peers) * 212_992  # what the kernel queues for one address: unres_qlen_bytes
+    with socket.socket(type=socket.SOCK_DGRAM) as other:
+        try:
+            other.setsockopt(socket.SOL_SOCKET, _SO_SNDBUFFORCE, needed)
+        except PermissionError:  # then as much as this process can get
+            other.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, needed)
+        possible = other.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF)
+    with closing(HeartbeatPath("a", PathSettings("127.0.0.1", 0, peers))) as path:
+        assert path._socket.getsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF) >= min(needed, possible)
