@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from reconciler.adapters.linux import drbd
-from reconciler.adapters.linux.drbd_side import DrbdSide
+from reconciler.adapters.linux.drbd_side import DrbdSide, refuse_other_engine
 from reconciler.adapters.linux.mirror_engines import LinuxMirrorEngines
 from reconciler.drbd.state import State
 from reconciler.ports.host import HostError
@@ -180,6 +180,24 @@ async def test_the_engine_of_this_boot_answers_whatever_the_spec_says(
         await engines.ensure(plan)  # our own one would start now
     assert world.kernel.told == ["disconnect", "down"]
     assert not engines._drbd.has("data")
+
+
+@pytest.mark.parametrize(("was", "file", "now"), [("own", "m", "drbd"), ("drbd", "m.drbd", "own")])
+async def test_no_engine_begins_anew_on_the_disk_of_the_other_one(
+    world: World, tmp_path: Path, was: str, file: str, now: str
+) -> None:
+    (tmp_path / file).write_bytes(b"metadata")
+    plan = MirrorPlan("data", "n1", "n2", f"{tmp_path}/d", f"{tmp_path}/m", 1 << 26, 7788, (), ())
+    engines = LinuxMirrorEngines(tmp_path, None, "boot")
+    for _ in "12":
+        with pytest.raises(HostError, match=f"write engine: {was}, .* removing .*/{file}$"):
+            await engines.ensure(replace(plan, engine=now))
+    assert world.kernel.told == []
+    assert [name for name in ("d", "m", "m.drbd") if (tmp_path / name).exists()] == [file]
+    refuse_other_engine(replace(plan, engine=was))
+    for name in ("m", "m.drbd"):  # an older release let somebody try the other engine, and go back
+        (tmp_path / name).write_bytes(b"metadata")
+    refuse_other_engine(replace(plan, engine=was))
 
 
 async def test_after_a_split_brain_only_the_side_that_serves_tries_again(

@@ -302,6 +302,25 @@ def _refuse_lost_data(plan: MirrorPlan) -> None:
         )
 
 
+def refuse_other_engine(plan: MirrorPlan) -> None:
+    """Raise `HostError` if only the engine that is not wanted has metadata of this mirror.
+
+    The wanted one would take the disk for a new one, and let the other side be copied over it. A
+    device for metadata is the same for both, and neither writes over what it cannot read.
+    """
+    files = {"own": plan.metadata, "drbd": _metadata(plan)}
+    other = "own" if plan.engine == "drbd" else "drbd"
+    if _is_written(files[other]) and not _is_written(files[plan.engine]):
+        raise HostError(
+            f"{plan.data} was set up with another engine: write engine: {other}, or give up the "
+            f"data of this side by removing {files[other]}"
+        )
+
+
+def _is_written(path: str) -> bool:
+    return Path(path).is_file() and not _is_blank(path)
+
+
 def _is_blank(node: str) -> bool:
     """Return whether there is no metadata of any kind. Raises `HostError`."""
     try:

@@ -1,10 +1,12 @@
 """Chooses the engine of each mirror (`ports.mirrors.Mirrors`): our own, or DRBD."""
 
+import asyncio
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
 from reconciler.adapters.linux.drbd import LinuxDrbd
+from reconciler.adapters.linux.drbd_side import refuse_other_engine
 from reconciler.adapters.linux.mirrors import LinuxMirrors
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import Decide, EngineView, MirrorPlan, Mirrors, Stopped
@@ -18,11 +20,13 @@ class LinuxMirrorEngines:
     ) -> None:
         self._own = LinuxMirrors(run_directory, cluster_key, boot, pki)
         self._drbd = LinuxDrbd(run_directory, cluster_key, boot)
+        self._checked: dict[str, MirrorPlan] = {}
 
     def _of(self, name: str) -> Mirrors:
         return self._drbd if self._drbd.has(name) else self._own
 
     async def ensure(self, plan: MirrorPlan) -> None:
+        await self._check(plan)
         wanted: Mirrors = self._drbd if plan.engine == "drbd" else self._own
         running = self._of(plan.name)
         if running is not wanted:
@@ -31,6 +35,16 @@ class LinuxMirrorEngines:
                 raise HostError("its other engine serves: stop the group first")
             await running.quit(plan.name)
         await wanted.ensure(plan)
+
+    async def _check(self, plan: MirrorPlan) -> None:
+        """Look for the other engine's metadata once, so that no failover waits for that."""
+        if plan.shared or self._checked.get(plan.name) == plan:
+            return
+        try:
+            await asyncio.to_thread(refuse_other_engine, plan)
+        except OSError as error:
+            raise HostError(f"{error.filename} cannot be read: {error.strerror}") from error
+        self._checked[plan.name] = plan
 
     async def view(self, name: str) -> EngineView | None:
         return await self._of(name).view(name)
@@ -48,6 +62,7 @@ class LinuxMirrorEngines:
         return await self._of(name).ask(name, request)
 
     async def quit(self, name: str) -> None:
+        self._checked.pop(name, None)
         await self._of(name).quit(name)
 
     async def abort(self, name: str, reason: str) -> None:
