@@ -60,7 +60,7 @@ def check_growth(
         yield item.problem(path, text, "E0315")
     if now.size <= was.size:
         return
-    if getattr(resource.spec, "engine", "own") == "drbd":
+    if now.engine == "drbd":
         yield item.problem(path, "a mirror with engine: drbd cannot grow yet", "E0316")
     for server in servers:
         device = now.device_on(server)

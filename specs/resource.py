@@ -78,6 +78,7 @@ class Mirror(NamedTuple):
     metadata: str = ""
     devices: tuple[tuple[str, str], ...] = ()
     volumes: tuple[Extent, ...] = ()
+    engine: str = "own"
 
     def device_on(self, server: str) -> str:
         """Return the device on this server; "" if the mirror uses a file."""

@@ -24,6 +24,7 @@ _SENTENCES: Mapping[str, str] = MappingProxyType(
         LackCode.FILE: "file {name} is missing there",
         LackCode.DEVICE: "device {name} is missing there",
         LackCode.FILE_SYSTEM: "the kernel there does not support {name}",
+        LackCode.KERNEL_MODULE: "kernel module {name} is missing there",
         LackCode.INTERFACE: "interface {name} is missing there",
         LackCode.SUBNET: "no interface there has a subnet that holds {name}",
         LackCode.PORT: "another program listens on {name} there",

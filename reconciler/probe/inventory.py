@@ -212,19 +212,32 @@ def _is_device(path: str) -> bool:
 def _file_system(name: str, path: str, directory: str) -> _Found:
     """Look for this kind of file system in the kernel, and for its module."""
     del path, directory
-    modules = f"/lib/modules/{os.uname().release}/modules"
-    for file, entry in (
-        ("/proc/filesystems", f"\t{name}\n"),
-        (f"{modules}.builtin", f"/{name}.ko"),
-        (f"{modules}.dep", f"/{name}.ko"),
-    ):
-        try:
-            with open(file, encoding="utf-8") as opened:
-                if entry in opened.read():
-                    return _Found()
-        except OSError:
-            continue
+    if _holds("/proc/filesystems", f"\t{name}\n") or _is_installed(name):
+        return _Found()
     return _Found((("file-system", name),))
+
+
+def _kernel_module(name: str, path: str, directory: str) -> _Found:
+    """Look for a module that is loaded, or installed for the running kernel."""
+    del path, directory
+    is_there = os.path.isdir(f"/sys/module/{name}") or _is_installed(name)
+    return _Found(() if is_there else (("kernel-module", name),), _module_lists())
+
+
+def _module_lists() -> tuple[str, ...]:
+    return tuple(f"/lib/modules/{os.uname().release}/modules.{end}" for end in ("builtin", "dep"))
+
+
+def _is_installed(module: str) -> bool:
+    return any(_holds(file, f"/{module}.ko") for file in _module_lists())
+
+
+def _holds(file: str, text: str) -> bool:
+    try:
+        with open(file, encoding="utf-8") as opened:
+            return text in opened.read()
+    except OSError:
+        return False
 
 
 def _interface(name: str, path: str, directory: str) -> _Found:
@@ -280,6 +293,7 @@ _LOOKS: Mapping[str, Callable[..., _Found]] = {
     "unit": _unit,
     "device": _path("device", _is_device),
     "file-system": _file_system,
+    "kernel-module": _kernel_module,
     "interface": _interface,
     "port": _port,
 }

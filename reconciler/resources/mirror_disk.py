@@ -11,6 +11,7 @@ from typing import Annotated, ClassVar, Literal
 from pydantic import AfterValidator, model_validator
 
 from reconciler.decide.records.readiness import LackCode
+from reconciler.drbd import PROGRAMS
 from reconciler.plugin import Place, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError
 from reconciler.ports.host import HostError
@@ -28,8 +29,9 @@ ANEW_S = 60.0
 """After this time, a side whose disk failed is tried once more."""
 
 STATE_DIRECTORY = "/var/lib/clusterctl/mirrors"
-_DRBD = tuple(
-    Need(LackCode.PROGRAM, name, compared=True) for name in ("drbdadm", "drbdsetup", "drbdmeta")
+_DRBD = (
+    Need(LackCode.KERNEL_MODULE, "drbd"),
+    *(Need(LackCode.PROGRAM, name, compared=True) for name in PROGRAMS),
 )
 _KERNEL_NAME = re.compile(r"^/dev/(sd|vd|xvd|hd|nvme|loop|dm-|md\d)")
 
@@ -151,6 +153,7 @@ class MirrorDisk(MirroredDisk):
                 device=self.device or "",
                 file=self.file or "",
                 metadata=base,
+                engine=self.engine,
                 devices=tuple((self.devices or {}).items()),
             )
         )

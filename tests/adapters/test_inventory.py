@@ -75,6 +75,8 @@ def test_users_directories_devices_and_interfaces(tmp_path: Path) -> None:
     assert lacks("interface", "eth99") == ["interface eth99"]
     assert lacks("file-system", "tmpfs") == []
     assert lacks("file-system", "floppyfs") == ["file-system floppyfs"]
+    assert lacks("kernel-module", "printk") == []
+    assert lacks("kernel-module", "floppyfs") == ["kernel-module floppyfs"]
 
 
 def test_a_port_is_taken_by_whoever_listens_on_it() -> None:

@@ -65,7 +65,7 @@ DRBD = """type: mirror-disk
         ),
         (
             DRBD,
-            "/dev/vg0/data drbdadm drbdsetup drbdmeta ext4",
+            "/dev/vg0/data drbd drbdadm drbdsetup drbdmeta ext4",
         ),
     ],
 )

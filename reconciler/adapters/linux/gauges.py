@@ -9,6 +9,7 @@ from pathlib import Path
 
 from cryptography import x509
 
+from reconciler.adapters.linux.drbd_presence import drbd_version
 from reconciler.adapters.linux.storage import storage
 from reconciler.adapters.linux.watchdog import least_time_out
 from reconciler.decide.records.storage_facts import StorageFacts
@@ -74,7 +75,8 @@ class LinuxGauges:
         return found
 
     async def storage(self) -> StorageFacts:
-        return await asyncio.to_thread(storage)
+        disks = await asyncio.to_thread(storage)
+        return disks.model_copy(update={"drbd": await drbd_version()})
 
     async def interface_for(self, address: str) -> str | None:
         """Return the interface that has exactly this address now."""

@@ -30,6 +30,7 @@ class LackCode(StrEnum):
     FILE = "file"
     DEVICE = "device"
     FILE_SYSTEM = "file-system"
+    KERNEL_MODULE = "kernel-module"
     INTERFACE = "interface"
     SUBNET = "subnet"
     PORT = "port"

@@ -29,11 +29,15 @@ class FreeSpace(_Fact):
 
 
 class StorageFacts(_Fact):
-    """The disks of one server. `fstab` are the directories that the server mounts at boot."""
+    """The disks of one server. `fstab` are the directories that the server mounts at boot.
+
+    `drbd` is the version of DRBD that it could run; "" if none, and from older agents.
+    """
 
     devices: tuple[Device, ...] = ()
     free: tuple[FreeSpace, ...] = ()
     fstab: tuple[str, ...] = ()
+    drbd: str = ""
 
     def device(self, name: str) -> Device | None:
         return next((each for each in self.devices if name in each.names), None)
