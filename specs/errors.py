@@ -122,6 +122,7 @@ CODES: dict[str, str] = {
     "E0316": "a mirror that cannot grow now",
     "E0317": "an address or interface that cannot work",
     "E0318": "a fence device that would end another server",
+    "E0319": "a mirror that was built with another engine",
     "E0401": "timings that contradict each other",
     "E0402": "no network carries heartbeats",
     "E0403": "a heartbeat path that cannot work",

@@ -2,7 +2,7 @@
 
 import functools
 import sys
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, cast
 
@@ -11,6 +11,9 @@ import click
 from clusterctl.connection import CliContext
 from clusterctl.exit_codes import ExitCode
 from clusterctl.global_options import ClusterCommand, output_option
+
+DefaultEngine = Callable[[str, Sequence[str]], str]
+"""Returns the engine for the mirror of this name between these servers. It may ask the cluster."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,8 +49,9 @@ class Basics:
     """What every recipe is told: the name of the group, its servers and its address."""
 
     name: str
-    servers: tuple[str, ...] = ()
-    address: str = ""
+    servers: tuple[str, ...]
+    address: str
+    default_engine: DefaultEngine
 
     @property
     def host(self) -> str:
@@ -144,6 +148,12 @@ class RecipeCommand(ClusterCommand):
         return (sys.modules[self.cook.__module__].__doc__ or "").partition("\n\n")[0]
 
 
+def _asked_engine(cli: CliContext, name: str, servers: Sequence[str]) -> str:
+    from clusterctl.recipes._engine import asked_engine
+
+    return asked_engine(cli, name, servers)
+
+
 def recipe(*, needs_address: bool = True) -> Callable[[Cook], click.Command]:
     """Make a function a command that prints the recipe which it returns.
 
@@ -163,7 +173,7 @@ def recipe(*, needs_address: bool = True) -> Callable[[Cook], click.Command]:
             from clusterctl.recipes._checked import check_recipe
             from clusterctl.recipes._written import as_json, as_yaml
 
-            basics = Basics(name, servers, address or "")
+            basics = Basics(name, servers, address or "", functools.partial(_asked_engine, cli))
             made = cook(basics, **own)
             text = as_yaml(made, basics)
             check_recipe(text, basics, cli.types())

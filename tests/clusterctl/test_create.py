@@ -40,6 +40,13 @@ CASES = [(name, options) for name, lines in LINES.items() for options in lines]
 _types = functools.cache(discover_types)
 
 
+@pytest.fixture(autouse=True)
+def no_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("clusterctl.settings.DEFAULT_CONTEXT", tmp_path / "none")
+    for name in ("ENDPOINTS", "CLUSTER", "CONTEXT"):
+        monkeypatch.delenv(f"CLUSTERCTL_{name}", raising=False)
+
+
 def create(*words: str) -> int:
     return run(["create", *words], CliContext(types=_types))
 
@@ -49,8 +56,12 @@ def created(capsys: pytest.CaptureFixture[str], *words: str) -> str:
     return capsys.readouterr().out
 
 
-def test_an_engine_is_written_only_when_it_is_named(capsys: pytest.CaptureFixture[str]) -> None:
-    assert "engine:" not in created(capsys, "postgres", "db", *AT, *TWO)
+def test_without_a_cluster_only_a_named_engine_is_written(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    assert create("postgres", "db", *AT, *TWO) == 0
+    shown = capsys.readouterr()
+    assert ("engine:" in shown.out, shown.err) == (False, "")
     assert "engine: drbd" in created(capsys, "postgres", "db", *AT, *TWO, "--engine", "drbd")
 
 

@@ -13,6 +13,7 @@ from reconciler.decide.records import Cordon
 from specs.load import load, read_sources
 from tests.api.given import PASSWORD
 from tests.clusterctl.conftest import KEYS, SPECS, FakeCluster
+from tests.clusterctl.test_device_rules import tell
 from tests.clusterctl.test_plan import on_n2
 from tests.configure.conftest import REVIEW, WEB, Opener, apply, revision, text_of
 from tests.console.shop import event
@@ -173,6 +174,22 @@ async def test_the_wizard_is_resumed_and_asks_before_it_goes_without_fencing(
     await page.post("/wizard/3", {"consent": "I accept manual failover"})
     assert (await review.press("Apply")).words.count("not tested") == 2
     assert "type: address" in await text_of(site, "Monitor/shop-address-check")
+
+
+@pytest.mark.parametrize("engine", ["", "own"])
+async def test_the_wizard_takes_drbd_where_both_servers_have_it(
+    person: Opener, site: Site, cluster: FakeCluster, engine: str
+) -> None:
+    for server in ("n1", "n2"):
+        tell(cluster, server, drbd="8.4.11")
+    page = await person("/wizard/4?template=postgres")
+    await site.live.until(lambda view: "n2" in view.cluster.records.server_facts, 10.0)
+    answers = {"name": "db", "address": "10.77.2.9/24", "servers": "n1 n2", "engine": engine}
+    assert {(await page.press("Make the group", answers)).url for _ in "12"} == {"/wizard/5"}
+    await (await page.go(REVIEW)).press("Apply")
+    text = await text_of(site, "Resource/db-disk")
+    assert f"engine: {engine or 'drbd'}\n" in text
+    assert ("It gives up" in text) is (not engine)
 
 
 @pytest.mark.long

@@ -1,5 +1,6 @@
 """Step 4: a new group out of a template. The templates are the recipes of `clusterctl create`."""
 
+from functools import partial
 from typing import Any
 
 from clusterctl.console.configure.listing import Row, family_of
@@ -9,6 +10,7 @@ from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.planning.edits import Content
 from clusterctl.recipes._answers import all_recipes, answered
+from clusterctl.recipes._engine import default_engine
 from specs.load import Source, load
 
 _CHOICES = {"units": "unit", "unit": "unit", "mirror": "disk", "shared": "disk"}
@@ -38,7 +40,8 @@ async def act(space: Workspace) -> str:
         await space.change(lambda draft: draft.but(group=existing))
         return "/wizard/5"
     answers = {name: space.value(name) for name in space.posted}
-    text = await in_worker(answered, all_recipes()[_chosen(space)], answers, space.types)
+    engine = partial(default_engine, space.view.cluster)
+    text = await in_worker(answered, all_recipes()[_chosen(space)], answers, space.types, engine)
     given = load([Source("recipe", text.encode())], space.types)
     made = {str(ref): Content.of(item) for ref, item in given.objects.items()}
     for name, content in made.items():

@@ -1,0 +1,41 @@
+"""Keeps a mirror with the engine that built it: the other one cannot read its metadata, and would
+never serve it. Called for each plan, and by the recipes."""
+
+from collections.abc import Mapping
+
+from clusterctl.changes import Proposal
+from reconciler.decide.records import MirrorRecord
+from specs.errors import SpecErrors
+from specs.spec_set import ObjectRef, SpecSet
+
+
+def engine_of(name: str, specs: SpecSet, mirrors: Mapping[str, MirrorRecord]) -> str | None:
+    """Return the engine of a mirror that the cluster has or had; None if that is not known."""
+    # The record outlives the resource. In every release, the ids of DRBD are in upper case there,
+    # and ours in lower case. One id in 2000 has only digits.
+    generation = mirrors[name].generation if name in mirrors else ""
+    if generation.isupper():
+        return "drbd"
+    return "own" if generation.islower() else _written(name, specs)
+
+
+def _written(name: str, specs: SpecSet) -> str | None:
+    resource = specs.resources.get(name)
+    mirror = resource.spec.mirror() if resource else None
+    return mirror.engine if mirror else None
+
+
+def refuse_engine_changes(proposal: Proposal, mirrors: Mapping[str, MirrorRecord]) -> None:
+    """Raise `SpecErrors` if a mirror that was served, even a deleted one, gets another engine."""
+    found = []
+    for name in sorted(mirrors):
+        ref = ObjectRef("Resource", name)
+        was, now = engine_of(name, proposal.old, mirrors), _written(name, proposal.new)
+        if str(ref) in proposal.texts and was and now and was != now:
+            text = (
+                f"mirror {name} was built with another engine: write engine: {was}, or make a new "
+                "mirror with another name and disk"
+            )
+            found.append(proposal.new.objects[ref].problem(("spec", "engine"), text, "E0319"))
+    if found:
+        raise SpecErrors(*found)

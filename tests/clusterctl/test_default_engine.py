@@ -1,0 +1,129 @@
+"""A new mirror gets DRBD where both servers have it, and no mirror changes its engine."""
+
+import asyncio
+from typing import Any
+
+import pytest
+
+from reconciler.adapters.memory import MemoryStore
+from reconciler.decide.records import MirrorRecord
+from reconciler.drbd.state import parse_generations
+from reconciler.mirror.engine import Engine
+from reconciler.plugin import Registry
+from reconciler.ports.store import Unavailable
+from tests.clusterctl.conftest import KEYS, FakeCluster, Result, TestPdu
+from tests.clusterctl.test_create import TWO
+from tests.clusterctl.test_device_rules import DATA, tell
+
+AT = ("--address", "10.77.2.9/24")
+IDS = {"own": "ab" * 8, "drbd": parse_generations(f"{'ab' * 8}:" * 4 + "1:1").current}
+both_ways = pytest.mark.parametrize(("was", "now"), [("own", "drbd"), ("drbd", "own")])
+
+
+@pytest.fixture(autouse=True)
+def with_monitors(cluster: FakeCluster) -> None:
+    real = Registry.discover()
+    cluster.catalogue = Registry(real.resource_types(), real.monitor_types(), [TestPdu])
+
+
+def report(cluster: FakeCluster, engine: str) -> None:
+    for server in ("n1", "n2"):
+        tell(cluster, server, drbd="8.4.11" if engine == "drbd" else "")
+
+
+def create(cluster: FakeCluster, *words: str) -> Result:
+    result = cluster.run("create", "postgres", "db", *AT, *TWO, *words)
+    assert result.code == 0, result.err
+    return result
+
+
+def piped(cluster: FakeCluster, text: str, command: str = "apply") -> Result:
+    return cluster.run(command, "-f", "-", stdin=text.encode())
+
+
+def served(cluster: FakeCluster, generation: str, name: str = "db-disk") -> None:
+    record = MirrorRecord(resource=name, servers=("n1",), generation=generation, epoch=1)
+    cluster.put(KEYS.mirror(name), record)
+
+
+def test_the_case_of_an_id_tells_its_engine() -> None:
+    nobody: Any = None
+    assert "".join(Engine.new_id(nobody) for _ in range(10)).islower()
+    assert IDS["drbd"].isupper()
+
+
+@pytest.mark.parametrize("recipe", ["postgres", "mariadb", "nfs", "iscsi", "vm"])
+def test_drbd_is_written_with_what_it_gives_up(cluster: FakeCluster, recipe: str) -> None:
+    report(cluster.applied(), "drbd")
+    more = ("--image", "/root/a.qcow2") if recipe == "vm" else AT
+    result = cluster.run("create", recipe, "db", *TWO, *more)
+    assert (result.code, result.err) == (0, "")
+    for words in ("engine: drbd", "growing", "standby loses its disk", "--engine own"):
+        assert words in result.out.replace("\n  # ", " ")
+
+
+@pytest.mark.parametrize("facts", [None, {}, {"drbd": "9.2.5"}, {"drbd": "8.3.16"}])
+def test_both_servers_need_the_tested_line(cluster: FakeCluster, facts: Any) -> None:
+    for server in ("n1", "n3"):
+        tell(cluster, server, drbd="8.4.11")
+    if facts is not None:
+        tell(cluster, "n2", **facts)
+    result = create(cluster)
+    assert ("engine:" in result.out, result.err) == (False, "")
+
+
+@pytest.mark.parametrize("words", [("--engine", "own"), ("--shared", "/dev/disk/by-id/wwn-0x60")])
+def test_nobody_is_asked_without_need(cluster: FakeCluster, words: tuple[str, ...]) -> None:
+    cluster.store_errors.append(Unavailable("away"))
+    assert create(cluster, *words).err == ""
+
+
+def test_a_silent_store_is_not_waited_for(cluster: FakeCluster) -> None:
+    cluster.monkeypatch.setattr("clusterctl.recipes._engine.ASK_S", 0.01)
+    cluster.monkeypatch.setattr(MemoryStore, "list", lambda *_, **__: asyncio.Event().wait())
+    assert "(no answer within 0.01 s), so db-disk gets the own engine" in create(cluster).err
+
+
+@both_ways
+def test_a_second_create_prints_the_same(cluster: FakeCluster, was: str, now: str) -> None:
+    report(cluster.applied(), was)
+    first = create(cluster).out
+    assert piped(cluster, first).code == 0
+    report(cluster, now)
+    assert create(cluster).out == first
+
+
+@pytest.mark.parametrize("generation", [IDS["drbd"], "12" * 8])
+def test_what_was_created_without_the_store_is_refused(
+    cluster: FakeCluster, generation: str
+) -> None:
+    report(cluster.applied(), "drbd")
+    assert piped(cluster, create(cluster).out).code == 0
+    served(cluster, generation)
+    cluster.store_errors.append(Unavailable("away"))
+    blind = create(cluster)
+    assert "could not be asked (away)" in blind.err
+    cluster.store_errors.clear()
+    for command in ("diff", "apply"):
+        result = piped(cluster, blind.out, command)
+        assert (result.code, "write engine: drbd" in result.err) == (2, True)
+
+
+@both_ways
+def test_a_deleted_mirror_keeps_its_engine(cluster: FakeCluster, was: str, now: str) -> None:
+    report(cluster.applied(), now)
+    served(cluster, IDS[was])
+    assert "[E0319]" in piped(cluster, create(cluster, "--engine", now).out).err
+    assert piped(cluster, create(cluster).out).code == 0
+
+
+@both_ways
+def test_a_rollback_leads_only_to_the_engine_of_the_data(
+    cluster: FakeCluster, was: str, now: str
+) -> None:
+    cluster.applied()
+    for engine in (was, now):  # allowed, because it was never served
+        assert piped(cluster, f"{DATA}  engine: {engine}\n").code == 0
+    served(cluster, IDS[was], "data")
+    assert cluster.run("rollback", "--to", "2").code == 0
+    assert "[E0319]" in cluster.run("rollback", "--to", "3").err
