@@ -1,11 +1,11 @@
 """Keeps a mirror with the engine that built it: the other one cannot read its metadata, and would
-never serve it. Called for each plan, and by the recipes."""
+not serve it. Called for each plan, and by the recipes."""
 
 from collections.abc import Mapping
 
 from clusterctl.changes import Proposal
 from reconciler.decide.records import MirrorRecord
-from specs.errors import SpecErrors
+from specs.errors import Severity, SpecErrors, SpecProblem
 from specs.spec_set import ObjectRef, SpecSet
 
 
@@ -25,8 +25,11 @@ def _written(name: str, specs: SpecSet) -> str | None:
     return mirror.engine if mirror else None
 
 
-def refuse_engine_changes(proposal: Proposal, mirrors: Mapping[str, MirrorRecord]) -> None:
-    """Raise `SpecErrors` if a mirror that was served, even a deleted one, gets another engine."""
+def check_engines(
+    proposal: Proposal, mirrors: Mapping[str, MirrorRecord]
+) -> tuple[SpecProblem, ...]:
+    """Warn if a mirror that was served, even a deleted one, gets another engine. Raise `SpecErrors`
+    if nobody has written that engine, as when `create` could not ask the cluster."""
     found = []
     for name in sorted(mirrors):
         ref = ObjectRef("Resource", name)
@@ -36,6 +39,9 @@ def refuse_engine_changes(proposal: Proposal, mirrors: Mapping[str, MirrorRecord
                 f"mirror {name} was built with another engine: write engine: {was}, or make a new "
                 "mirror with another name and disk"
             )
-            found.append(proposal.new.objects[ref].problem(("spec", "engine"), text, "E0319"))
-    if found:
-        raise SpecErrors(*found)
+            is_meant = "engine" in proposal.new.resources[name].spec.model_fields_set
+            code = "W0319" if is_meant else "E0319"
+            found.append(proposal.new.objects[ref].problem(("spec", "engine"), text, code))
+    if errors := [one for one in found if one.severity is Severity.ERROR]:
+        raise SpecErrors(*errors)
+    return tuple(found)

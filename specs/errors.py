@@ -130,6 +130,7 @@ CODES: dict[str, str] = {
     "W0001": "a file in a directory looks like a spec, but is not read",
     "W0003": "comments or annotations in an old code page",
     "W0303": "a server has no address in a network",
+    "W0319": "a mirror that was built with another engine",
     "W0401": "timings that work but are unwise",
     "W0402": "a device name that may change",
     "W0601": "the number of servers weakens the quorum",

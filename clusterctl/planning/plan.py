@@ -20,7 +20,7 @@ from clusterctl.changes import (
 from clusterctl.cluster_state import read_run, read_stored_specs
 from clusterctl.connection import Connection
 from clusterctl.device_rules import check_devices
-from clusterctl.engine_rules import refuse_engine_changes
+from clusterctl.engine_rules import check_engines
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.fence_rules import check_fences
@@ -165,8 +165,8 @@ async def check_on_servers(
     connection: Connection, proposal: Proposal, records: StoredRecords, types: TypeCatalogue
 ) -> tuple[SpecProblem, ...]:
     """Raise what the servers speak against, and return warnings. The syncer calls this too."""
-    refuse_engine_changes(proposal, records.mirrors)
-    doubts = check_devices(proposal, records) + check_fences(proposal, records, types)
+    doubts = check_engines(proposal, records.mirrors)
+    doubts += check_devices(proposal, records) + check_fences(proposal, records, types)
     return doubts + await check_agents(connection, proposal, records)
 
 
@@ -185,7 +185,7 @@ async def plan_rollback(
         replacement, stored, await connection.repository.read(to), types
     )
     request, records = Request(proposal.new, stop=stop), await read_run(connection)
-    refuse_engine_changes(proposal, records.mirrors)
+    check_engines(proposal, records.mirrors)
     return Plan(request, proposal, head, records, connection.clock.wall(), rollback_to=to)
 
 

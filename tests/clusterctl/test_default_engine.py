@@ -1,4 +1,4 @@
-"""A new mirror gets DRBD where both servers have it, and no mirror changes its engine."""
+"""A new mirror gets DRBD where both servers have it, and none changes its engine unasked."""
 
 import asyncio
 from typing import Any
@@ -113,17 +113,15 @@ def test_what_was_created_without_the_store_is_refused(
 def test_a_deleted_mirror_keeps_its_engine(cluster: FakeCluster, was: str, now: str) -> None:
     report(cluster.applied(), now)
     served(cluster, IDS[was])
-    assert "[E0319]" in piped(cluster, create(cluster, "--engine", now).out).err
+    meant = piped(cluster, create(cluster, "--engine", now).out)
+    assert (meant.code, "[W0319]" in meant.err) == (0, True)
     assert piped(cluster, create(cluster).out).code == 0
 
 
-@both_ways
-def test_a_rollback_leads_only_to_the_engine_of_the_data(
-    cluster: FakeCluster, was: str, now: str
-) -> None:
+def test_a_rollback_does_not_drop_the_engine_of_the_data(cluster: FakeCluster) -> None:
     cluster.applied()
-    for engine in (was, now):  # allowed, because it was never served
-        assert piped(cluster, f"{DATA}  engine: {engine}\n").code == 0
-    served(cluster, IDS[was], "data")
+    for engine in ("  engine: drbd\n", ""):  # allowed, because it was never served
+        assert piped(cluster, f"{DATA}{engine}").code == 0
+    served(cluster, IDS["drbd"], "data")
     assert cluster.run("rollback", "--to", "2").code == 0
     assert "[E0319]" in cluster.run("rollback", "--to", "3").err
