@@ -110,8 +110,7 @@ async def _remote(
 
 def _has_failed(batch: LogBatch) -> bool:
     """Return whether a reader has only a problem to tell. That a log is long is none."""
-    notes = batch.note.split("; ") if batch.note and not batch.lines else []
-    return any(not note.startswith("only the end of ") for note in notes)
+    return bool(batch.note) and not batch.lines and not batch.is_read
 
 
 def _unreadable(ref: Ref) -> Failure:

@@ -61,7 +61,8 @@ def _logs(query: dict[str, Any]) -> Iterator[dict[str, Any]]:
             if len(sent) < len(lines):
                 notes.append(f"{len(lines) - len(sent)} lines are left out: too much output")
             if sent or notes != told:
-                yield {"lines": sent, "note": "; ".join(notes)}
+                is_read = not any(source.has_failed for source in sources)
+                yield {"lines": sent, "note": "; ".join(notes), "is_read": is_read}
             if not query["follow"] or not _waited(LOOK_EVERY_S):
                 return
             room, told = min(BATCH_BYTES, room + BYTES_A_SECOND * LOOK_EVERY_S), notes

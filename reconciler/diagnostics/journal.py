@@ -29,6 +29,10 @@ class Journal:
         self._rest = b""
         self.problem = ""
 
+    @property
+    def has_failed(self) -> bool:
+        return bool(self.problem)
+
     def _command(self, since: float, *more: str) -> list[str]:
         output = ("--quiet", "--all", "--output=json", "--output-fields=MESSAGE,UNIT,_SYSTEMD_UNIT")
         units = (f"--unit={unit}" for unit in self._units)

@@ -28,7 +28,7 @@ class LogFile:
         self._path, self._source = path, source
         self._read: dict[tuple[int, bytes], int] = {}  # offsets, by `_identity`
         self._open_end: object = None
-        self.problem = ""
+        self.problem, self.has_failed = "", False
 
     def tail(self, count: int, since: float, until: float) -> list[Line]:
         """Return the last lines within these times. `news` goes on behind them."""
@@ -45,6 +45,7 @@ class LogFile:
         while (older := Path(f"{self._path}.{len(paths)}")).exists():
             paths.append(older)
         self.problem, before, self._read = "", self._read, {}
+        self.has_failed = False
         for path in reversed(paths):
             try:
                 with path.open("rb") as file:
@@ -54,7 +55,7 @@ class LogFile:
             except FileNotFoundError:
                 continue
             except OSError as error:
-                self.problem = f"{path}: {error.strerror}"
+                self.problem, self.has_failed = f"{path}: {error.strerror}", True
             else:
                 yield from lines
         if before and self._read and not before.keys() & self._read.keys() and len(paths) > 1:

@@ -33,4 +33,4 @@ def test_a_long_log_without_new_lines_is_no_failure(cluster: FakeCluster) -> Non
     log = LogFile(cluster.directory / "long.log", "web")
     assert log.tail(1, float("inf"), float("inf")) == []
     assert log.problem
-    assert not logs._has_failed(LogBatch(note=log.problem))
+    assert not logs._has_failed(LogBatch(note=log.problem, is_read=not log.has_failed))

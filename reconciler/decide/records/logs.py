@@ -59,5 +59,6 @@ class LogBatch(Record, defer_build=True):
     number: int = 0
     lines: tuple[tuple[float, str, str], ...] = ()
     note: str = ""
+    is_read: bool = False  # whether every log could be read, at least its end
     usage: ServerUsage | None = None
     choices: dict[str, dict[str, str]] = Field(default_factory=dict)  # kind: value: remark
