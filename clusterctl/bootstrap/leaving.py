@@ -72,7 +72,7 @@ async def leave(
     tell("its agent no longer has access to the store")
     status = Delete(f"{connection.keys.status}{server}/", prefix=True)
     keys = connection.keys
-    run = [keys.cordon(server), keys.hold(server), keys.identity(server)]
+    run = [keys.cordon(server), keys.hold(server), keys.identity(server), keys.preparation(server)]
     operations = (status, *(Delete(key) for key in (*run, record)))
     await connection.store.commit(Transaction((), operations), timeout_s=5.0)
     tell("to join again, it needs a new token")

@@ -185,7 +185,8 @@ async def plan_rollback(
         replacement, stored, await connection.repository.read(to), types
     )
     request, records = Request(proposal.new, stop=stop), await read_run(connection)
-    check_engines(proposal, records.mirrors)
+    doubts = check_engines(proposal, records.mirrors)
+    proposal = replace(proposal, warnings=proposal.warnings + doubts)
     return Plan(request, proposal, head, records, connection.clock.wall(), rollback_to=to)
 
 

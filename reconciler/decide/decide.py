@@ -35,7 +35,11 @@ from reconciler.decide.operations.plan import (
     plan_operations,
     stopped_resources,
 )
-from reconciler.decide.operations.prepared_moves import own_preparations, waits_end
+from reconciler.decide.operations.prepared_moves import (
+    own_preparations,
+    waits_end,
+    waits_for_target,
+)
 from reconciler.decide.ownership.case import (
     GroupCase,
     GroupPlan,
@@ -313,6 +317,8 @@ def _group(
         return GroupPlan(verdict=blocked_by), case
     if (forgotten := forget_owner(snapshot, keys, name)) is not None:
         return GroupPlan(ownership=forgotten, keep_verdict=True), case
+    if case.operation and waits_for_target(snapshot, snapshot.operations[case.operation.id]):
+        return GroupPlan(keep_verdict=True), case  # nor may a drain send it elsewhere meanwhile
     return unless_paused(case, plan_group(case)), case
 
 

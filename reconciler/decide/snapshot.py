@@ -159,6 +159,7 @@ class StoreMember:
     server: str
     answered_at: float | None
     is_leader: bool = False
+    is_at_server: bool = False  # it was asked at that server's address, not at a shared one
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ nothing to the store.
 import asyncio
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
+from urllib.parse import urlsplit
 
 from reconciler.decide.actions import (
     AskMembers,
@@ -23,6 +24,7 @@ from reconciler.decide.fencing.execution import (
     delay_s,
     ends_all,
     judge_power_off,
+    member_runs_on,
     time_to_silence_s,
 )
 from reconciler.decide.records import FenceIntent, FenceOutcome, FenceReason
@@ -250,12 +252,12 @@ class FenceLoop:
         state, intent = self._state, effect.intent
         if state.specs is None or report.boot_id is not None:  # a new boot may answer by now
             return False
-        timeout_s = ask_member_for_s(state.specs, intent, state.store_members)
+        timeout_s = ask_member_for_s(state.specs, intent, state.store_members, state.clock.now())
         # The result must be stored while the intent lasts.
         left_s = effect.valid_until - state.clock.now()
         timeout_s = min(timeout_s, max(left_s / 2, state.specs.timing.challenge_timeout))
         members = await self._members(timeout_s) if timeout_s else ()
-        return any(m.server == intent.victim and m.answered_at is not None for m in members)
+        return member_runs_on(intent.victim, members)
 
     async def _listen(self, victim: str, since: float, until: float) -> None:
         """Wait until the victim is silent or is heard again, but not for ever.
@@ -314,12 +316,13 @@ class FenceLoop:
             for name, server in (specs.servers if specs else {}).items()
             for address in server.spec.addresses.values()
         }
-        return tuple(
-            StoreMember(
-                names.get(m.server, m.server), m.answered_at if m.reachable else None, m.is_leader
-            )
-            for m in members
-        )
+        found = []
+        for member in members:
+            server = names.get(member.server, member.server)
+            host = urlsplit(member.endpoint).hostname or ""
+            at = member.answered_at if member.reachable else None
+            found.append(StoreMember(server, at, member.is_leader, names.get(host, host) == server))
+        return tuple(found)
 
     async def _move_leader(self, server: str) -> None:
         try:

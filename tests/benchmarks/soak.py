@@ -19,7 +19,7 @@ from typing import Any
 
 from clusterctl.demo.story import Lab
 from reconciler.decide.records import EventRecord
-from tests.benchmarks import machine, stalls
+from tests.benchmarks import machine, place, stalls
 
 LOAD = 15
 INSTEAD = {"cpu": 0, "disk": 2, "fork": 4}
@@ -101,7 +101,9 @@ def _work(job: Callable[[], None]) -> None:
 
 def _events(lab: Lab) -> Iterator[EventRecord]:
     """Read the servers' own files: they do not depend on a store that is slow under load."""
-    for path in (lab.directory / "servers").glob("*/state/events*.jsonl"):
+    paths = list((lab.directory / "servers").glob("*/state/events*.jsonl"))
+    assert len({path.parent for path in paths}) == len(place.SERVERS), "events are missing"
+    for path in paths:
         lines = path.read_bytes().split(b"\n")[:-1]  # the last one may be half written
         yield from (event for event in map(EventRecord.from_bytes, lines) if event.name in COUNTED)
 

@@ -6,9 +6,9 @@ import pytest
 
 from reconciler.decide.fencing.execution import ask_member_for_s, judge_power_off, not_wanted
 from reconciler.decide.hearing import PathView, PeersView, PeerView
-from reconciler.decide.records import FenceOutcome, FenceReason
-from reconciler.decide.snapshot import StoreMember
-from tests.decide.build import Scene
+from reconciler.decide.records import FenceOutcome, FenceReason, OperationKind
+from reconciler.decide.snapshot import LocalProbe, StoreMember
+from tests.decide.build import KEYS, Scene, boot
 
 CONFIRMED_AT = 500.0
 
@@ -101,6 +101,7 @@ def test_a_lying_bmc_is_named_with_what_contradicts_it() -> None:
         ({"n1": 1.0}, 1, 0.0),
         ({"n1": 1.0, "n3": 1.0}, 1, 0.15),
         ({}, 1, 0.15),
+        ({"n1": 0.0, "n3": None}, 1, 0.15),
         ({"n1": 1.0, "n3": None}, 2, 0.6),
     ],
 )
@@ -111,4 +112,18 @@ def test_the_victims_member_is_asked_unless_it_is_known_to_be_gone(
     assert snapshot.fence_slot is not None
     intent = snapshot.fence_slot.record.model_copy(update={"attempt": attempt})
     members = [StoreMember(*each) for each in answered_at.items()]
-    assert ask_member_for_s(snapshot.specs, intent, members) == seconds
+    assert ask_member_for_s(snapshot.specs, intent, members, 1.1) == seconds
+
+
+@pytest.mark.parametrize(
+    ("answers", "is_at_server", "confirmed"),
+    [(True, True, False), (False, True, True), (True, False, True)],
+)
+def test_nobody_confirms_a_server_off_whose_own_member_answers(
+    answers: bool, is_at_server: bool, confirmed: bool
+) -> None:
+    scene = Scene().own("n3").no_session("n3").silence("n3")
+    scene.operation(OperationKind.CONFIRM_FENCE, "server/n3", boot_id=boot("n3"))
+    scene.local_probes["01"] = LocalProbe()
+    scene.members = (StoreMember("n3", scene.now if answers else None, False, is_at_server),)
+    assert any(write.key == KEYS.fence("n3") for write in scene.decide().writes) is confirmed

@@ -8,7 +8,7 @@ import pytest
 
 from reconciler.decide.decide import decide
 from reconciler.decide.operations.prepared_moves import LONGEST_WAIT_S
-from reconciler.decide.records import Operation, OperationKind, OperationPhase, Requester
+from reconciler.decide.records import Cordon, Operation, OperationKind, OperationPhase, Requester
 from reconciler.decide.records.preparations import FEATURE, Prepared
 from tests.decide.build import KEYS, Scene
 
@@ -33,11 +33,16 @@ def test_a_move_stays_pending_until_its_own_target_reports_it() -> None:
         assert scene.decide().wake_at == scene.now + LONGEST_WAIT_S
 
 
+def test_a_drain_does_not_send_the_group_elsewhere_meanwhile() -> None:
+    assert written(moving().put("cordons", "n2", Cordon(server="n2"))) == {}
+
+
 GO_ON: dict[str, Callable[[], Scene]] = {
     "reported": lambda: prepared(moving()),
     "too slow": lambda: moving(age=LONGEST_WAIT_S),
     "older agent": lambda: moving().session("n3"),
     "preempting": lambda: moving(preempt=True),
+    "way back": lambda: moving(move_back=True),
     "by a monitor": lambda: moving(requester=Requester.MONITOR),
     "owner in doubt": lambda: moving().suspect("n2"),
 }

@@ -71,6 +71,8 @@ def test_a_lying_bmc_is_found_out_although_no_floating_address_answers(
     cluster.break_("pause", f"{owner}/pulse")
     cluster.wait_reason(f"the store's member on {owner} still answers")
     assert cluster.group()["phase"] == "blocked"
+    cluster.wait_session_end(owner)
+    assert "its member of the store answered" in _confirm(cluster, owner).err
     cluster.beats_on(owner)
 
     cluster.break_("bmc", owner, "ok")

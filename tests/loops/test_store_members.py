@@ -51,3 +51,13 @@ async def test_a_refused_move_of_the_lead_is_told_once() -> None:
     await fences._perform(effect)
     assert [name for name, _ in events.events] == ["store_leader_kept"]
     assert fences._name(effect) is None
+
+
+async def test_a_member_behind_a_shared_address_says_nothing_of_its_server() -> None:
+    async def members(*, timeout_s: float) -> list[MemberHealth]:
+        hosts = {"n1": "10.0.0.1", "n2": "localhost", "n3": "10.0.0.1"}
+        return [MemberHealth(n, f"https://{h}:2379", True, False, 1.0) for n, h in hosts.items()]
+
+    fences: Any = loop(Recorder())
+    fences._state.store.members = members
+    assert [m.is_at_server for m in await fences._members(1.0)] == [True, False, False]

@@ -19,7 +19,7 @@ from tests.runner.workloads import NOW, directory, shell, workload
 
 async def spare(runners: LinuxRunners, mark: str) -> int:
     await runners.warm_up("web", workload(mark, "sleep", "1000"))
-    assert runners._spares._ready
+    await until(lambda: runners._spares._ready, "the spare is ready")
     (pid,) = tree.below(runners._fork_server._pid or 0)
     return pid
 

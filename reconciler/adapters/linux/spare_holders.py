@@ -12,6 +12,7 @@ from reconciler.ports.host import HostError, Workload
 
 MOST = 8
 KEEP_S = 5.0
+WAIT_S = 0.5
 
 
 class SpareHolders:
@@ -30,7 +31,8 @@ class SpareHolders:
             self._keeping[name] = asyncio.create_task(self._keep(name, workload, over))
             self._keeping[name].add_done_callback(lambda _: self._keeping.pop(name))
             self._keeping[name].add_done_callback(lambda _: over.set())
-            await over.wait()
+            with suppress(TimeoutError):
+                await asyncio.wait_for(over.wait(), WAIT_S)
 
     def take(self, name: str) -> Line | None:
         """Return the spare if it is ready. The caller closes it."""

@@ -39,6 +39,7 @@ from specs.guid import same_guid
 NOT_SENT = "no power-off was sent"
 REPORTS_OFF = "the device reports power off"
 REPEATED_ASK_FACTOR = 4
+JUST_ASKED_S = 1.0
 
 
 def execution(snapshot: Snapshot, keys: Keys) -> tuple[tuple[Write, ...], tuple[Effect, ...]]:
@@ -274,16 +275,24 @@ def time_to_silence_s(specs: Specs, server: str) -> float:
     return slowest * (timing.heartbeat_misses + 2 + alarm)
 
 
-def ask_member_for_s(specs: Specs, intent: FenceIntent, members: Sequence[StoreMember]) -> float:
+def ask_member_for_s(
+    specs: Specs, intent: FenceIntent, members: Sequence[StoreMember], now: float
+) -> float:
     """Return how long the victim's member of the store may take to contradict a power-off.
 
     After a crash it has just failed to answer, and is not asked again: 0. Later attempts wait
     longer, because one late answer among them all would make a lie a proof.
     """
-    answers = [member.answered_at for member in members if member.server == intent.victim]
     if intent.attempt > 1:
         return REPEATED_ASK_FACTOR * specs.timing.challenge_timeout
-    return 0.0 if members and answers in ([], [None]) else specs.timing.challenge_timeout
+    times = {m.server: m.answered_at for m in members if m.answered_at is not None}
+    is_fresh = any(now - at < JUST_ASKED_S for at in times.values())
+    return 0.0 if is_fresh and intent.victim not in times else specs.timing.challenge_timeout
+
+
+def member_runs_on(server: str, members: Sequence[StoreMember]) -> bool:
+    """Return whether a member of the store answered at an address of this server."""
+    return any(m.server == server and m.is_at_server and m.answered_at is not None for m in members)
 
 
 def not_wanted(intent: FenceIntent, peers: PeersView) -> str | None:

@@ -89,7 +89,7 @@ def _move(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Write
         return [_end(keys, stored, event)]
     if obstacle or online_on(snapshot, way.group) is None:
         return []
-    asked = {"to": way.server, "who": way.who, "why": "back after maintenance"}
+    asked = {"to": way.server, "who": way.who, "why": "back after maintenance", "move_back": True}
     return [request(snapshot, keys, OperationKind.MOVE, way.group, **asked), _end(keys, stored)]
 
 

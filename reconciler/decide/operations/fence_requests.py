@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from reconciler.decide.actions import Advice, Effect, ProbeAddresses, Reason, Write
 from reconciler.decide.fencing.attempts import is_tried
 from reconciler.decide.fencing.boots import boots_of
-from reconciler.decide.fencing.execution import still_proven, victim_addresses
+from reconciler.decide.fencing.execution import member_runs_on, still_proven, victim_addresses
 from reconciler.decide.fencing.plan import obstacle
 from reconciler.decide.keys import Keys
 from reconciler.decide.operations.steps import finish, running
@@ -19,7 +19,7 @@ from reconciler.decide.servers.membership import (
     session_of,
     unreadable,
 )
-from reconciler.decide.snapshot import Snapshot, Stored
+from reconciler.decide.snapshot import LocalProbe, Snapshot, Stored
 
 
 def fence_step(snapshot: Snapshot, keys: Keys, stored: Stored[Operation]) -> Write | None:
@@ -69,15 +69,8 @@ def confirm_step(
     probe = snapshot.local_probes.get(operation.id)
     if probe is None:
         return None, [ProbeAddresses(operation.id, victim_addresses(snapshot, victim))], ()
-    if probe.error:
-        text = (
-            f"{snapshot.me} cannot check whether addresses of {victim} still answer: {probe.error}"
-        )
-        return finish(snapshot, keys, stored, False, text), (), ()
-    if probe.answered:
-        address, mac = sorted(probe.answered.items())[0]
-        text = f"{victim} is not off: its address {address} still answers from {mac}"
-        return finish(snapshot, keys, stored, False, text), (), ()
+    if (answering := _why_not_off(snapshot, victim, probe)) is not None:
+        return finish(snapshot, keys, stored, False, answering), (), ()
     fence = snapshot.fences.get(victim)
     record = FenceRecord(
         server=victim,
@@ -100,6 +93,20 @@ def confirm_step(
     )
     done = finish(snapshot, keys, stored, True, f"{victim} is now treated as off")
     return done, (), (proof,)
+
+
+def _why_not_off(snapshot: Snapshot, victim: str, probe: LocalProbe) -> str | None:
+    """Explain what of a silent server may still answer; None if nothing does."""
+    if probe.error:
+        return (
+            f"{snapshot.me} cannot check whether addresses of {victim} still answer: {probe.error}"
+        )
+    if probe.answered:
+        address, mac = sorted(probe.answered.items())[0]
+        return f"{victim} is not off: its address {address} still answers from {mac}"
+    if member_runs_on(victim, snapshot.store_members):
+        return f"{victim} is not off: its member of the store answered a moment ago"
+    return None
 
 
 def _why_not_silent(snapshot: Snapshot, victim: str) -> str | None:

@@ -61,14 +61,13 @@ class OperationsPlan:
 
 
 def operation_for(snapshot: Snapshot, group: str, ended: Set[str]) -> Operation | None:
-    """Return the oldest open operation for this group, unless it ends now or its target still
-    prepares. The others wait for it."""
+    """Return the oldest open operation for this group, unless it ends now. The others wait
+    for it."""
     for stored in open_operations(snapshot):
         if recovery_before(snapshot, stored.record) or others_before(snapshot, stored.record):
             continue
         if stored.record.target == f"group/{group}" and stored.record.kind in GROUP_KINDS:
-            is_due = stored.record.id not in ended and not waits_for_target(snapshot, stored)
-            return stored.record if is_due else None
+            return None if stored.record.id in ended else stored.record
     return None
 
 

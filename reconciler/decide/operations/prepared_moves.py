@@ -35,7 +35,9 @@ def waits_for_target(snapshot: Snapshot, stored: Stored[Operation]) -> bool:
 
 def _may_wait(operation: Operation) -> bool:
     is_new_move = operation.kind is OperationKind.MOVE and operation.phase is OperationPhase.PENDING
-    return is_new_move and operation.requester is Requester.PERSON and not operation.preempt
+    # A way back is requested only once, and nobody would repeat it after a refusal.
+    is_typed = operation.requester is Requester.PERSON and not operation.move_back
+    return is_new_move and is_typed and not operation.preempt
 
 
 def waits_end(snapshot: Snapshot) -> list[float]:

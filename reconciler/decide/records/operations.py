@@ -62,7 +62,7 @@ class Operation(RequestedRecord):
     begun: bool = False
     finished_wall: float | None = None
     preempt: bool = False
-    move_back: bool = False  # of a drain or its end
+    move_back: bool = False  # of a drain or its end, and of the move that follows from it
     even_unready: bool = False
     how: str = ""
     limit: int | None = None

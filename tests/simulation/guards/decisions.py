@@ -246,10 +246,10 @@ def no_heartbeat_cross_check(patch: Patch) -> None:
     """Heartbeats after the report contradict the device."""
     real = fence_execution.judge_power_off
 
-    def judge(**given: Any) -> Any:
+    def judge(**given: Any) -> Any:  # as for a server that has no member of the store
         view = given["peers"]
         deaf = {name: replace(p, heard_at=None, silent=True) for name, p in view.peers.items()}
-        return real(**{**given, "peers": replace(view, peers=deaf)})
+        return real(**{**given, "peers": replace(view, peers=deaf), "member_answers": False})
 
     patch.setattr("reconciler.loops.fence.judge_power_off", judge)
 
