@@ -28,6 +28,7 @@ class _Prepared:
     stage: str
     begun_at: float
     wanted_at: float
+    was_done: bool = False  # at this stage: a repetition does not take that back
     drivers: dict[str, tuple[Resource, Driver]] = field(default_factory=dict)
     tasks: set["asyncio.Task[None]"] = field(default_factory=set)
 
@@ -56,6 +57,7 @@ class Preparation:
             prepared.wanted_at = now
             is_old = now - prepared.begun_at >= AGAIN_S and not prepared.tasks
             if prepared.stage != stage or is_old:
+                prepared.was_done = prepared.stage == stage
                 prepared.stage, prepared.begun_at = stage, now
                 self._start(group, prepared)
         for group in [g for g, p in self._groups.items() if now - p.wanted_at > KEEP_S]:
@@ -86,7 +88,8 @@ class Preparation:
     def _report(self) -> None:
         """Note which groups are prepared as far as they can be: a move waits for that."""
         state = self._state
-        done = frozenset(name for name in self._wanted if not self._groups[name].tasks)
+        expected = ((name, self._groups[name]) for name in self._wanted)
+        done = frozenset(name for name, one in expected if one.was_done or not one.tasks)
         before, state.local_prepared = state.local_prepared, done
         # In a failover nobody waits, and a decision would only take the processor.
         if any(self._groups[name].stage == "releasing" for name in done - before):
