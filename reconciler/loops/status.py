@@ -25,6 +25,7 @@ from reconciler.ports.store import Delete, Indeterminate, Put, StoreError, Trans
 
 REFRESH_S = 5.0
 SETTLE_S = 0.02
+SETTLES_OF_A_START = 5
 BUSY_SETTLE_S = 0.25
 OPERATIONS_PER_WRITE = 60
 
@@ -59,9 +60,22 @@ class StatusLoop:
                 await state.clock.sleep(state.jitter(0.5))
                 continue
             await until_next_look(state, self._wake, REFRESH_S)
-            # Each write wakes all agents, so gather longer while many groups start.
-            starting = sum(group.phase is Phase.STARTING for group in state.local_groups.values())
-            await state.clock.sleep(BUSY_SETTLE_S if starting > 2 else SETTLE_S)
+            await self._gather()
+
+    async def _gather(self) -> None:
+        """Let changes gather. Each write wakes all agents, so a quick start is reported once, at
+        its end, and many starts together."""
+        clock = self._state.clock
+        if self._starting() > 2:
+            await clock.sleep(BUSY_SETTLE_S)
+            return
+        for _ in range(SETTLES_OF_A_START):
+            await clock.sleep(SETTLE_S)
+            if not self._starting():
+                return
+
+    def _starting(self) -> int:
+        return sum(group.phase is Phase.STARTING for group in self._state.local_groups.values())
 
     async def _publish(self) -> None:
         wanted = self._wanted()

@@ -152,7 +152,7 @@ def test_a_server_that_went_off_without_a_proof_is_switched_on_again() -> None:
     scene = begun().silence("n3")
     fenced(scene, outcome=FenceOutcome.FAILED, detail="reads on", attempt=2)
     scene.store(scene.decide())
-    assert PowerOn("n3", 0.0) in scene.decide().after_commit
+    assert PowerOn("n3", 0.0) in scene.at(1).decide().after_commit
     assert result(back(scene).decide()) == (FAILED, "switching off failed: reads on")
 
 
@@ -171,7 +171,7 @@ def test_a_drill_that_nobody_can_carry_out_ends() -> None:
 
 def test_it_comes_back_on_even_if_a_fenced_server_would_stay_off() -> None:
     scene = fenced(begun(Scene().server("n3", after="stay-off")).silence("n3"), power_on_due=True)
-    assert scene.decide().after_commit == (PowerOn("n3", 0.0),)
+    assert scene.at(1).decide().after_commit == (PowerOn("n3", 0.0),)
 
 
 def test_the_executor_says_that_the_power_is_due() -> None:

@@ -215,7 +215,7 @@ def test_a_failed_or_contradicted_fence_moves_nothing(outcome: FenceOutcome) -> 
 def test_a_fenced_server_is_powered_on_once_and_only_if_its_spec_says_so() -> None:
     scene = executed(FenceOutcome.CONFIRMED_OFF)
     scene.store(scene.decide())
-    decision = scene.decide()
+    decision = scene.at(1).decide()
     assert [e.server for e in decision.after_commit if isinstance(e, PowerOn)] == ["n3"]
     assert scene.store(decision).decide().after_commit == ()
     stay_off = executed(FenceOutcome.CONFIRMED_OFF, after="stay-off")

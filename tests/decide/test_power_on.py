@@ -8,7 +8,7 @@ import pytest
 
 from reconciler.decide.actions import PowerOn
 from reconciler.decide.decide import WRITES_PER_DECISION
-from reconciler.decide.fencing.power_on import FIRST_PAUSE_S, MOST_TRIES
+from reconciler.decide.fencing.power_on import FIRST_PAUSE_S, MOST_TRIES, OFF_FOR_S
 from reconciler.decide.records import (
     FenceOutcome,
     FenceRecord,
@@ -39,6 +39,12 @@ def record(scene: Scene) -> FenceRecord:
     found = scene.snapshot().fences["n3"].record
     assert isinstance(found, FenceRecord)
     return found
+
+
+def test_the_groups_have_a_head_start() -> None:
+    scene = due(age=0.0)
+    assert (scene.decide().after_commit, scene.decide().wake_at) == ((), scene.now + OFF_FOR_S)
+    assert scene.at(OFF_FOR_S).decide().after_commit == (COMMAND,)
 
 
 def test_each_try_is_counted_before_it_is_made() -> None:

@@ -20,6 +20,8 @@ from reconciler.decide.servers.pause import (
 from reconciler.decide.snapshot import Snapshot, Stored
 
 MOST_TRIES = 5
+OFF_FOR_S = 0.25
+"""Before the first try, whose write and command would compete with the start of the groups."""
 FIRST_PAUSE_S = 10.0
 """After the first try; doubled after each further one."""
 
@@ -65,7 +67,7 @@ def plan_power_on(snapshot: Snapshot, keys: Keys, asked_off: list[str], room: in
 
 def _again_at(stored: Stored[FenceRecord]) -> float:
     tries = stored.record.power_on_tries
-    return stored.seen_at + FIRST_PAUSE_S * 2.0 ** (tries - 1) if tries else float("-inf")
+    return stored.seen_at + (FIRST_PAUSE_S * 2.0 ** (tries - 1) if tries else OFF_FOR_S)
 
 
 def _end(
