@@ -232,6 +232,7 @@ def no_confirm_checks(patch: Patch) -> None:
     """A person cannot confirm a server off that is heard."""
     patch.setattr(fence_wishes, "_why_not_silent", lambda _snapshot, _victim: None)
     patch.setattr(fence_wishes, "session_of", lambda _snapshot, _server: None)
+    patch.setattr(fence_wishes, "member_runs_on", lambda _server, _members: False)
 
 
 def no_address_probe(patch: Patch) -> None:
