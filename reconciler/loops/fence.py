@@ -304,7 +304,9 @@ class FenceLoop:
         # count.
         specs = self._state.specs
         timeout_s = specs.timing.challenge_timeout if specs else 0.15
-        self._state.store_members = await self._members(timeout_s)
+        members = self._state.store_members = await self._members(timeout_s)
+        if members and all(member.answered_at is not None for member in members):
+            self._members_asked_at = float("-inf")  # a suspicion may ask again at once
 
     async def _members(self, timeout_s: float) -> tuple[StoreMember, ...]:
         specs = self._state.specs

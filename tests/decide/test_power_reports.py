@@ -4,6 +4,7 @@ from typing import Any
 
 import pytest
 
+from reconciler.decide.actions import AskMembers
 from reconciler.decide.fencing.execution import ask_member_for_s, judge_power_off, not_wanted
 from reconciler.decide.hearing import PathView, PeersView, PeerView
 from reconciler.decide.records import FenceOutcome, FenceReason, OperationKind
@@ -127,3 +128,10 @@ def test_nobody_confirms_a_server_off_whose_own_member_answers(
     scene.local_probes["01"] = LocalProbe()
     scene.members = (StoreMember("n3", scene.now if answers else None, False, is_at_server),)
     assert any(write.key == KEYS.fence("n3") for write in scene.decide().writes) is confirmed
+
+
+@pytest.mark.parametrize(("age_s", "asks"), [(0.2, True), (0.0, False)])
+def test_an_answer_from_before_the_suspicion_is_asked_for_again(age_s: float, asks: bool) -> None:
+    scene = Scene().own("n3").suspect("n3", missed=3)
+    scene.members = tuple(StoreMember(name, scene.now - age_s) for name in ("n1", "n2", "n3"))
+    assert (AskMembers() in scene.decide().effects) is asks

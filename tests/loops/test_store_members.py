@@ -3,7 +3,7 @@
 from types import SimpleNamespace
 from typing import Any
 
-from reconciler.decide.actions import MoveStoreLeader
+from reconciler.decide.actions import AskMembers, MoveStoreLeader
 from reconciler.loops.fence import FenceLoop
 from reconciler.ports.store import Denied, MemberHealth
 from tests.decide.build import Scene
@@ -31,7 +31,7 @@ def loop(events: Recorder) -> FenceLoop:
         specs=Scene().snapshot().specs,
         store=Store(),
         events=events,
-        clock=SimpleNamespace(sleep=sleep),
+        clock=SimpleNamespace(sleep=sleep, now=lambda: 1.0),
         jitter=lambda s: s,
         wake=lambda: None,
     )
@@ -61,3 +61,10 @@ async def test_a_member_behind_a_shared_address_says_nothing_of_its_server() -> 
     fences: Any = loop(Recorder())
     fences._state.store.members = members
     assert [m.is_at_server for m in await fences._members(1.0)] == [True, False, False]
+
+
+async def test_members_that_all_answered_may_be_asked_again_at_once() -> None:
+    fences = loop(Recorder())
+    for _ in range(2):
+        assert fences._name(AskMembers()) is not None
+        await fences._perform(AskMembers())

@@ -189,7 +189,7 @@ def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> F
     )
     doomed = [*suspects, *requested, *deserters(snapshot), *deaf_owners(snapshot)]
     doomed += drills_asked(snapshot)
-    if doomed and not _members_asked(snapshot):
+    if doomed and not _members_asked(snapshot, suspects):
         effects = (*effects, AskMembers())
     wake = [snapshot.now + MEMBERS_ASK_S] if doomed else []
     wake.extend(deserted_at(snapshot, name) for name in deserting(snapshot))
@@ -312,7 +312,15 @@ def _answers_now(snapshot: Snapshot, member: StoreMember) -> bool:
     return peer is None or not peer.silent or peer.heard_at is None or at > peer.heard_at
 
 
-def _members_asked(snapshot: Snapshot) -> bool:
+def _members_asked(snapshot: Snapshot, suspects: list[str]) -> bool:
+    """Return whether the members were asked just now, and since the suspicions began. An answer
+    from before a crash would make the fence wait for another one."""
+    missed_s = 2 * snapshot.specs.timing.heartbeat_interval
+    for member in snapshot.store_members:
+        if member.server in suspects and member.answered_at is not None:
+            heard_at = snapshot.peers.peers[member.server].heard_at
+            if heard_at is not None and member.answered_at < heard_at + missed_s <= snapshot.now:
+                return False
     return any(
         m.answered_at is not None and snapshot.now - m.answered_at < MEMBERS_ASK_S
         for m in snapshot.store_members
