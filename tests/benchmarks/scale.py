@@ -13,6 +13,7 @@ from tests.benchmarks import machine, place
 from tests.benchmarks.observer import observing
 
 GROUPS, EACH = 20, 10
+QUIET_LOOKS, QUIET_PERCENT = 15, 25
 
 
 def specs() -> str:
@@ -43,7 +44,10 @@ def small_groups(count: int) -> str:
 
 
 def apply_to_online(lab: Lab, text: str = "") -> dict[str, Any]:
-    told = {"busy_percent": machine.busy_percent(place.QUIET_S), "load": machine.load()}
+    for _ in range(QUIET_LOOKS):  # a new lab is still starting its helpers
+        if (busy := machine.busy_percent(place.QUIET_S)) < QUIET_PERCENT:
+            break
+    told = {"busy_percent": busy, "load": machine.load()}
     return asyncio.run(_apply(lab, text or specs())) | told
 
 
