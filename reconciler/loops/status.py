@@ -63,8 +63,10 @@ class StatusLoop:
             await self._gather()
 
     async def _gather(self) -> None:
-        """Let changes gather. Each write wakes all agents, so a quick start is reported once, at
-        its end, and many starts together."""
+        """Let changes gather, because each write wakes all agents.
+
+        A quick start is reported once, at its end, and many starts together.
+        """
         clock = self._state.clock
         if self._starting() > 2:
             await clock.sleep(BUSY_SETTLE_S)
