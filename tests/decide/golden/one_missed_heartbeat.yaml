@@ -6,3 +6,4 @@ scene:
 decides: |
   server n2 is asked through the store whether it lives
   does: open the session to the fence device of n2
+  does: ask which members of the store answer
