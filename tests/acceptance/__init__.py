@@ -1,0 +1,1 @@
+"""Acceptance tests: real workloads on real labs, judged by a client outside the product."""

@@ -1,0 +1,1 @@
+"""Faults that were seen in real use, each reproduced on a lab."""
