@@ -28,6 +28,8 @@ SETTLE_S = 0.02
 SETTLES_OF_A_START = 5
 BUSY_SETTLE_S = 0.25
 OPERATIONS_PER_WRITE = 60
+LATE_WRITE_S = 30.0
+"""A write that timed out is assumed to be applied or dropped this long after the store is back."""
 
 
 class StatusLoop:
@@ -42,7 +44,11 @@ class StatusLoop:
     ) -> None:
         self._state, self._runners, self._tests = state, runners, tests
         self._version = version
-        self._written: dict[str, bytes] = {}
+        # None: the stored value is unknown, so the key must be written or deleted again.
+        self._written: dict[str, bytes | None] = {}
+        self._timed_out: set[str] = set()
+        self._rewrite_at: float | None = None
+        self._store_id = ""
         self._revisions: dict[str, int] = {}
         self._texts: dict[str, tuple[Record, bytes]] = {}
         self._found: dict[str, Any] = {}
@@ -80,6 +86,7 @@ class StatusLoop:
         return sum(group.phase is Phase.STARTING for group in self._state.local_groups.values())
 
     async def _publish(self) -> None:
+        self._invalidate()
         wanted = self._wanted()
         changed = [key for key, value in wanted.items() if self._written.get(key) != value]
         gone = sorted({*self._written, *self._left_behind()} - set(wanted))
@@ -87,12 +94,30 @@ class StatusLoop:
         operations += [Delete(key) for key in gone]
         for start in range(0, len(operations), OPERATIONS_PER_WRITE):
             part = tuple(operations[start : start + OPERATIONS_PER_WRITE])
-            await self._commit(part)
+            keys = [operation.key for operation in part]
+            self._written.update(dict.fromkeys(keys))
+            try:
+                await self._commit(part)
+            except Indeterminate:
+                self._timed_out.update(keys)
+                self._rewrite_at = None
+                raise
             for operation in part:
                 if isinstance(operation, Put):
                     self._written[operation.key] = operation.value
                 else:
                     self._written.pop(operation.key, None)
+        if self._timed_out and self._rewrite_at is None:
+            self._rewrite_at = self._state.clock.now() + LATE_WRITE_S
+
+    def _invalidate(self) -> None:
+        """Forget stored values that a late write or a restored store may have replaced."""
+        state = self._state
+        if self._rewrite_at is not None and state.clock.now() >= self._rewrite_at:
+            self._written.update(dict.fromkeys(sorted(self._timed_out)))
+            self._timed_out, self._rewrite_at = set(), None
+        if self._store_id != state.cache.store_id:
+            self._store_id, self._written = state.cache.store_id, dict.fromkeys(self._written)
 
     async def _commit(self, part: tuple[Put | Delete, ...]) -> None:
         """Write some records, guarded by the first key.
