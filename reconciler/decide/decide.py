@@ -52,8 +52,10 @@ from reconciler.decide.ownership.placement import Owners
 from reconciler.decide.ownership.plan import plan_deleted, plan_group
 from reconciler.decide.ownership.preparation import groups_to_prepare
 from reconciler.decide.ownership.relations import Places, places_of, planning_order
+from reconciler.decide.ownership.retry import repeated_losses
 from reconciler.decide.ownership.withheld import stopped_with, withheld_for
 from reconciler.decide.records import (
+    FailureKind,
     FenceIntent,
     FenceRecord,
     Hold,
@@ -382,7 +384,19 @@ def _verdict_write(
         "group_judged", group=name, phase=verdict.phase.value, reasons=list(verdict.reasons)
     )
     expected = stored.mod_revision if stored else 0
-    return Write(keys.verdict(name), verdict, expected, reason if changed else None)
+    event = _loss_warning(verdict, stored) or (reason if changed else None)
+    return Write(keys.verdict(name), verdict, expected, event)
+
+
+def _loss_warning(verdict: Verdict, stored: Stored[Verdict] | None) -> Reason | None:
+    """Warn once for each further lost owner. A verdict with reasons keeps its own event."""
+    last = verdict.failures[-1] if verdict.failures else None
+    if last is None or verdict.reasons or (stored is not None and last in stored.record.failures):
+        return None
+    count = repeated_losses(verdict.failures, last.at_wall)
+    if not count or last.kind is not FailureKind.LOST:
+        return None
+    return Reason.of("group_owners_lost", group=verdict.group, server=last.server, count=count)
 
 
 def barrier_reason(snapshot: Snapshot) -> str | None:

@@ -45,7 +45,6 @@ async def crash_head(cluster: Observer, client: Client) -> Run:
 async def _crash(cluster: Observer, client: Client, victim: str, head: str) -> Run:
     await cluster.leader()
     await cluster.store.move_leader(head, timeout_s=5.0)
-    await _command(cluster, "clear", "group/web")
     if await _owner(cluster) != victim:
         await _command(cluster, "move", "web", "--to", victim)
     boot = (await cluster.records()).sessions[victim].boot_id
@@ -57,7 +56,7 @@ async def _crash(cluster: Observer, client: Client, victim: str, head: str) -> R
     await asyncio.to_thread(place.press, cluster.lab, victim, "crash")
     outage = await client.next_outage(seen)
     await cluster.records(lambda r: victim in r.sessions and r.sessions[victim].boot_id != boot)
-    await asyncio.to_thread(place.bring_back, cluster.lab, f"on-{victim}")
+    await asyncio.to_thread(place.wait_online, cluster.lab, f"on-{victim}")
     about = {"server": victim}
     parts: Parts = {
         "two missed heartbeats": ("server_suspected", about),

@@ -116,12 +116,10 @@ def settle(lab: Lab, *groups: str) -> None:
     """Everything online and quiet before the next fault."""
     lab.wait_servers(len(SERVERS))
     for group in groups:
-        bring_back(lab, group)
+        wait_online(lab, group)
 
 
-def bring_back(lab: Lab, group: str) -> None:
-    """Forget the group's failures, and wait until it is online."""
-    lab.clusterctl("clear", f"group/{group}")
+def wait_online(lab: Lab, group: str) -> None:
     lab.clusterctl("wait", f"group/{group}", "--for", "online", "--timeout", "60s")
 
 

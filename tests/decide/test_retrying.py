@@ -3,7 +3,7 @@
 import pytest
 
 from reconciler.decide.actions import ResetSelf
-from reconciler.decide.ownership.retry import counted, next_try, pause_after
+from reconciler.decide.ownership.retry import counted, next_try, pause_after, repeated_losses
 from reconciler.decide.records import (
     Failure,
     FailureKind,
@@ -133,17 +133,66 @@ def test_a_good_run_that_was_moved_in_between_ends_the_row_too() -> None:
 def test_a_server_that_is_lost_after_an_outage_does_not_prolong_it() -> None:
     away = tried(8, until=WALL - 150)
     lost = Failure(server="n2", epoch=9, reason="x", at_wall=WALL, kind=FailureKind.LOST)
-    assert next_try((*away, lost), WALL) == WALL + 1
+    assert next_try((*away, lost), WALL) == WALL
     again = Failure(server="n3", epoch=10, reason="x", at_wall=WALL + 2)
     assert next_try((*away, lost, again), WALL + 2) == WALL + 258, "what was away is still away"
 
 
 def test_the_boots_of_lost_servers_do_not_end_their_row() -> None:
-    row = [
-        Failure(server="n1", epoch=n, reason="x", at_wall=WALL - 900 + 100 * n, kind="lost")
-        for n in range(1, 10)
-    ]
-    assert next_try(row, WALL) == WALL + 256
+    assert next_try(losses(*[True] * 9), WALL) == WALL + 256
+
+
+def losses(*while_starting: bool | None) -> tuple[Failure, ...]:
+    """The losses of consecutive owners, 100 s apart and ending now."""
+    return tuple(
+        Failure(
+            server=f"n{1 + n % 2}",
+            epoch=n,
+            reason="lost",
+            at_wall=WALL - 100 * (len(while_starting) - n),
+            kind=FailureKind.LOST,
+            while_starting=one,
+        )
+        for n, one in enumerate(while_starting, 1)
+    )
+
+
+@pytest.mark.parametrize(
+    ("failures", "backoff"),
+    [
+        (losses(*[False] * 9), 0),
+        (losses(*[None] * 9), 0),  # as earlier releases stored them
+        (losses(True, True, True, False), 0),
+        (losses(True, True, False, True), 0),
+        (losses(*[True] * 9)[::2], 0),  # it was moved in between
+        (losses(True, None, True, True, None), 4),
+    ],
+)
+def test_only_consecutive_fatal_starts_cause_a_backoff(failures, backoff) -> None:
+    assert next_try(failures, WALL) == WALL + backoff
+
+
+def test_repeated_crashes_fail_over_at_once_and_warn() -> None:
+    scene = Scene().own("n3", epoch=10, since_wall=WALL - 5).status("n3", 10)
+    scene.fenced("n3").no_session("n3").silence("n3")
+    before = losses(*[False] * 9)
+    scene.put("verdicts", "web", Verdict(group="web", phase=Phase.ONLINE, failures=before))
+    decision = scene.decide()
+    new = granted(decision)
+    assert not new.partial
+    assert "group_owners_lost" in [write.reason.name for write in decision.writes if write.reason]
+    scene.settle()
+    scene.status(new.owner, new.epoch).settle()
+    assert "lost 10 times" in scene.tables["verdicts"]["web"].record.reasons[0]
+    assert repeated_losses(before, WALL + 61) == 0, "a steady run ends the warning"
+
+
+def test_the_backoff_of_an_earlier_failure_does_not_delay_a_failover() -> None:
+    scene = Scene().own("n3", epoch=10, since_wall=WALL - 70).status("n3", 10)
+    scene.fenced("n3").no_session("n3").silence("n3")
+    before = tuple(tried(9, until=WALL - 71))
+    scene.put("verdicts", "web", Verdict(group="web", phase=Phase.ONLINE, failures=before))
+    assert granted(scene.decide()) is not None
 
 
 def test_a_stopped_group_stays_stopped() -> None:
@@ -235,10 +284,7 @@ def test_what_cannot_be_stopped_is_a_failure_before_the_machine_is_gone() -> Non
 def test_a_group_that_ends_one_server_after_the_other_is_slowed_down() -> None:
     scene = Scene().own("n3", epoch=3, since_wall=WALL - 5).fenced("n3").no_session("n3")
     scene.silence("n3")
-    lost = tuple(
-        Failure(server=s, epoch=n, reason="lost", at_wall=WALL - 20, kind=FailureKind.LOST)
-        for n, s in ((1, "n1"), (2, "n2"))
-    )
+    lost = losses(True, True)
     scene.put("verdicts", "web", Verdict(group="web", phase=Phase.ONLINE, failures=lost))
     scene.settle()
     assert granted(scene.decide()) is None

@@ -159,16 +159,35 @@ async def takes_its_server_with_it(cluster: SimCluster) -> None:
     await all_up(cluster)
     add(cluster, "c-0", "c")
     lost = 0
-    end = cluster.loop.now + LONG_S
-    while cluster.loop.now < end:
+
+    def crash_its_server() -> None:
+        nonlocal lost
         for name, host in cluster.world.hosts.items():
             if "c-0" in host.active:
                 cluster.set_power(name, False, "itself")
                 cluster.set_power(name, True, "itself")
                 lost += 1
+
+    cluster.world.on_note = lambda _: cluster.loop.call_soon(crash_its_server)
+    end = cluster.loop.now + LONG_S
+    while cluster.loop.now < end:
         await asyncio.sleep(0.25)
         cluster.check()
-    expect(lost <= 14, f"pauses grow: {lost} servers were lost")
+    cluster.world.on_note = None
+    expect(3 <= lost <= 14, f"pauses grow: {lost} servers were lost")
+
+
+async def owners_crash_in_succession(cluster: SimCluster) -> None:
+    """An evaluation crashes each new owner: the last failover is as fast as the first."""
+    await all_up(cluster)
+    for number in range(8):
+        owner = ownership(cluster).owner
+        cluster.set_power(owner, False, "itself")
+        others = [name for name in cluster.world.hosts if name != owner]
+        moved = lambda: any(runs_on(cluster, name) for name in others)  # noqa: E731, B023
+        await until(cluster, moved, f"failover {number}", 3.0)
+        cluster.set_power(owner, True, "itself")
+        await asyncio.sleep(15.0)
 
 
 STORIES = (
@@ -176,5 +195,6 @@ STORIES = (
     two_typos,
     program_that_nobody_installed,
     new_script_that_cannot_be_stopped,
+    owners_crash_in_succession,
 )
 LONG_STORIES = (hangs_wherever_it_runs, outage_that_passes, takes_its_server_with_it)

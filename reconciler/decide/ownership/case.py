@@ -9,7 +9,7 @@ from reconciler.decide.memo import memoized
 from reconciler.decide.mirrors.hybrid import partner_depends
 from reconciler.decide.ownership.placement import Owners, Placing, rivals
 from reconciler.decide.ownership.relations import Places
-from reconciler.decide.ownership.retry import HOUR_S, STEADY_S, counted
+from reconciler.decide.ownership.retry import HOUR_S, STEADY_S, counted, repeated_losses
 from reconciler.decide.ownership.waits import Wait
 from reconciler.decide.ownership.withheld import why_withheld
 from reconciler.decide.records import (
@@ -17,6 +17,7 @@ from reconciler.decide.records import (
     CauseCode,
     Failure,
     FailureKind,
+    GroupStatus,
     Operation,
     Ownership,
     Phase,
@@ -139,7 +140,16 @@ def _last_failure(snapshot: Snapshot, record: Ownership) -> Failure | None:
         kind=FailureKind.STUCK if stuck else FailureKind.LOST,
         spec=snapshot.specs.digest_of(group),
         ran_s=ran_s,
+        while_starting=None if stuck else _was_starting(status, record.epoch, restarted=restarted),
     )
+
+
+def _was_starting(status: GroupStatus | None, epoch: int, *, restarted: bool) -> bool | None:
+    """Return whether a lost owner had not yet reported the group online; None if unknown."""
+    if status is None or status.epoch != epoch:
+        # After a reboot, the new agent may already have replaced the last report.
+        return None if restarted else True
+    return {Phase.STARTING: True, Phase.ONLINE: False}.get(status.phase)
 
 
 def ownership_write(
@@ -246,4 +256,6 @@ def waiting(
 def quiet(case: GroupCase) -> Verdict | None:
     """Return a verdict only if failures still count or a resource has to wait; otherwise None."""
     waits = why_withheld(case.record) if case.record is not None else ()
+    if lost := repeated_losses(case.failures, case.snapshot.wall):
+        waits = (*waits, f"its server was lost {lost} times within a minute of starting the group")
     return verdict_of(case, Phase.ONLINE, waits) if case.failures or waits else None

@@ -348,8 +348,11 @@ def _choose(
     failed = {failure.server: failure.at_wall for failure in case.failures}
     if any(_has_come_since(snapshot, c.server, failed) for c in fit):
         return _Choice(again, fit[0])
-    due = next_try(case.failures, snapshot.wall)
-    partial = hopeless or all(c.server in failed for c in fit)
+    # A backoff applies to the attempt right after a failure, not to the end of a later run.
+    is_retry = case.failures[-1].epoch >= record.epoch
+    due = next_try(case.failures, snapshot.wall) if is_retry else 0.0
+    unable = {f.server for f in case.failures if f.kind is not FailureKind.LOST}
+    partial = hopeless or all(c.server in unable for c in fit)
     return _Choice(again, fit[0], due, partial)
 
 

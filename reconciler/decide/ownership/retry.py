@@ -3,6 +3,9 @@
 Nothing that can pass by itself is final: after every server failed, the group is tried again with
 pauses that grow from a second to five minutes, and without end.
 
+The loss of a server does not delay the next failover, unless there is evidence that the group
+causes it: consecutive owners were lost while they were starting the group.
+
 Invariants: a failure of other specs than the present ones counts for nothing, nor does one that is
 stamped with a time to come.
 """
@@ -20,6 +23,10 @@ STEADY_S = 60.0
 """A run of this length was a good one: what failed before has nothing to do with what follows."""
 
 HOUR_S = 3600.0
+FATAL_STARTS_FOR_BACKOFF = 2
+"""One server that is lost during a start may be a coincidence."""
+
+LOSSES_FOR_WARNING = 3
 
 
 def pause_after(tries: int) -> float:
@@ -47,11 +54,28 @@ def recent_failures(
 
 
 def failed_too_often(failures: Sequence[Failure], spec: FailoverSpec, wall: float) -> bool:
-    """Return whether `maxFailures` is reached. Servers that were lost soon after the group had come
-    count here, because the group may be what ends them."""
+    """Return whether `maxFailures` is reached. Lost servers count only as `fatal_starts`."""
     recent = [f for f in failures if is_recent(f.at_wall, spec.window, wall)]
-    lost = [failure for failure in recent if failure.kind is FailureKind.LOST]
-    return len(recent_failures(failures, spec.window, wall)) + len(lost) >= spec.max_failures
+    own = recent_failures(recent, spec.window, wall)
+    return len(own) + fatal_starts(recent) >= spec.max_failures
+
+
+def fatal_starts(failures: Sequence[Failure]) -> int:
+    """Count the servers that were lost while starting the group, since it last came online."""
+    count = 0
+    for age, failure in enumerate(reversed(failures)):
+        # An epoch without a failure in between means that the group ran, or was moved.
+        if failure.while_starting is False or failure.epoch != failures[-1].epoch - age:
+            break
+        count += bool(failure.while_starting)
+    return count if count >= FATAL_STARTS_FOR_BACKOFF else 0
+
+
+def repeated_losses(failures: Sequence[Failure], wall: float) -> int:
+    """Return the number of recently lost owners if it deserves a warning now, otherwise 0."""
+    lost = [f.at_wall for f in failures if f.kind is FailureKind.LOST]
+    count = sum(is_recent(at, HOUR_S, wall) for at in lost)
+    return count if count >= LOSSES_FOR_WARNING and is_recent(lost[-1], STEADY_S, wall) else 0
 
 
 def next_try(failures: Sequence[Failure], wall: float) -> float:
@@ -61,7 +85,11 @@ def next_try(failures: Sequence[Failure], wall: float) -> float:
     once: otherwise a short outage would cost more, the more servers there are. Lost servers are
     counted apart: a plug pulled soon after an outage says nothing about what was missing before.
     """
-    failed = lost = 0
+    last = min(failures[-1].at_wall, wall) if failures else float("-inf")
+    if failures and failures[-1].kind is FailureKind.LOST:
+        fatal = fatal_starts(failures)
+        return last + pause_after(fatal) if fatal else last
+    failed = 0
     before, pause_s = float("inf"), 0.0
     for failure in failures:
         if not is_recent(failure.at_wall, HOUR_S, wall):
@@ -72,13 +100,10 @@ def next_try(failures: Sequence[Failure], wall: float) -> float:
         # that passes is that of their boots.
         is_steady = waited_s - pause_s >= STEADY_S and not is_lost
         if is_steady or failure.ran_s >= STEADY_S:
-            failed = lost = 0
-        if is_lost:
-            lost += 1
-        elif not failed or waited_s >= pause_s:
+            failed = 0
+        if not is_lost and (not failed or waited_s >= pause_s):
             failed += 1
-        before, pause_s = failure.at_wall, pause_after(lost if is_lost else failed)
-    last = min(failures[-1].at_wall, wall) if failures else float("-inf")
+        before, pause_s = failure.at_wall, 0.0 if is_lost else pause_after(failed)
     return last + max(pause_s, FIRST_PAUSE_S)
 
 

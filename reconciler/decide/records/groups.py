@@ -183,7 +183,8 @@ class FailureKind(StrEnum):
 class Failure(Record):
     """One failed run of a group on a server. It counts towards the failover limit for a while.
     `spec` is the digest of the specs that failed, `ran_s` the time from the grant to the failure.
-    `everywhere` means that no other server could have run it either."""
+    `everywhere` means that no other server could have run it either. `while_starting` says
+    whether a lost server was still starting the group; None means unknown."""
 
     server: str
     epoch: int
@@ -193,3 +194,4 @@ class Failure(Record):
     spec: str = ""
     ran_s: float = 0.0
     everywhere: bool = False
+    while_starting: bool | None = None

@@ -31,6 +31,13 @@ EVENTS: tuple[EventType, ...] = (
         "Every resource of the group was seen stopped on this server.",
     ),
     warning(
+        "group_owners_lost",
+        "group server count",
+        "Several servers were lost within a minute of starting this group. It still fails over.",
+        "Unless you caused this, check the kernel logs of these servers, and stop the group if it "
+        "crashes them.",
+    ),
+    warning(
         "group_frozen",
         "group",
         "This server and a majority do not hear each other, and the store does not confirm that "

@@ -364,7 +364,7 @@ def no_pardon_for_what_never_ran(patch: Patch) -> None:
 
 
 def no_slower_starts(patch: Patch) -> None:
-    """A group under which one server after the other is lost is started ever more slowly."""
+    """A group whose start crashes one server after another is retried with backoff."""
     patch.setattr(granting, "failed_too_often", lambda *_: False)
 
 
