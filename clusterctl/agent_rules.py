@@ -36,7 +36,7 @@ async def check_agents(
         name: resource.spec
         for name, resource in specs.resources.items()
         if isinstance(resource.spec, Ocf)
-        and f"Resource/{name}" in proposal.texts
+        and proposal.affects(name)
         and resource.spec.group in specs.groups
     }
     if not changed:

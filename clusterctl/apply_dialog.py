@@ -1,7 +1,8 @@
 """Takes a person through a change: shows the plan, asks, applies, and reports the progress.
 
 `apply`, `edit`, `set` and `rollback` differ only in how they make their plan. Without a terminal
-nothing is asked and nothing is waited for, because scripts rely on that.
+nothing is asked and nothing is waited for, because scripts rely on that; a change that admission
+holds then needs --yes.
 """
 
 import asyncio
@@ -22,7 +23,7 @@ from clusterctl.failure import Failure, explained
 from clusterctl.global_options import SECONDS, output_option
 from clusterctl.objects import Ref, find_ref
 from clusterctl.operations import DEFAULT_WAIT_S, who
-from clusterctl.planning.apply import apply_plan
+from clusterctl.planning.apply import apply_plan, refuse_unconfirmed
 from clusterctl.planning.editing import refuse_followed, stored_object
 from clusterctl.planning.outage import Estimate, read_estimates
 from clusterctl.planning.plan import Plan, interruptions, require_agreed, require_revision, stale
@@ -54,7 +55,7 @@ class ApplyOptions:
 
 _OPTIONS = (
     click.option("--dry-run", is_flag=True, help="Check everything, change nothing."),
-    click.option("-y", "--yes", is_flag=True, help="Do not ask before a service stops."),
+    click.option("-y", "--yes", is_flag=True, help="Confirm that a service stops or stays down."),
     click.option("--message", default="", metavar="TEXT", help="Kept with the revision."),
     click.option(
         "--if-revision", type=RevisionNumber(0), help="Refuse (exit 4) at any other revision."
@@ -116,7 +117,8 @@ class ApplyDialog:
         self, cli: CliContext, planner: Planner, options: ApplyOptions, *, reviewed: bool = False
     ) -> None:
         self._cli, self._planner, self._options = cli, planner, options
-        self._asks = on_terminal() and not (reviewed or options.yes or options.dry_run)
+        self._asks = on_terminal() and not (options.yes or options.dry_run)
+        self._reviewed = reviewed
         self._waits = on_terminal() if options.wait is None else options.wait
         self._agreed: Plan | None = None
         self._estimates: Mapping[Impact, Estimate] = {}
@@ -134,7 +136,10 @@ class ApplyDialog:
     def _ask(self, plan: Plan) -> None:
         self._say(map(str, plan.warnings))
         self._say(render.plan_lines(plan, self._estimates, self._cli.style))
-        if not click.confirm("This stops something that runs. Apply it?", err=True):
+        question = "This stops something that runs. Apply it?"
+        if plan.holds:
+            question = "Apply it despite these consequences?"
+        if not click.confirm(question, err=True):
             raise Failure("nothing was applied", ExitCode.REFUSED)
         self._asks, self._agreed = False, plan
 
@@ -161,7 +166,7 @@ class ApplyDialog:
         self._estimates = await read_estimates(connection, plan)
         if options.dry_run:
             self.revision = plan.revision
-        elif not (self._asks and plan.interrupts):
+        elif not (self._asks and (plan.holds or (plan.interrupts and not self._reviewed))):
             self._position = await store_position(connection) if self._waits else 0
             self._say(f"stopping {short(ref)} first" for ref in plan.stops)
             self.revision = await apply_plan(
@@ -170,6 +175,7 @@ class ApplyDialog:
                 author=who(),
                 message=options.message,
                 stop_timeout_s=options.wait_timeout,
+                confirmed=options.yes or self._agreed is not None,
             )
         return plan
 
@@ -183,6 +189,10 @@ class ApplyDialog:
             if plan.proposal.changes != self._agreed.proposal.changes:
                 raise stale(f"somebody applied r{plan.revision} while you were asked")
             require_agreed(plan, interruptions(self._agreed.effects))
+            if new := [hold for hold in plan.holds if hold not in self._agreed.holds]:
+                raise stale(f"the cluster has changed, and now {new[0].text}")
+        elif not (self._asks or self._options.yes):
+            refuse_unconfirmed(plan)
 
     async def _report(self, connection: Connection, plan: Plan, revision: int) -> None:
         options, outcomes = self._options, list[Outcome]()
@@ -196,7 +206,7 @@ class ApplyDialog:
             if self._agreed is None:
                 notable = any(e.stops_on or e.kind is ImpactKind.NOWHERE for e in plan.effects)
                 self._say(render.effect_lines(plan, self._estimates) if notable else ())
-                self._say(map(clean, plan.stays_down))
+                self._say(map(clean, plan.consequences))
         if self._waits and revision != plan.revision and (plan.effects or options.wait):
             outcomes = await self._follow(connection, plan, revision)
         if options.output == "json":

@@ -1,30 +1,19 @@
-"""Turns files into the set of specs that would result: validated as a whole, compared and guarded.
+"""Describes a proposed change of the specs, and what of it is still in use."""
 
-Every command that changes specs uses it, so that all report the same errors and refusals.
-"""
-
-from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TypeVar
 
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
-from clusterctl.notifier_rules import check_notifiers
 from clusterctl.views.group import group_view
 from clusterctl.views.server import server_view
 from clusterctl.views.stored import StoredRecords
 from reconciler.repository import Conflict, StoredSet
-from reconciler.spec_revisions import load_stored
-from specs.check import check, errors_of
-from specs.diff import ObjectChange, diff
-from specs.errors import Severity, SpecErrors, SpecProblem
+from specs.diff import ObjectChange
+from specs.errors import SpecProblem
 from specs.spec_set import ObjectRef, SpecSet
 from specs.timing_rules import timing_sums
-from specs.volume_rules import check_moves
-from specs.written_rules import check_written
-
-if TYPE_CHECKING:
-    from specs.load import TypeCatalogue
 
 TRIES = 5
 MARKS = {"added": "+", "removed": "-", "changed": "~"}
@@ -90,6 +79,13 @@ class Proposal:
         longest = max((each.timeout for each in watchdogs if each), default=0.0)
         return timing_sums(self.new.cluster.spec.timing.resolved(), longest)
 
+    def affects(self, resource: str) -> bool:
+        """Return whether a resource of the new specs is written, or may get another server."""
+        group = self.new.resources[resource].spec.group
+        if f"Resource/{resource}" in self.texts or group not in self.old.groups:
+            return True
+        return not set(self.new.eligible_servers(group)) <= set(self.old.eligible_servers(group))
+
     def word(self, ref: ObjectRef) -> str:
         """Return in one word what happens to an object of the files."""
         if str(ref) not in self.texts:
@@ -99,51 +95,6 @@ class Proposal:
         return "configured"
 
 
-def propose(
-    given: SpecSet,
-    stored: StoredSet,
-    types: "TypeCatalogue",
-    *,
-    source: str,
-    prune: bool = False,
-    force: bool = False,
-    remove: Collection[ObjectRef] = (),
-) -> Proposal:
-    """Return the result of laying `given` over the stored specs.
-
-    Raises `SpecErrors` with all problems of the resulting set, and `Failure` (4) if another source
-    owns an object.
-    """
-    kept = stored.objects
-    texts = {
-        str(ref): item.text
-        for ref, item in given.objects.items()
-        if str(ref) not in kept
-        or (kept[str(ref)].text, kept[str(ref)].files) != (item.text, item.files)
-        or (force and kept[str(ref)].source != source)
-    }
-    if not force:
-        _refuse_foreign(stored, texts, source)
-    # Parsing is most of the work, and the unchanged objects were just read from the files.
-    same = {str(ref): item for ref, item in given.objects.items() if str(ref) not in texts}
-    others = replace(stored, objects={n: item for n, item in kept.items() if n not in same})
-    old = load_stored(others, types).merged(SpecSet.of(same.values()))
-    removed = frozenset(
-        ref
-        for ref in old.objects
-        if ref in remove or (prune and ref not in given.objects and kept[str(ref)].source == source)
-    )
-    new = old.merged(given, removed)
-    if old.cluster and new.objects and not any(ref.kind == "Cluster" for ref in new.objects):
-        message = (
-            f"there is no Cluster in the files, so pruning source {source!r} would remove it; add "
-            "the output of: clusterctl get cluster,servers -o yaml"
-        )
-        file = next((item.source for item in given.objects.values()), source)
-        raise SpecErrors(SpecProblem(file, 0, 0, "", message, "E0204"))
-    return _checked(stored, old, new, texts, removed, refused=check_written(new, texts))
-
-
 def missing_in(given: SpecSet, stored: StoredSet, sources: Collection[str]) -> list[ObjectRef]:
     """Return the objects of these sources that the files lack. The Cluster and the Servers come
     from the installation, so they are expected only in files that have one of them."""
@@ -151,74 +102,6 @@ def missing_in(given: SpecSet, stored: StoredSet, sources: Collection[str]) -> l
     has_site = any(ref.kind in installed for ref in given.objects)
     own = (ObjectRef.parse(name) for name, item in stored.objects.items() if item.source in sources)
     return [r for r in own if r not in given.objects and (has_site or r.kind not in installed)]
-
-
-def removal(stored: StoredSet, types: "TypeCatalogue", ref: ObjectRef) -> Proposal:
-    """Return the result of removing one object. Raises `Failure` (5) while other objects need
-    it."""
-    old = load_stored(stored, types)
-    removed = frozenset({ref})
-    try:
-        return _checked(stored, old, old.merged(SpecSet.of(()), removed), {}, removed)
-    except SpecErrors as error:
-        raise Failure(
-            f"refused: without {ref.kind.lower()}/{ref.name} the specs are not valid:\n{error}",
-            ExitCode.REFUSED,
-            "first remove or change the objects that use it",
-        ) from None
-
-
-def replacement(stored: StoredSet, target: StoredSet, types: "TypeCatalogue") -> Proposal:
-    """Return the result of going back to the specs of `target`."""
-    old, new = load_stored(stored, types), load_stored(target, types)
-    removed = frozenset(set(old.objects) - set(new.objects))
-    texts = {
-        name: found.text
-        for name, found in target.objects.items()
-        if name not in stored.objects
-        or (stored.objects[name].text, stored.objects[name].files) != (found.text, found.files)
-    }
-    return _checked(stored, old, new, texts, removed)
-
-
-def _checked(
-    stored: StoredSet,
-    old: SpecSet,
-    new: SpecSet,
-    texts: dict[str, str],
-    removed: frozenset[ObjectRef],
-    refused: Iterable[SpecProblem] = (),
-) -> Proposal:
-    problems = [*check(new), *check_moves(old, new), *refused] if new.objects else []
-    problems += check_notifiers(new)
-    errors = errors_of(problems)
-    if errors:
-        raise SpecErrors(*errors)
-    warnings = tuple(p for p in problems if p.severity is Severity.WARNING)
-    if any(warning.file in stored.objects for warning in warnings):
-        # An object that is not in the files is mentioned only if this change causes the warning.
-        known = {problem for problem in check(old) if problem.file in stored.objects}
-        warnings = tuple(warning for warning in warnings if warning not in known)
-    return Proposal(stored, old, new, texts, removed, diff(old, new), warnings)
-
-
-def _refuse_foreign(stored: StoredSet, names: Iterable[str], source: str) -> None:
-    kept = stored.objects
-    foreign = [(n, kept[n].source) for n in sorted(names) if n in kept and kept[n].source != source]
-    if not foreign:
-        return
-    lines = (
-        f"{short(name)} belongs to source {owner!r}, but you apply as {source!r}"
-        for name, owner in foreign
-    )
-    name, owner = foreign[0]
-    ways = (
-        f"take them over with --force-conflicts, apply with --source {owner},"
-        " or leave these objects out of your files"
-    )
-    if owner == "sync":
-        ways = f"change the files that the cluster follows, or: {override_command(short(name))}"
-    raise Failure("\n".join(lines), ExitCode.CONFLICT, ways)
 
 
 def override_command(name: str) -> str:

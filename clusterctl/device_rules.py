@@ -31,7 +31,7 @@ def check_devices(proposal: Proposal, records: StoredRecords) -> tuple[SpecProbl
     facts, sides = records.server_facts, records.mirror_status
     for name, resource in specs.resources.items():
         ref, group = ObjectRef("Resource", name), resource.spec.group
-        if str(ref) not in proposal.texts or group not in specs.groups or not resource.spec.uses():
+        if not proposal.affects(name) or group not in specs.groups or not resource.spec.uses():
             continue
         is_new = ref not in proposal.old.objects
         found += check_consent(specs, specs.objects[ref], resource, is_new, records)

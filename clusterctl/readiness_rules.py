@@ -1,7 +1,6 @@
 """Asks the servers what they lack for resources before these are applied.
 
-`apply` and `diff` warn of it, and refuse nothing: a report may be wrong, and somebody may install
-what is missing a moment later.
+This only warns: a report may be wrong, and somebody may install what is missing a moment later.
 """
 
 import asyncio
@@ -9,7 +8,7 @@ import secrets
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 
 from clusterctl.changes import Proposal
 from clusterctl.connection import Connection
@@ -35,26 +34,58 @@ Answers = Mapping[str, Mapping[str, Sequence[Lack]]]
 """What each server lacks, by resource."""
 
 
-async def check_readiness(
+@dataclass(frozen=True)
+class Survey:
+    """The resources that the servers were asked about, their answers, and who gave none."""
+
+    resources: Sequence[Resource]
+    answers: Answers
+    silent: Sequence[str]
+
+
+async def survey_servers(
     connection: Connection, proposal: Proposal, records: StoredRecords
+) -> Survey:
+    """Ask the servers what they lack for the resources that the proposal concerns."""
+    changed = [
+        resource
+        for name, resource in proposal.new.resources.items()
+        if proposal.affects(name) or f"Group/{resource.spec.group}" in proposal.texts
+    ]
+    answers, silent = await _ask(connection, changed, records) if changed else ({}, ())
+    return Survey(changed, answers, silent)
+
+
+def reports_after(
+    proposal: Proposal, records: StoredRecords, survey: Survey
+) -> dict[str, ServerReadiness]:
+    """Return by server the report that it would publish after the change, as far as is known."""
+    old, new = proposal.old.resources, proposal.new.resources
+    freed, found = _freed_ports(proposal, records), {}
+    for server, report in reports(records).items():
+        kept = (name for name in report.checked if name in new and old.get(name) == new[name])
+        lacks = {name: report.lacks.get(name, ()) for name in kept}
+        for name, answer in survey.answers.get(server, {}).items():
+            lacks[name] = tuple(one for one in answer if one not in freed[server])
+        checked = {name: new[name].spec.group for name in lacks if name in new}
+        found[server] = report.model_copy(update={"checked": checked, "lacks": lacks})
+    return found
+
+
+def check_readiness(
+    proposal: Proposal, records: StoredRecords, survey: Survey
 ) -> tuple[SpecProblem, ...]:
     """Return a warning for each server that lacks something for a changed resource.
 
     One more names the servers that did not answer, else people would take silence for a yes.
     """
-    specs, texts = proposal.new, proposal.texts
-    changed = [
-        resource
-        for name, resource in specs.resources.items()
-        if f"Resource/{name}" in texts or f"Group/{resource.spec.group}" in texts
-    ]
-    answers, silent = await _ask(connection, changed, records) if changed else ({}, ())
+    specs, changed = proposal.new, survey.resources
     freed, problems = _freed_ports(proposal, records), []
     for resource in changed:
         name, group = resource.metadata.name, resource.spec.group
         known = {
             server: _as_report(resource, records.sessions[server], said[name], freed[server])
-            for server, said in answers.items()
+            for server, said in survey.answers.items()
             if name in said and server in specs.eligible_servers(group)
         }
         item = specs.objects[ObjectRef("Resource", name)]
@@ -62,7 +93,7 @@ async def check_readiness(
             item.problem(("spec",), str(found), "W0628", at="key")
             for found in unready(group, replace(records, server_readiness=known))
         ]
-    return tuple(problems + _unanswered(specs, changed, silent))
+    return tuple(problems + _unanswered(specs, changed, survey.silent))
 
 
 def _unanswered(

@@ -4,6 +4,8 @@ Such an agent refuses the whole revision and keeps its previous specs, so it wou
 without what was added. Agents whose session names no features know at most what is listed here.
 """
 
+import shlex
+
 from clusterctl.changes import Proposal
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
@@ -11,6 +13,7 @@ from clusterctl.views.maintenance import older_agents
 from clusterctl.views.stored import StoredRecords
 from specs.cluster import NEWER_FIELDS
 from specs.spec_set import ObjectRef, SpecSet
+from specs.yaml_text import newer_form
 
 _OLDER_KINDS = frozenset({"Cluster", "Server", "ServerGroup", "Group", "Resource", "Monitor"})
 _OLDER_TYPES = frozenset(
@@ -41,6 +44,22 @@ def refuse_beside_older_agents(proposal: Proposal, records: StoredRecords) -> No
             text = f"the agent of {', '.join(older)} is too old for {what}; upgrade it first"
             where = f"{item.source}:{item.line}"
             raise Failure(f"refused: {where}: {text}", ExitCode.REFUSED, "clusterctl agent status")
+    _refuse_newer_forms(proposal, records)
+
+
+def _refuse_newer_forms(proposal: Proposal, records: StoredRecords) -> None:
+    """Raise `Failure` (5) for a text at which an agent of the first release would stay on its last
+    revision, while the others act on the new one."""
+    older = older_agents(records)
+    for name, text in proposal.texts.items() if older else ():
+        if form := newer_form(text):
+            item = proposal.new.objects[ObjectRef.parse(name)]
+            raise Failure(
+                f"refused: {item.source}:{item.line} has {form}, which the agent of"
+                f" {', '.join(older)} is too old to read",
+                ExitCode.REFUSED,
+                f"clusterctl convert --in-place {shlex.quote(item.source)}",
+            )
 
 
 def _newer_part(specs: SpecSet, ref: ObjectRef, known_types: frozenset[str]) -> str:

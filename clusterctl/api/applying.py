@@ -7,10 +7,11 @@ from dataclasses import replace
 
 from clusterctl.access.editing import check_changes, check_given
 from clusterctl.access.roles import ANY_GROUP, Role
+from clusterctl.admission.proposals import propose
 from clusterctl.api.once import Attempt, once
 from clusterctl.api.visit import Visit
-from clusterctl.changes import MARKS, Proposal, on_newest, propose, short
-from clusterctl.planning.apply import apply_plan
+from clusterctl.changes import MARKS, Proposal, on_newest, short
+from clusterctl.planning.apply import apply_plan, refuse_unconfirmed
 from clusterctl.planning.plan import Plan, Request, make_plan, require_revision
 from reconciler.spec_revisions import load_stored
 
@@ -66,7 +67,13 @@ def _permit_plan(visit: Visit, plan: Plan) -> None:
 
 
 async def apply_specs(
-    visit: Visit, planner: Callable[[], Awaitable[Plan]], *, key: str, asked: str, message: str = ""
+    visit: Visit,
+    planner: Callable[[], Awaitable[Plan]],
+    *,
+    key: str,
+    asked: str,
+    message: str = "",
+    confirmed: bool = False,
 ) -> int:
     """Apply the planner's plan once for this key, and return the revision of the specs."""
     visit.require(Role.EDITOR, ANY_GROUP)
@@ -81,11 +88,16 @@ async def apply_specs(
             await visit.require_password()
         changed = " ".join(f"{MARKS[one.kind]}{short(one.ref)}" for one in plan.proposal.changes)
         attempt.entry = ("apply", changed, message)
+        if not confirmed:
+            refuse_unconfirmed(plan, "review the plan, and confirm it (in the API, with agreed)")
         if plan.stops and plan.refusal is None:  # they stay, even if the apply then fails
             await visit.audit("stop", " ".join(map(short, plan.stops)), message)
         head = visit.connection.keys.head
         connection = attempt.connection(head, lambda put: f"r{json.loads(put.value)['revision']}")
-        return f"r{await apply_plan(connection, plan, author=visit.caller.name, message=message)}"
+        revision = await apply_plan(
+            connection, plan, author=visit.caller.name, message=message, confirmed=confirmed
+        )
+        return f"r{revision}"
 
     result, _ = await on_newest(lambda: once(visit, key, asked, "specs", work))
     return int(result.removeprefix("r"))

@@ -127,16 +127,10 @@ async def _forget_spec(connection: "Connection", types: "TypeCatalogue", ref: Re
 
     Raises `Failure` while another object refers to it.
     """
-    from clusterctl.changes import removal
+    from clusterctl.planning.apply import apply_plan, refuse_unconfirmed
+    from clusterctl.planning.plan import plan_removal
     from specs.spec_set import ObjectRef
 
-    head, stored = await read_stored_specs(connection)
-    removal(stored, types, ObjectRef(ref.kind, ref.name))
-    await connection.repository.apply(
-        {},
-        source=stored.objects[str(ref)].source,
-        author=who(),
-        message=f"{ref.name} leaves the cluster",
-        expected_head=head,
-        remove={str(ref)},
-    )
+    plan = await plan_removal(connection, ObjectRef(ref.kind, ref.name), types)
+    refuse_unconfirmed(plan, f"confirm it first: clusterctl delete {ref.short} --yes")
+    await apply_plan(connection, plan, author=who(), message=f"{ref.name} leaves the cluster")

@@ -55,7 +55,8 @@ def command(
     """Apply the specs in the given files and directories: all of them, or none.
 
     On a terminal, a change that stops a service is shown first and needs your answer. Without a
-    terminal nothing is asked. --prune removes more than half of all objects only with --yes.
+    terminal nothing is asked. --yes is then required if a running group would stay down. It is
+    always required for --prune to remove more than half of all objects.
     """
     if check_only:
         context = click.get_current_context()

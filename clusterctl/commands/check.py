@@ -8,20 +8,21 @@ from typing import Any
 
 import click
 
-from clusterctl.changes import short
+from clusterctl.admission.rule import Entrance
+from clusterctl.admission.verdict import spec_problems
+from clusterctl.changes import Proposal, short
 from clusterctl.connection import CliContext
 from clusterctl.exit_codes import ExitCode
 from clusterctl.fence_rules import mistakes
 from clusterctl.global_options import ClusterCommand, output_option
-from clusterctl.notifier_rules import check_notifiers
 from clusterctl.spec_files import path_options, require_paths
 from clusterctl.views.stored import StoredRecords
+from reconciler.spec_revisions import StoredSet
 from specs.check import errors_of
+from specs.diff import diff
 from specs.errors import Severity, SpecErrors, SpecProblem
 from specs.load import LoadedObject, ObjectRef, SpecSet, TypeCatalogue, load, read_sources
 from specs.partial import check_partial, references, unchecked
-from specs.volume_rules import check_moves
-from specs.written_rules import check_written
 
 
 @click.command(cls=ClusterCommand)
@@ -88,11 +89,11 @@ def _saved(paths: Sequence[str], types: TypeCatalogue) -> SpecSet:
 def _problems(given: SpecSet, base: SpecSet, types: TypeCatalogue) -> list[SpecProblem]:
     """Return the errors of both sets together, and the warnings about the given files."""
     whole = base.merged(given)
+    texts = {str(ref): item.text for ref, item in given.objects.items()}
+    proposal = Proposal(StoredSet(0), base, whole, texts, frozenset(), diff(base, whole), ())
     found = [
         *check_partial(whole),
-        *check_notifiers(whole),
-        *check_moves(base, whole),
-        *check_written(whole, {str(ref) for ref in given.objects}),
+        *spec_problems(proposal, Entrance.CHECK),
         *(
             whole.objects[ObjectRef("Server", one.server)].problem(one.path, one.text, "E0318")
             for one in mistakes(whole, StoredRecords(), types, given.servers)

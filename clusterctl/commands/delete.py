@@ -6,7 +6,6 @@ import click
 
 from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
 from clusterctl.global_options import ClusterCommand
 from clusterctl.objects import parse_ref
 
@@ -14,9 +13,10 @@ from clusterctl.objects import parse_ref
 @click.command(cls=ClusterCommand)
 @click.argument("ref", metavar="KIND/NAME")
 @click.option("--dry-run", is_flag=True, help="Check everything, change nothing.")
+@click.option("-y", "--yes", is_flag=True, help="Confirm that a service stays down.")
 @click.option("--message", default="", metavar="TEXT", help="Kept with the revision.")
 @click.pass_obj
-def command(cli: CliContext, ref: str, dry_run: bool, message: str) -> ExitCode:
+def command(cli: CliContext, ref: str, dry_run: bool, yes: bool, message: str) -> ExitCode:
     """Remove KIND/NAME from the specs.
 
     Refused (exit 5) while another object refers to it, and while it runs: stop a group first.
@@ -26,30 +26,24 @@ def command(cli: CliContext, ref: str, dry_run: bool, message: str) -> ExitCode:
         raise click.UsageError("operations end by themselves and are forgotten after an hour")
 
     async def work() -> ExitCode:
-        from clusterctl.changes import guard_removals, on_newest, refuse_running_group, removal
-        from clusterctl.cluster_state import read_run, read_stored_specs
+        from clusterctl.changes import on_newest
         from clusterctl.operations import require, who
+        from clusterctl.planning.apply import apply_plan, refuse_unconfirmed
+        from clusterctl.planning.plan import plan_removal
         from specs.spec_set import ObjectRef
 
         async def change() -> int:
-            head, stored = await read_stored_specs(connection)
-            if str(wanted) not in stored.objects:
-                raise Failure(f"{wanted.short} was removed meanwhile", ExitCode.CONFLICT)
-            target = ObjectRef(wanted.kind, wanted.name)
-            records = await read_run(connection)
-            refuse_running_group(target, records)
-            proposal = removal(stored, cli.types(), target)
-            guard_removals(proposal, records)
+            plan = await plan_removal(connection, ObjectRef(wanted.kind, wanted.name), cli.types())
+            if plan.refusal is not None:
+                raise plan.refusal
+            if not yes:
+                refuse_unconfirmed(plan)
+            for warning in plan.admission.warnings:
+                click.echo(str(warning), err=True)
             if dry_run:
                 return 0
-            return await connection.repository.apply(
-                {},
-                source=stored.objects[str(wanted)].source,
-                author=who(),
-                message=message or f"delete {wanted.short}",
-                expected_head=head,
-                remove={str(wanted)},
-            )
+            why = message or f"delete {wanted.short}"
+            return await apply_plan(connection, plan, author=who(), message=why, confirmed=yes)
 
         async with connected(cli) as connection:
             await require(connection, wanted)

@@ -45,7 +45,8 @@ def command(
 ) -> ExitCode:
     """Show what apply would change, what would stop and start where, and for how long.
 
-    Exit 0 if nothing would change, 1 if something would, 5 if apply would refuse it.
+    Exit 0 if nothing would change, 1 if something would, 5 if apply would refuse it or needs
+    a confirmation, as when a running group would stay down.
     """
     types = cli.types()
     request = Request(read_specs(paths, types, "plan"), source, prune, force, stop)
@@ -67,11 +68,15 @@ def command(
     plan = asyncio.run(show())
     if plan.refusal is not None:
         return plan.refusal.code
+    following = apply_command(paths, request, plan.revision)
     if save is not None:
         save_plan(plan, cli.settings().cluster, save)
-        click.echo(f"next: clusterctl apply --plan {shlex.quote(str(save))}", err=True)
-    elif not plan.proposal.nothing:
-        click.echo(f"next: {apply_command(paths, request, plan.revision)}", err=True)
+        following = f"clusterctl apply --plan {shlex.quote(str(save))}"
+    if plan.holds:
+        click.echo(f"next: correct the files, or confirm it: {following} --yes", err=True)
+        return ExitCode.REFUSED
+    if save is not None or not plan.proposal.nothing:
+        click.echo(f"next: {following}", err=True)
     return ExitCode.DIFFERENT if plan.proposal.changes else ExitCode.DONE
 
 

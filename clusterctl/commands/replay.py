@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from clusterctl.changes import propose
+from clusterctl.admission.proposals import propose
 from clusterctl.cluster_state import read_cluster_state
 from clusterctl.connection import CliContext, Connection, connected
 from clusterctl.exit_codes import ExitCode

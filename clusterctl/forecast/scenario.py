@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 
 import click
 
-from clusterctl.changes import propose
+from clusterctl.admission.proposals import propose
 from clusterctl.cluster_state import read_cluster_state
 from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode

@@ -13,6 +13,7 @@ from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure, explained
 from clusterctl.operations import DEFAULT_WAIT_S, finished, request
 from clusterctl.planning.plan import Plan
+from clusterctl.render.table import clean
 from reconciler.decide.records import OperationKind, OperationPhase
 from reconciler.ports.store import Indeterminate, StoreError
 from reconciler.repository import Conflict, RepositoryError
@@ -25,6 +26,7 @@ async def apply_plan(
     author: str,
     message: str = "",
     stop_timeout_s: float = DEFAULT_WAIT_S,
+    confirmed: bool = False,
 ) -> int:
     """Apply the plan and return the revision that is then current.
 
@@ -33,6 +35,8 @@ async def apply_plan(
     """
     if plan.refusal is not None:
         raise plan.refusal
+    if not confirmed:
+        refuse_unconfirmed(plan)
     if not plan.stops:
         try:
             return await _store(connection, plan, author, message)
@@ -46,6 +50,15 @@ async def apply_plan(
         unsure = isinstance(error, Indeterminate | asyncio.CancelledError)
         state = "the specs may be unchanged" if unsure else "the specs are unchanged"
         raise _left_stopped(error, asked, state) from None
+
+
+def refuse_unconfirmed(
+    plan: Plan, how: str = "correct the change, or confirm it with --yes"
+) -> None:
+    """Raise `Failure` (5) if the plan needs a confirmation, and nothing else stands in its way."""
+    if plan.holds and plan.refusal is None:
+        lines = (clean(f"refused: {hold.text}") for hold in plan.holds)
+        raise Failure("\n".join(lines), ExitCode.REFUSED, how)
 
 
 async def stop_first(

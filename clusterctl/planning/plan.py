@@ -1,39 +1,32 @@
 """Makes a plan: the changes to the specs, checked against the cluster, and their effects on it."""
 
 import asyncio
-import shlex
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from clusterctl.agent_rules import check_agents
-from clusterctl.apply_effects import forecast, what_stays_down
+from clusterctl.admission.proposals import propose, removal, replacement
+from clusterctl.admission.rule import Entrance, Hold
+from clusterctl.admission.stays_down import STAYS_DOWN
+from clusterctl.admission.verdict import Admission, admit
+from clusterctl.apply_effects import what_stays_down
 from clusterctl.changes import (
     Proposal,
-    guard_removals,
     missing_in,
-    propose,
-    replacement,
+    refuse_running_group,
     short,
     stops_needed,
 )
 from clusterctl.cluster_state import read_run, read_stored_specs
 from clusterctl.connection import Connection
-from clusterctl.device_rules import check_devices
-from clusterctl.engine_rules import check_engines
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
-from clusterctl.fence_rules import check_fences
-from clusterctl.readiness_rules import check_readiness
 from clusterctl.render.table import clean
-from clusterctl.version_rules import refuse_beside_older_agents
-from clusterctl.views.maintenance import older_agents, pause_for
 from clusterctl.views.preview import Impact
 from clusterctl.views.stored import StoredRecords
 from reconciler.repository import HeadInfo, StoredSet
 from specs.errors import SpecProblem
 from specs.load import ObjectRef, SpecSet, TypeCatalogue
-from specs.yaml_text import newer_form
 
 _BYSTANDERS = ("Notifier", "Listener")
 
@@ -60,6 +53,7 @@ class Plan:
     head: HeadInfo | None
     records: StoredRecords
     wall: float
+    admission: Admission
     rollback_to: int | None = None
 
     @property
@@ -72,7 +66,7 @@ class Plan:
 
     @cached_property
     def effects(self) -> tuple[Impact, ...]:
-        known = forecast(self.proposal, self.records, self.wall)
+        known = self.admission.effects
         if not self.is_unforeseeable:
             return known
         # Groups outlive their agents, which act on the change when they come back.
@@ -98,35 +92,25 @@ class Plan:
         """Return whether anything that runs would stop, if only for a moment."""
         return bool(self.stops) or any(effect.stops_on for effect in self.effects)
 
+    @property
+    def holds(self) -> tuple[Hold, ...]:
+        """Return the consequences that need a confirmation."""
+        return self.admission.holds
+
     @cached_property
     def stays_down(self) -> tuple[str, ...]:
-        return what_stays_down(self.request.given.objects, self.proposal, self.records)
+        already = what_stays_down(self.request.given.objects, self.proposal, self.records)
+        return (*(hold.text for hold in self.holds if hold.code == STAYS_DOWN), *already)
 
-    @cached_property
+    @property
+    def consequences(self) -> tuple[str, ...]:
+        """Return the lines that follow the effects: what is held, and what stays down."""
+        return (*(hold.text for hold in self.holds if hold.code != STAYS_DOWN), *self.stays_down)
+
+    @property
     def refusal(self) -> Failure | None:
         """Return why the plan cannot be applied as the cluster is now."""
-        try:
-            refuse_beside_older_agents(self.proposal, self.records)
-            refuse_newer_forms(self.proposal, self.records)
-        except Failure as refusal:
-            return refusal
-        try:
-            guard_removals(self.proposal, self.records, stopping=self.request.stop)
-        except Failure as refusal:
-            can_stop = self.stops and not self.request.stop
-            hint = "\nwith --stop, what runs is stopped first" if can_stop else ""
-            return Failure(refusal.message + hint, refusal.code, refusal.next_command)
-        return self._paused_stop()
-
-    def _paused_stop(self) -> Failure | None:
-        """Refuse all stops if a pause would refuse one: the others would be for nothing."""
-        resources = self.proposal.old.resources
-        for ref in self.stops:
-            group = ref.name if ref.kind == "Group" else resources[ref.name].spec.group
-            if pause := pause_for(self.records, f"group/{group}"):
-                text = f"refused: {short(ref)} would have to stop, but {pause.target} is paused"
-                return Failure(text, ExitCode.REFUSED, f"clusterctl resume {pause.target}")
-        return None
+        return self.admission.refusal
 
     @property
     def not_in_files(self) -> list[ObjectRef]:
@@ -154,20 +138,33 @@ async def make_plan(connection: Connection, request: Request, types: TypeCatalog
         force=request.force,
         remove=request.remove,
     )
+    return await admitted_plan(connection, request, proposal, head, types, Entrance.APPLY)
+
+
+async def admitted_plan(
+    connection: Connection,
+    request: Request,
+    proposal: Proposal,
+    head: HeadInfo | None,
+    types: TypeCatalogue,
+    entrance: Entrance,
+) -> Plan:
+    """Check a proposal against the cluster. Every plan is made here. Raises `SpecErrors`."""
     records = await read_run(connection)
-    doubts = await check_on_servers(connection, proposal, records, types)
-    doubts += await check_readiness(connection, proposal, records)
-    proposal = replace(proposal, warnings=(*proposal.warnings, *doubts))
-    return Plan(request, proposal, head, records, connection.clock.wall())
+    admission = await admit(connection, proposal, records, types, entrance, stop=request.stop)
+    proposal = replace(proposal, warnings=proposal.warnings + admission.warnings)
+    return Plan(request, proposal, head, records, connection.clock.wall(), admission)
 
 
-async def check_on_servers(
-    connection: Connection, proposal: Proposal, records: StoredRecords, types: TypeCatalogue
-) -> tuple[SpecProblem, ...]:
-    """Raise what the servers speak against, and return warnings. The syncer calls this too."""
-    doubts = check_engines(proposal, records.mirrors)
-    doubts += check_devices(proposal, records) + check_fences(proposal, records, types)
-    return doubts + await check_agents(connection, proposal, records)
+async def plan_removal(connection: Connection, ref: ObjectRef, types: TypeCatalogue) -> Plan:
+    """Plan to remove one object. Raises `Failure` (5) while other objects need it."""
+    head, stored = await read_stored_specs(connection)
+    if str(ref) not in stored.objects:
+        raise Failure(f"{short(ref)} was removed meanwhile", ExitCode.CONFLICT)
+    refuse_running_group(ref, await read_run(connection))
+    request = Request(SpecSet.of(()), stored.objects[str(ref)].source, remove=frozenset({ref}))
+    proposal = removal(stored, types, ref)
+    return await admitted_plan(connection, request, proposal, head, types, Entrance.DELETE)
 
 
 async def plan_rollback(
@@ -184,25 +181,9 @@ async def plan_rollback(
     proposal = await asyncio.to_thread(
         replacement, stored, await connection.repository.read(to), types
     )
-    request, records = Request(proposal.new, stop=stop), await read_run(connection)
-    doubts = check_engines(proposal, records.mirrors)
-    proposal = replace(proposal, warnings=proposal.warnings + doubts)
-    return Plan(request, proposal, head, records, connection.clock.wall(), rollback_to=to)
-
-
-def refuse_newer_forms(proposal: Proposal, records: StoredRecords) -> None:
-    """Raise `Failure` (5) for a text at which an agent of the first release would stay on its last
-    revision, while the others act on the new one."""
-    older = older_agents(records)
-    for name, text in proposal.texts.items() if older else ():
-        if form := newer_form(text):
-            item = proposal.new.objects[ObjectRef.parse(name)]
-            raise Failure(
-                f"refused: {item.source}:{item.line} has {form}, which the agent of"
-                f" {', '.join(older)} is too old to read",
-                ExitCode.REFUSED,
-                f"clusterctl convert --in-place {shlex.quote(item.source)}",
-            )
+    request = Request(proposal.new, stop=stop)
+    plan = await admitted_plan(connection, request, proposal, head, types, Entrance.ROLLBACK)
+    return replace(plan, rollback_to=to)
 
 
 def require_revision(stored: StoredSet, expected: int | None) -> None:

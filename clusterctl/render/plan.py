@@ -4,6 +4,8 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from clusterctl.admission.rule import Hold
+from clusterctl.admission.stays_down import STAYS_DOWN
 from clusterctl.changes import change_lines, changes_json, short
 from clusterctl.planning.outage import Estimate
 from clusterctl.planning.plan import Plan, Request
@@ -23,7 +25,7 @@ def painted_changes(changes: Sequence[ObjectChange], style: Style) -> list[str]:
 
 def plan_lines(plan: Plan, estimates: Mapping[Impact, Estimate], style: Style) -> list[str]:
     """Return the changes, their effects, and what stands in their way."""
-    lines = [*effect_lines(plan, estimates), *plan.stays_down]
+    lines = [*effect_lines(plan, estimates), *plan.consequences]
     if plan.refusal is not None:
         lines += ["apply would refuse this:"]
         lines += [f"  {one.removeprefix('refused: ')}" for one in plan.refusal.message.split("\n")]
@@ -36,11 +38,17 @@ def effect_lines(plan: Plan, estimates: Mapping[Impact, Estimate]) -> Iterator[s
         outage = (
             f" ({_about(estimates.get(effect))})" if effect.stops_on and effect.starts_on else ""
         )
+        if outage and _stays_down(plan, effect):
+            outage = " (stays down)"
         yield clean(f"effect: group/{effect.group}: {effect.text}{outage}")
     if plan.is_unforeseeable:
         yield "effect: not known, because no agent has a session; see clusterctl status"
     elif plan.proposal.changes and not plan.effects and not plan.stops:
         yield "effect: nothing that runs is interrupted"
+
+
+def _stays_down(plan: Plan, effect: Impact) -> bool:
+    return Hold(STAYS_DOWN, f"group/{effect.group}", "") in plan.holds
 
 
 def _about(estimate: Estimate | None) -> str:
@@ -86,6 +94,7 @@ def plan_json(plan: Plan, estimates: Mapping[Impact, Estimate]) -> dict[str, Any
         "effects": effects_json(plan, estimates),
         "interrupts": plan.interrupts,
         "refusal": plan.refusal.message if plan.refusal else None,
+        "needsConfirmation": [hold.text for hold in plan.holds],
         "notInFiles": [short(ref) for ref in plan.not_in_files],
         "staysDown": list(plan.stays_down),
         "warnings": [str(warning) for warning in plan.warnings],
@@ -101,7 +110,9 @@ def effects_json(plan: Plan, estimates: Mapping[Impact, Estimate]) -> list[dict[
             "stopsOn": effect.stops_on,
             "startsOn": effect.starts_on,
             "text": effect.text,
-            "outage": _estimate_json(estimates[effect]) if effect in estimates else None,
+            "outage": _estimate_json(estimates[effect])
+            if effect in estimates and not _stays_down(plan, effect)
+            else None,
         }
         for effect in plan.effects
     ]

@@ -3,7 +3,9 @@
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from clusterctl.changes import Proposal, change_lines, propose
+from clusterctl.admission.proposals import propose
+from clusterctl.admission.rule import Entrance
+from clusterctl.changes import Proposal, change_lines
 from clusterctl.objects import Ref
 from clusterctl.planning.plan import Plan as ApplyPlan
 from clusterctl.sync.origin import Reading, script_path
@@ -82,7 +84,9 @@ def make_plan(now: Situation, policy: Policy, types: TypeCatalogue) -> Plan:
     }
     stored = replace(now.stored, objects={**now.stored.objects, **objects})
     given = SpecSet.of(item for ref, item in now.specs.objects.items() if str(ref) not in held)
-    proposal = propose(given, stored, types, source=policy.source, prune=True, force=True)
+    proposal = propose(
+        given, stored, types, source=policy.source, prune=True, force=True, entrance=Entrance.SYNC
+    )
     doubts = (
         *_other_history(now),
         *_cut_short(now, proposal),
@@ -102,11 +106,15 @@ def make_plan(now: Situation, policy: Policy, types: TypeCatalogue) -> Plan:
 
 def with_stops(plan: Plan, change: ApplyPlan, policy: Policy) -> Plan:
     """Add what the change does to what runs now. To remove any of that always needs a yes, and one
-    that was given while it did not run does not count."""
+    that was given while it did not run does not count. The same goes for what admission holds."""
     if change.stops:
         doubt = f"the files remove what runs, and a yes stops it first: {_names(change.stops)}"
         question = digest_of(repr((plan.question, change.stops)).encode())
         plan = replace(plan, doubts=(doubt, *plan.doubts), question=question)
+    if change.holds:
+        held = (hold.text for hold in change.holds)
+        question = digest_of(repr((plan.question, change.holds)).encode())
+        plan = replace(plan, doubts=(*held, *plan.doubts), question=question)
     if not (plan.doubts or policy.confirm_stops):
         return plan
     stops = (f"group/{one.group}: {one.text}" for one in change.effects if one.stops_on)

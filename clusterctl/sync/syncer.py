@@ -13,15 +13,16 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
+from clusterctl.admission.rule import Entrance
 from clusterctl.changes import Proposal, on_newest
-from clusterctl.cluster_state import close, read_run, read_stored_specs
+from clusterctl.cluster_state import close, read_stored_specs
 from clusterctl.connection import Connection
 from clusterctl.failure import Failure, explained
 from clusterctl.objects import Ref
 from clusterctl.operations import who
 from clusterctl.planning.apply import stop_first
 from clusterctl.planning.plan import Plan as ApplyPlan
-from clusterctl.planning.plan import Request, check_on_servers
+from clusterctl.planning.plan import Request, admitted_plan
 from clusterctl.sync.commit_requests import answer_requests
 from clusterctl.sync.committing import Repository
 from clusterctl.sync.control import SyncRecords, commit, put, read_sync, synced_specs
@@ -194,6 +195,8 @@ class SyncLoop:
             if plan.doubts and not self._policy.yes and seen.control.confirmed != plan.question:
                 status = status.model_copy(update={"question": plan.question})
                 confirm = "repeat this command with --yes" if self._policy.once else CONFIRM
+                if change and change.holds:
+                    confirm = f"correct the files, or: {confirm}"
                 raise Stalled(SyncState.UNCONFIRMED, *plan.doubts, next_command=confirm)
             if change is not None:
                 await self._prepare(seen, change)
@@ -244,17 +247,17 @@ class SyncLoop:
     async def _as_apply(self, proposal: Proposal, head: HeadInfo | None) -> ApplyPlan:
         """Return the plan of an `apply --prune --stop`, or raise its refusal."""
         request = Request(proposal.new, self._policy.source, prune=True, force=True, stop=True)
-        records = await read_run(self._connection)
-        change = ApplyPlan(request, proposal, head, records, self._clock.wall())
+        change = await admitted_plan(
+            self._connection, request, proposal, head, self._types, Entrance.SYNC
+        )
         if change.refusal is not None:
             raise change.refusal
         return change
 
     async def _prepare(self, seen: SyncRecords, change: ApplyPlan) -> None:
-        """Make the last checks of `apply`, and stop what must not outlive its spec."""
+        """Log the warnings, and stop what must not outlive its spec."""
         connection = self._connection
-        warnings = await check_on_servers(connection, change.proposal, change.records, self._types)
-        for warning in (*change.warnings, *warnings):
+        for warning in change.warnings:
             self._say(str(warning))
         if change.stops:
             await commit(connection, Transaction(self._still_elected(seen), ()))

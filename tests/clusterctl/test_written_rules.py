@@ -43,7 +43,7 @@ def test_what_an_older_version_stored_hinders_neither_a_change_nor_a_rollback(
 ) -> None:
     old = cluster.file("old.yaml", SPECS.replace(GOOD, "address: 10.77.2.100/8}"))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("clusterctl.changes.check_written", lambda *_: ())
+        patch.setattr("clusterctl.admission.table.check_written", lambda *_: ())
         assert cluster.run("apply", "-f", old).code == 0
     server = SPECS.split("---\n")[-1]
     other = cluster.file("other.yaml", server.replace("http.server", "http.server, '81'"))
@@ -51,3 +51,4 @@ def test_what_an_older_version_stored_hinders_neither_a_change_nor_a_rollback(
     assert cluster.run("apply", "-f", cluster.file("specs.yaml", SPECS)).code == 0
     result = cluster.run("rollback", "--to", "1")
     assert result.code == 0, result.err
+    assert "warning: spec.address: would make all of 10.0.0.0/8 neighbours" in result.err

@@ -47,7 +47,8 @@ class Specs(Model):
 
 
 class AgreedSpecs(Specs):
-    """Specs to apply. Pruning more than half of all needs `agreed`, the digest of their plan."""
+    """Specs to apply. `agreed`, the digest of their plan, is required if that has
+    `needsConfirmation`, and to prune more than half of all objects."""
 
     message: str = Field(default="", max_length=500)
     agreed: str = ""
@@ -100,7 +101,9 @@ async def apply(visit: Visit, body: AgreedSpecs, key: str) -> Applied:
         return made
 
     asked = body.model_dump_json(exclude={"agreed"})
-    revision = await apply_specs(visit, planner, key=key, asked=asked, message=body.message)
+    revision = await apply_specs(
+        visit, planner, key=key, asked=asked, message=body.message, confirmed=bool(body.agreed)
+    )
     return Applied(revision=revision)
 
 
@@ -127,7 +130,8 @@ async def _plan(visit: Visit, body: Specs) -> Plan:
 def _digest(made: Plan) -> str:
     change = made.proposal
     parts = (made.revision, change.texts, change.files, sorted(change.removed), made.stops)
-    return digest(repr(parts), repr(sorted(interruptions(made.effects))))[:32]
+    agreed = [*sorted(interruptions(made.effects)), *made.holds]
+    return digest(repr(parts), repr(agreed))[:32]
 
 
 ENDPOINTS = (

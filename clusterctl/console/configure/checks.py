@@ -4,9 +4,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
 from clusterctl.access.roles import Forbidden
+from clusterctl.admission.proposals import propose
 from clusterctl.api.applying import plan_specs
 from clusterctl.api.visit import Visit
-from clusterctl.changes import propose, short
+from clusterctl.changes import short
 from clusterctl.console.configure.worker import in_worker
 from clusterctl.failure import Failure
 from clusterctl.planning.edits import Content, Edit, Edits
@@ -68,7 +69,7 @@ def consequences(plan: Plan) -> object:
     """Return what a plan says will happen, without its sentences, which may hold times."""
     effects = [(e.group, e.kind, e.stops_on, e.starts_on, e.resources) for e in plan.effects]
     warnings = sorted((w.file, w.path, w.code) for w in plan.warnings if w.code not in _PASSING)
-    return effects, plan.stops, len(plan.stays_down), warnings
+    return effects, plan.stops, plan.holds, len(plan.stays_down), warnings
 
 
 @dataclass(frozen=True)

@@ -45,7 +45,7 @@ async def shown(space: Workspace) -> dict[str, Any]:
 
 
 async def effects_of(space: Workspace, plan: Plan) -> list[str]:
-    return [*effect_lines(plan, await read_estimates(space.connection, plan)), *plan.stays_down]
+    return [*effect_lines(plan, await read_estimates(space.connection, plan)), *plan.consequences]
 
 
 async def _review(space: Workspace) -> Review:

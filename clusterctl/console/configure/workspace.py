@@ -153,7 +153,14 @@ class Workspace:
     async def apply(self, planner: Callable[[], Awaitable[Plan]]) -> int:
         """Apply a plan once, however often its form is sent, and return the revision."""
         key, token = self.value("key"), self.value("token")
-        return await apply_specs(self.visit, planner, key=key, asked=token, message=self.message)
+        return await apply_specs(
+            self.visit,
+            planner,
+            key=key,
+            asked=token,
+            message=self.message,
+            confirmed=bool(self.value("confirm")),
+        )
 
     def page(self, template: str, status: int = 200, **values: Any) -> Response:
         values |= {"space": self, "change_lines": change_lines, "key": secrets.token_hex(16)}

@@ -1,0 +1,46 @@
+"""Lists the admission rules. Every entrance runs every rule, unless its row gives a reason.
+
+A new rule also gets a bad spec in `tests/configure/test_admission.py`.
+"""
+
+from clusterctl.admission.removals import refuse_removals
+from clusterctl.admission.rule import ClusterCheck, Entrance, Rule, SpecCheck
+from clusterctl.admission.stays_down import check_stays_down
+from clusterctl.agent_rules import check_agents
+from clusterctl.device_rules import check_devices
+from clusterctl.engine_rules import check_engines
+from clusterctl.fence_rules import check_fences
+from clusterctl.notifier_rules import check_notifiers
+from clusterctl.readiness_rules import check_readiness
+from clusterctl.version_rules import refuse_beside_older_agents
+from specs.check import check
+from specs.volume_rules import check_moves
+from specs.written_rules import check_written
+
+SPEC_RULES: tuple[Rule[SpecCheck], ...] = (
+    Rule(
+        "consistency",
+        lambda p: check(p.new) if p.new.objects else (),
+        exempt={Entrance.CHECK: "Its files may be a part of the specs, so it uses check_partial."},
+    ),
+    Rule("volumes", lambda p: check_moves(p.old, p.new)),
+    Rule(
+        "settings",
+        lambda p: check_written(p.new, p.texts),
+        warns_only={Entrance.ROLLBACK: "An older version accepted them, and they have run before."},
+    ),
+    Rule("notifiers", lambda p: check_notifiers(p.new)),
+)
+"""These need only the old and the new specs. They run first."""
+
+CLUSTER_RULES: tuple[Rule[ClusterCheck], ...] = (
+    Rule("engines", lambda c: check_engines(c.proposal, c.records.mirrors)),
+    Rule("devices", lambda c: check_devices(c.proposal, c.records)),
+    Rule("fences", lambda c: check_fences(c.proposal, c.records, c.types)),
+    Rule("ocf-agents", lambda c: check_agents(c.connection, c.proposal, c.records)),
+    Rule("readiness", lambda c: check_readiness(c.proposal, c.records, c.survey)),
+    Rule("versions", lambda c: refuse_beside_older_agents(c.proposal, c.records)),
+    Rule("removals", refuse_removals),
+    Rule("stays-down", check_stays_down),
+)
+"""These compare specs that have passed the rules above with what the servers report."""
