@@ -284,10 +284,13 @@ class FenceType(_Typed):
     def device(self, clock: Clock) -> FenceDevice:
         """The device; nothing is opened before its first call."""
 
-    @abstractmethod
     def outlets(self) -> frozenset[str]:
         """What the device switches, each in a few words that are equal for the same thing, whatever
-        else the settings say. Two servers with one in common would go off together."""
+        else the settings say. Two servers with one in common would go off together.
+
+        The default names nothing, so `apply` cannot detect a device that two servers share.
+        """
+        return frozenset()
 
     def bound_to(self, guid: str) -> Self:  # noqa: ARG002 - most cannot compare
         """These settings for a device that refuses to work when it is not that machine's. A GUID in

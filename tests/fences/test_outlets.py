@@ -66,3 +66,11 @@ def test_a_found_identity_binds_a_bmc_unless_the_spec_names_one() -> None:
     assert Ipmi.model_validate(BMC).bound_to(found).guid == found
     assert Ipmi.model_validate({**BMC, "guid": GUID}).bound_to(found).guid == GUID
     assert pdu(ip="a").bound_to(found) == pdu(ip="a")
+
+
+def test_a_type_written_for_the_first_release_needs_no_outlets() -> None:
+    class Switch(FenceType):
+        def device(self, clock):
+            raise NotImplementedError
+
+    assert Switch.model_validate({"type": "switch"}).outlets() == frozenset()
