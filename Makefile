@@ -7,7 +7,7 @@ ARGS ?=
 export PATH := $(CURDIR)/.tools/usr/bin:$(CURDIR)/.venv/bin:$(PATH):/usr/sbin:/sbin
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo demo-data test test-long test-pythons lint format guest-test bench simulate simulate-mirror mirror-faults faults docs translations deb clean
+.PHONY: help setup demo demo-data test test-long test-pythons lint format guest-test bench simulate simulate-mirror mirror-faults faults docs translations lock deb clean
 
 help: ## show this list
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile
@@ -72,6 +72,9 @@ docs: setup ## write the generated pages under docs/
 
 translations: setup ## bring the catalogues up to date, and list the texts that lack a translation
 	@$(PYTHON) -m tests.language
+
+lock: ## pin the Python packages with hashes (ARGS=--upgrade)
+	@sh packaging/tools/lock.sh $(ARGS)
 
 deb: setup ## the Debian package, into dist/
 	@sh packaging/deb/build.sh $(ARGS)

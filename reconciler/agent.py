@@ -20,6 +20,7 @@ from pathlib import Path
 
 import structlog
 
+from reconciler import __version__
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd import EtcdStore, TlsFiles
 from reconciler.adapters.journal import Journal
@@ -78,7 +79,7 @@ from specs.program import DEFAULT_PATH
 from specs.resource import Resource
 from specs.script import Script
 
-VERSION = "0.1.0"
+VERSION = __version__
 EXIT_BAD_CONFIG = 2
 EXIT_RESTART = 70
 EXIT_STAY_AWAY = 75

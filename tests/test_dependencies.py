@@ -6,6 +6,10 @@ import sys
 import tomllib
 from pathlib import Path
 
+from packaging.utils import canonicalize_name
+
+from packaging.requirements import Requirement
+
 ROOT = Path(__file__).parents[1]
 PACKAGES = ("specs", "reconciler", "clusterctl")
 # Import names that differ from the package's name, and parts of a package that pins them.
@@ -73,3 +77,19 @@ def test_each_debian_package_has_its_reason() -> None:
     packages = {pair.partition(":")[2] for line in pairs for pair in line.split()}
     assert packages, "the script no longer lists program:package pairs"
     assert packages <= explained()
+
+
+def pins(lock: str) -> set[tuple[str, str]]:
+    text = (ROOT / f"packaging/requirements/{lock}.txt").read_text().replace("\\\n", "")
+    lines = [line for line in text.splitlines() if not line.startswith("#")]
+    assert all("--hash=sha256:" in line for line in lines)
+    return {tuple(line.split()[0].split("==")) for line in lines}
+
+
+def test_the_locks_satisfy_the_declared_ranges_and_agree() -> None:
+    assert pins("runtime") < pins("dev") < pins("long")
+    declared = {"runtime": PROJECT["dependencies"], "dev": PROJECT["optional-dependencies"]["dev"]}
+    for lock, requirements in declared.items():
+        locked = dict(pins(lock))
+        for one in map(Requirement, requirements):
+            assert locked[canonicalize_name(one.name)] in one.specifier, "next: make lock"

@@ -3,13 +3,13 @@
 import asyncio
 import json
 import platform
-from importlib import metadata
 
 import click
 
 from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.global_options import ClusterCommand, output_option
+from reconciler import __version__
 
 
 @click.command(cls=ClusterCommand)
@@ -20,7 +20,7 @@ from clusterctl.global_options import ClusterCommand, output_option
 @click.pass_obj
 def command(cli: CliContext, everything: bool, output: str) -> ExitCode:
     """Print the versions of clusterctl and Python."""
-    found = {"clusterctl": metadata.version("clusterctl"), "python": platform.python_version()}
+    found = {"clusterctl": __version__, "python": platform.python_version()}
     if everything:
         found |= asyncio.run(_agents(cli))
     if output == "json":

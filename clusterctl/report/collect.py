@@ -18,6 +18,7 @@ from clusterctl.health import cluster_health
 from clusterctl.logs import LogLine, fetch_logs
 from clusterctl.render.events import read_events
 from clusterctl.views.group import iso
+from reconciler import __version__
 from reconciler.adapters.linux.diagnostics import answers
 from reconciler.config import DEFAULT_CONFIG, load_config
 from reconciler.decide.records import EventRecord
@@ -63,7 +64,7 @@ async def collect(cli: CliContext, since: float, until: float) -> Material:
     """Raises `StoreError` only if the store fails and this is no server of the cluster either."""
     found = Material(cli.settings().cluster, since, until)
     found.documents["versions.json"] = {
-        "clusterctl": metadata.version("clusterctl"),
+        "clusterctl": __version__,
         "python": platform.python_version(),
         "system": f"{platform.node()}: Linux {platform.release()} {platform.machine()}",
         "packages": {one.name: one.version for one in metadata.distributions()},

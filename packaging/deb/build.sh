@@ -33,8 +33,10 @@ pip=$root/.venv/bin/python
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT INT TERM
 stage=$work/stage
-version=$(sed -n 's/^version = "\(.*\)"$/\1/p' "$root/pyproject.toml" | head -n 1)
-[ -n "$version" ] || die "pyproject.toml names no version"
+lock=$root/packaging/requirements/runtime.txt
+# With a tilde, dpkg sorts a development version before its release.
+version=$(sed -n 's/^__version__ = "\(.*\)"$/\1/p' "$root/reconciler/__init__.py" | sed 's/\.dev/~dev/')
+[ -n "$version" ] || die "reconciler/__init__.py names no version"
 own=$($python -c 'import sys; print("%d.%d" % sys.version_info[:2])')
 case " $pythons " in *" $own "*) ;; *) pythons=$own ;; esac # another release: for this one only
 arch=$(dpkg --print-architecture)
@@ -43,23 +45,28 @@ package=$output/clusterctl_${version}_$arch.deb
 say "making $home"
 mkdir -p "$stage$home" "$output"
 $python -m venv --without-pip --symlinks "$stage$home"
-"$pip" -m pip wheel -q --disable-pip-version-check --no-deps -w "$work/wheel" "$root"
+"$pip" -m pip wheel -q --disable-pip-version-check --no-deps --no-build-isolation -w "$work/wheel" "$root"
 "$pip" -m pip --python "$stage$home/bin/python" install -q --disable-pip-version-check \
-  --root-user-action=ignore --no-compile "$work"/wheel/*.whl
+  --root-user-action=ignore --no-compile --no-deps --require-hashes -r "$lock"
+"$pip" -m pip --python "$stage$home/bin/python" install -q --disable-pip-version-check \
+  --root-user-action=ignore --no-compile --no-deps "$work"/wheel/*.whl
 
 # One folder of packages for every Python, as Debian does it: only compiled parts have a name of their
 # own for each. It is always called python3.11, since dpkg replaces no folder by a link.
 site=$stage$home/lib/python3.11/site-packages
 [ "$own" = 3.11 ] || mv "$stage$home/lib/python$own" "$stage$home/lib/python3.11"
 compiled=$(cd "$site" && grep -l "\.cpython-" ./*.dist-info/RECORD |
-  sed 's|^\./\(.*\)-\(.*\)\.dist-info/RECORD$|\1==\2|')
+  sed 's|^\./\(.*\)-\(.*\)\.dist-info/RECORD$|\1|' | tr 'A-Z_.' 'a-z--')
+for name in $compiled; do
+  sed -n "/^$name==/,/[^\\]\$/p" "$lock" # the pin and its continuation lines with hashes
+done >"$work/compiled.txt"
 parts() { find "$site" -name "*.cpython-$(echo "$1" | tr -d .)-*.so" | wc -l; }
 for each in $pythons; do
   [ "$each" != "$own" ] || continue
   say "adding compiled parts for Python $each"
-  # shellcheck disable=SC2086
   "$pip" -m pip install -q --disable-pip-version-check --root-user-action=ignore --no-compile \
-    --no-deps --only-binary=:all: --python-version "$each" --target "$work/$each" $compiled
+    --no-deps --only-binary=:all: --python-version "$each" --target "$work/$each" \
+    --require-hashes -r "$work/compiled.txt"
   (cd "$work/$each" && find . -name '*.cpython-*.so' -exec cp --parents {} "$site" \;)
   [ "$(parts "$each")" = "$(parts "$own")" ] || die "compiled parts for Python $each are missing"
 done

@@ -7,6 +7,7 @@ set -eu
 
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/../.." && pwd)
 pip=$root/.venv/bin/python
+lock=$root/packaging/requirements/dev.txt
 next_release=forky
 next_python=3.14
 unpacked=$root/.tools/python-$next_release
@@ -50,13 +51,15 @@ interpreter() { # VERSION
 
 prepare() { # VERSION INTERPRETER
   venv=$root/.tools/venv-$1
-  made=$(cat "$root/pyproject.toml" "$0" | sha256sum)
+  made=$(cat "$root/pyproject.toml" "$lock" "$0" | sha256sum)
   [ "$(cat "$venv/made" 2>/dev/null)" != "$made" ] || return 0
   say "installing packages for $2"
   rm -rf "$venv"
   "$2" -m venv --without-pip "$venv"
   "$pip" -m pip --python "$venv/bin/python" install -q --disable-pip-version-check \
-    --root-user-action=ignore -e "$root[dev]" >&2
+    --root-user-action=ignore --no-deps --require-hashes -r "$lock" >&2
+  "$pip" -m pip --python "$venv/bin/python" install -q --disable-pip-version-check \
+    --root-user-action=ignore --no-deps --no-build-isolation -e "$root" >&2
   printf '%s' "$made" >"$venv/made"
 }
 

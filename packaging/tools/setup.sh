@@ -14,6 +14,7 @@ set -eu
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/../.." && pwd)
 venv=$root/.venv
 tools=$root/.tools
+locks=$root/packaging/requirements
 stamp=$venv/.ready
 wish=${1:-}
 updated=
@@ -26,7 +27,7 @@ die() {
 }
 
 fingerprint() {
-  cat "$root/pyproject.toml" "$0" | sha256sum | cut -d' ' -f1
+  cat "$root/pyproject.toml" "$root/reconciler/__init__.py" "$locks"/*.txt "$0" | sha256sum | cut -d' ' -f1
 }
 
 have() { command -v "$1" >/dev/null 2>&1 || [ -x "/usr/sbin/$1" ] || [ -x "/sbin/$1" ]; }
@@ -175,6 +176,11 @@ make_venv() {
   "$python" -m venv "$venv"
 }
 
+pip_install() {
+  "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
+    --no-deps "$@" || die "pip install $* failed"
+}
+
 packages=$(missing_packages)
 # shellcheck disable=SC2086
 [ -z "$packages" ] || install_packages $packages
@@ -184,31 +190,16 @@ case $wish in long | data | bench) install_postgres ;; esac
 if [ ! -x "$venv/bin/python" ] || [ "$(cat "$stamp" 2>/dev/null)" != "$(fingerprint)" ]; then
   make_venv
   say "installing Python packages"
-  "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
-    -e "$root[dev]" || die "pip could not install the packages named in pyproject.toml"
+  pip_install --require-hashes -r "$locks/dev.txt"
+  pip_install --no-build-isolation -e "$root"
   fingerprint >"$stamp"
 fi
-if [ "$wish" = long ] && ! "$venv/bin/python" -c 'import pg8000, pymysql, oracledb, pyodbc' 2>/dev/null; then
-  say "installing the drivers of the database monitors"
-  drivers=postgresql,mysql,oracle,odbc
-  [ "$(uname -m)" != x86_64 ] || drivers=$drivers,db2
-  "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
-    -e "$root[$drivers]" || die "pip could not install the extras named in pyproject.toml"
-fi
-if [ "$wish" = long ] && [ ! -x "$venv/bin/schemathesis" ]; then
-  # The last provider for Python 3.11 uses what authlib 1.10 has removed.
-  "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
-    'schemathesis>=4.30,<5' 'oidc-provider-mock>=0.3.4,<0.4' 'authlib<1.10' ||
-    die "pip could not install schemathesis"
-fi
-if [ "$wish" = bench ] && ! "$venv/bin/python" -c 'import pg8000' 2>/dev/null; then
-  "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
-    -e "$root[postgresql]" || die "pip could not install the driver of PostgreSQL"
-fi
 case $wish in long | bench)
-  "$venv/bin/python" -c 'import axe_playwright_python' 2>/dev/null ||
-    "$venv/bin/python" -m pip install -qq --disable-pip-version-check --root-user-action=ignore \
-      'playwright>=1.50,<2' 'axe-playwright-python>=0.1.8,<0.2' || die "pip could not install Playwright"
+  if [ "$(cat "$stamp-long" 2>/dev/null)" != "$(fingerprint)" ]; then
+    say "installing database drivers and the Python packages of the long tests"
+    pip_install --require-hashes -r "$locks/long.txt"
+    fingerprint >"$stamp-long"
+  fi
   ;;
 esac
 # Servers of a lab cannot write bytecode: each of their processes would compile what has changed.
