@@ -329,6 +329,8 @@ async def _served_since(host: Host, mirror: str) -> int | None:
 
 async def _see_free(host: Host, claim: Claim) -> None:
     """Raises `HostError` when the disk is in use, or when that is not known."""
+    if claim.directory:
+        await host.volumes.release(claim.node or claim.device, (claim.directory,), UNMOUNT_GRACE_S)
     if not claim.is_device:
         await host.volumes.until_free(claim.device)
         return
@@ -348,8 +350,10 @@ async def _end_engine(host: Host, name: str) -> bool:
         return False
     view = await host.mirrors.view(mirror)
     if view is not None and view.serves:
-        for mount in await host.volumes.mounts_of(view.path):  # the claim names one of several
-            await host.volumes.unmount(mount.directory, UNMOUNT_GRACE_S)
+        directories = [mount.directory for mount in await host.volumes.mounts_of(view.path)]
+        for directory in directories:  # the claim names one of several
+            await host.volumes.unmount(directory, UNMOUNT_GRACE_S)
+        await host.volumes.release(view.path, directories, UNMOUNT_GRACE_S)
         await host.mirrors.stop(mirror)
     await host.mirrors.quit(mirror)
     return True

@@ -1,5 +1,6 @@
 """Block devices and file systems of this server. `adapters.linux.volumes` implements this port."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal, Protocol
 
@@ -106,19 +107,34 @@ class Volumes(Protocol):
     async def unmount(
         self, directory: str, grace_s: float, limit_s: float = UNMOUNT_LIMIT_S
     ) -> None:
-        """Unmount a directory and everything mounted below it, and return when it is gone.
+        """Flush and unmount a directory with everything below it, in this mount namespace.
 
         Programs that use it get SIGTERM, and SIGKILL after `grace_s`. `limit_s` is for one umount,
         which writes everything that is still in memory.
         """
         ...
 
-    async def unmount_in(
-        self, pid: int, device: str, grace_s: float, limit_s: float = UNMOUNT_LIMIT_S
-    ) -> None:
-        """Unmount a block device in the mount namespace of another process, as far as possible.
+    async def release(
+        self,
+        disk: str,
+        directories: Sequence[str],
+        grace_s: float,
+        limit_s: float = UNMOUNT_LIMIT_S,
+        *,
+        offset: int | None = None,
+    ) -> str:
+        """Return once the kernel has written back and closed every file system of a disk.
 
-        Look again afterwards: some mounts may remain.
+        Call this after `unmount` of its `directories`. Copies of the mounts in other namespaces are
+        removed, and programs that use them are ended as by `unmount`; the result names them. `disk`
+        is a block device or a file; `offset` selects one volume of a file.
+        """
+        ...
+
+    async def remove_copies(self, directory: str, grace_s: float, limit_s: float) -> str:
+        """Remove the copies of a mount in other namespaces, and flush it. It stays mounted here.
+
+        The result names the programs that were ended.
         """
         ...
 

@@ -15,6 +15,7 @@ from reconciler.ports.host import HostError
 from reconciler.ports.inventory import Need
 from reconciler.ports.volumes import UNMOUNT_LIMIT_S, FileSystem
 from reconciler.resources._consents import use_consent
+from reconciler.resources._release import release_disk
 from specs.volume_layout import Extent
 
 SERVED = ("/dev/loop", "/dev/drbd")
@@ -145,7 +146,7 @@ class FileSystems:
             await volumes.detach(disk)
 
     async def unmount(self, place: Place, disk: str, grace_s: float) -> None:
-        """Unmount every mount of the served file, and end its users. Raises `HostError`."""
+        """Unmount the served disk in every namespace, and end its users. Raises `HostError`."""
         volumes = place.host.volumes
         for mount in await volumes.mounts_of(disk):
             await volumes.unmount(mount.directory, grace_s, self.limit_s)
@@ -153,6 +154,27 @@ class FileSystems:
         for volume in reversed(self._parents_first()):
             if volume.directory in ours:
                 await volumes.unmount(volume.directory, grace_s, self.limit_s)
+        await self.release(place, disk, grace_s)
+
+    async def release(self, place: Place, disk: str, grace_s: float) -> None:
+        """Free the unmounted disk from other namespaces. Raises `HostError`."""
+        directories = [volume.directory for volume in self.volumes]
+        await release_disk(place, disk, directories, grace_s, self.limit_s)
+
+    async def release_unmounted(self, place: Place, disk: str, grace_s: float) -> None:
+        """Free the volumes that were unmounted by hand, and those below them. Raises `HostError`.
+
+        One that lives on in another namespace would be mounted a second time through a new loop
+        device, which destroys it.
+        """
+        ours = await self.mounted(place)
+        lost = [volume.directory for volume in self.volumes if volume.directory not in ours]
+        for volume in reversed(self._parents_first()):
+            directory, offset = volume.directory, volume.extent.offset
+            if any(PurePosixPath(directory).is_relative_to(above) for above in lost):
+                if directory in ours:
+                    await place.host.volumes.unmount(directory, grace_s, self.limit_s)
+                await release_disk(place, disk, (directory,), grace_s, self.limit_s, offset)
 
     async def tear_off(self, place: Place) -> None:
         """Detach all volumes although they are in use. Raises `HostError`."""

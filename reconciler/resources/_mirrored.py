@@ -146,6 +146,9 @@ class ServingSide:
             await self._promote(place, permit)
         elif not self.systems.missing(await self.systems.mounted(place)):
             return
+        else:
+            async with self._attending(place):
+                await self.systems.release_unmounted(place, view.path, self.grace_s)
         try:
             async with self._attending(place):
                 await self._mount(place, permit)
@@ -243,6 +246,8 @@ class ServingSide:
                     # The waiting writes were never acknowledged.
                     await mirrors.abort(place.name, "it is stopped")
                     await systems.tear_off(place)
+                    if view.path.startswith("/dev/"):  # DRBD stays primary while it is open
+                        await systems.release(place, view.path, 0.0)
         await self._stop(place, view.epoch, deadline - place.clock.now())
 
     async def _stop(self, place: Place, epoch: int, left_s: float) -> None:

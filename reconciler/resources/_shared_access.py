@@ -4,12 +4,14 @@
 before its first step, and forgotten after everything was seen gone.
 """
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from reconciler.plugin import Place
 from reconciler.ports.disks import Claim, DiskView
 from reconciler.ports.driver import Permit, PermitExpired, ResourceError
 from reconciler.ports.host import DiskGone, HostError
+from reconciler.resources._release import release_disk
 
 LOOK_EVERY_S = 10.0
 
@@ -81,7 +83,7 @@ class SharedAccess:
         """
         node, problem = claim.node or claim.device, ""
         try:
-            view = await self._free(place, node)
+            view = await self._free(place, node, claim.directory)
         except DiskGone as error:
             problem = str(error)
         except HostError as error:
@@ -101,14 +103,16 @@ class SharedAccess:
         if problem:
             place.events.emit("disk_not_released", resource=place.name, reason=problem)
 
-    async def _free(self, place: Place, device: str) -> DiskView:
+    async def _free(self, place: Place, device: str, directory: str) -> DiskView:
         """Unmount the disk in other mount namespaces too, which may have copied the mount."""
         view = await place.host.disks.look(device)
-        if not view.taken or not view.foreign:
+        if not view.taken:
             return view
-        for pid in view.foreign:
-            await place.host.volumes.unmount_in(pid, view.node, self.grace_s, self.limit_s)
-        return await place.host.disks.look(device)
+        # After an error the disk still counts as taken, as it was last seen.
+        with suppress(HostError):
+            await release_disk(place, view.node, (directory,), self.grace_s, self.limit_s)
+            view = await place.host.disks.look(device)
+        return view
 
     async def keep(self, place: Place, permit: Permit) -> None:
         """Shut out old owners that have come back, from time to time.

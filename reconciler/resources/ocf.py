@@ -3,6 +3,7 @@
 import ipaddress
 import zlib
 from collections.abc import Mapping, Sequence
+from contextlib import AsyncExitStack
 from dataclasses import replace
 from typing import Annotated, Any, Literal
 
@@ -27,6 +28,7 @@ from reconciler.resources._ocf_answers import (
     is_running,
 )
 from reconciler.resources._program import last_words
+from reconciler.resources._release import releasing_ocf_mount
 from reconciler.secret_source import SecretSource
 from specs.declaration import field
 from specs.resource import ResourceSpec, Use
@@ -437,11 +439,13 @@ class Ocf(ResourceType):
 
         The record of its start goes last, so that an interrupted stop begins again.
         """
-        async with place.host.agents.turn("stop"):
+        async with place.host.agents.turn("stop"), AsyncExitStack() as mounts:
             if _judge(view)[0] is not ResourceState.ACTIVE:
                 # A start that is still under way must not interfere with the stop.
                 await place.host.runners.kill(place.name, epoch)
             limit = await self.stop_limit(place)
+            if self.agent.endswith(":Filesystem") and _judge(view)[0] is ResourceState.ACTIVE:
+                await mounts.enter_async_context(releasing_ocf_mount(place, self.parameters, limit))
             said = await place.host.agents.run(self._call(place, "stop", limit * OWN_SHARE))
             # An agent that refused the start for what is missing refuses the stop, too.
             refused = is_refusal(view.exit_code) and is_refusal(said.exit_code)
@@ -451,6 +455,7 @@ class Ocf(ResourceType):
             while is_running(await self._ask(place)):
                 # The time-out of the stop ends this.
                 await place.clock.sleep(LOOK_AGAIN_S)
+            await mounts.aclose()
             place.host.agents.note(place.name, None)
             plan = StopPlan(grace_s=limit * GRACE_SHARE, settled=True)
             await place.host.runners.stop(place.name, epoch, plan)

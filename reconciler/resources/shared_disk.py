@@ -21,6 +21,7 @@ from reconciler.ports.volumes import FileSystem, Mounted
 from reconciler.resources._consents import spend_consent, use_consent
 from reconciler.resources._disk_fields import AbsolutePath, MountedDisk, MountPoint, is_stable
 from reconciler.resources._file_systems import needs_of
+from reconciler.resources._release import release_disk
 from reconciler.resources._shared_access import SharedAccess
 from specs.declaration import live_field, resource_field
 from specs.resource import Use
@@ -305,6 +306,8 @@ class SharedDisk(MountedDisk):
         if claim.is_device:
             await self._access(place).let_go(place, claim)
         else:
+            times = (self.unmount_grace, self.stop_timeout)
+            await release_disk(place, claim.device, (claim.directory,), *times)
             await volumes.until_free(claim.device)
         disks.disclaim(place.name)
 

@@ -1,7 +1,7 @@
 """Disks without an operating system, for `memory_host`: mirrors, mounts, reservations."""
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -189,10 +189,21 @@ class MemoryVolumes:
         await self._answer()
         self.mounts.pop(directory, None)
 
-    async def unmount_in(
-        self, pid: int, device: str, grace_s: float, limit_s: float = UNMOUNT_LIMIT_S
-    ) -> None:
+    async def release(
+        self,
+        disk: str,
+        directories: Sequence[str],
+        grace_s: float,
+        limit_s: float = UNMOUNT_LIMIT_S,
+        *,
+        offset: int | None = None,
+    ) -> str:
+        await self.until_free(disk)
+        return ""
+
+    async def remove_copies(self, directory: str, grace_s: float, limit_s: float) -> str:
         await self._answer()
+        return ""
 
     async def grow_device(self, device: str, file: str, size: int, permit: Permit) -> bool:
         await self._answer()

@@ -139,30 +139,15 @@ def _plain(text: str) -> str:
     return re.sub(r"\\([0-7]{3})", lambda found: chr(int(found[1], 8)), text)
 
 
-def inside(pid: int, device: str) -> list[str]:
-    """Return where a block device is mounted in the mount namespace of a process, the last first.
-
-    Return [] if the process is gone.
-    """
-    try:
-        number = Path(device).stat().st_rdev
-        table = Path(f"/proc/{pid}/mountinfo").read_text()
-    except OSError:
-        return []
-    wanted = f"{os.major(number)}:{os.minor(number)}"
-    found = [_parsed(text) for text in table.splitlines()]
-    return [line.directory for line in reversed(found) if line.number == wanted]
-
-
-def users(directory: str, of: str = "self") -> Iterator[int]:
+def users(directory: str) -> Iterator[int]:
     """Yield the processes that use a file or directory below `directory`, except this one.
 
     They may have it as working directory, root or program, or have it open or mapped, which needs
-    no descriptor. `directory` is a path as the process `of` sees it. A process of another mount
-    namespace (a container) may have another disk at this path, so its device is compared too.
+    no descriptor. A process of another mount namespace (a container) may have another disk at this
+    path, so its device is compared too.
     """
     below = os.path.normpath(directory) + "/"
-    space = _space(of)
+    space = _space("self")
     for entry in Path("/proc").iterdir():
         if entry.name.isdigit() and int(entry.name) not in (1, os.getpid()):
             with suppress(OSError):
@@ -172,7 +157,7 @@ def users(directory: str, of: str = "self") -> Iterator[int]:
                 if not found and not mapped:
                     continue
                 if _space(entry.name) != space:
-                    number = Path(f"/proc/{of}/root{directory}").stat().st_dev
+                    number = Path(directory).stat().st_dev
                     ours = f"{os.major(number):02x}:{os.minor(number):02x}"
                     if ours not in mapped and not any(_is_on(link, number) for link in found):
                         continue

@@ -7,7 +7,7 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-from reconciler.adapters.linux import mount_table
+from reconciler.adapters.linux import mount_release, mount_table
 from reconciler.adapters.linux.command import failed, run
 from reconciler.ports.host import HostError
 from reconciler.ports.remote_mounts import MountAnswer
@@ -77,7 +77,13 @@ class LinuxRemoteMounts:
         """Return why the directory could not be unmounted with all its data written, or ""."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + limit_s
-        result = await self._flush_and_unmount(directory, limit_s * 0.4)
+        # The copies go first: without our own mount, a repeated stop could not recognize them.
+        remover = mount_release.command(directory=directory, grace_s=limit_s * 0.15)
+        removed = await self._step(remover, limit_s * 0.6)
+        if removed is None or removed[0]:
+            await self._step(("sync", "--file-system", directory), deadline - clock())
+            return removed[1] if removed else "its copies in other mount namespaces do not go away"
+        result = await self._flush_and_unmount(directory, (deadline - clock()) * 0.4)
         if result and self.mounted(directory) is not None:
             grace = f"{limit_s * 0.15:.3f}"
             ender = (sys.executable, "-m", f"{__package__}.mount_users", directory, grace)

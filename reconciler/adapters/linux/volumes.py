@@ -3,14 +3,22 @@
 import asyncio
 import os
 import signal
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
 
-from reconciler.adapters.linux import blank, file_system_check, growth, loop_device, mount_table
+from reconciler.adapters.linux import (
+    blank,
+    file_system_check,
+    growth,
+    loop_device,
+    mount_release,
+    mount_table,
+)
 from reconciler.adapters.linux.command import OUTPUT_LIMIT, failed, run
+from reconciler.disks.release import loop_devices
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import HostError
 from reconciler.ports.volumes import UNMOUNT_LIMIT_S, FileSystem, Mounted
@@ -153,7 +161,10 @@ class LinuxVolumes:
         self, directory: str, grace_s: float, limit_s: float = UNMOUNT_LIMIT_S
     ) -> None:
         """Unmount the directory with all stacked mounts and everything mounted below it."""
-        while await self.mounted(directory) is not None:
+        are_copies_removed = False
+        while (source := await self.mounted(directory)) is not None:
+            if source.startswith("/dev/"):
+                await mount_release.flush(directory, limit_s)
             code, output = await run(["umount", directory], limit_s)
             if not code:
                 continue
@@ -161,23 +172,40 @@ class LinuxVolumes:
             if inner:
                 await self.unmount(inner[0], grace_s, limit_s)
             elif not await self._end_users(directory, grace_s):
-                raise failed(f"{directory} cannot be unmounted", output)
+                if are_copies_removed:
+                    raise failed(f"{directory} cannot be unmounted", output)
+                # A copy that receives our unmounts keeps this mount busy, under whichever path.
+                await mount_release.release(limit_s, directory=directory, grace_s=grace_s)
+                are_copies_removed = True
 
-    async def unmount_in(
-        self, pid: int, device: str, grace_s: float, limit_s: float = UNMOUNT_LIMIT_S
-    ) -> None:
-        for directory in await _looked(lambda of: mount_table.inside(pid, of), device):
-            command = ["nsenter", f"--target={pid}", "--mount", "umount", directory]
-            code, _ = await run(command, limit_s)
-            if code and await self._end_users(directory, grace_s, str(pid)):
-                await run(command, limit_s)
+    async def release(
+        self,
+        disk: str,
+        directories: Sequence[str],
+        grace_s: float,
+        limit_s: float = UNMOUNT_LIMIT_S,
+        *,
+        offset: int | None = None,
+    ) -> str:
+        if not await _looked(_has_device, disk):
+            return ""
+        return await mount_release.release(
+            limit_s, disk=disk, directories=list(directories), grace_s=grace_s, offset=offset
+        )
 
-    async def _end_users(self, directory: str, grace_s: float, of: str = "self") -> bool:
-        """End the processes that use the directory, which is a path as the process `of` sees it.
+    async def remove_copies(self, directory: str, grace_s: float, limit_s: float) -> str:
+        if await self.mounted(directory) is None:
+            return ""
+        ended = await mount_release.release(limit_s, directory=directory, grace_s=grace_s)
+        await mount_release.flush(directory, limit_s)
+        return ended
+
+    async def _end_users(self, directory: str, grace_s: float) -> bool:
+        """End the processes that use the directory.
 
         Return False if there were none, or if one does not end.
         """
-        users = await _users(directory, of)
+        users = await _users(directory)
         if not users:
             return False
         for number, patience in ((signal.SIGTERM, grace_s), (signal.SIGKILL, KILL_LIMIT_S)):
@@ -186,10 +214,10 @@ class LinuxVolumes:
                     os.kill(pid, number)
             with suppress(TimeoutError):
                 async with asyncio.timeout(patience):
-                    users = await _until_left(directory, of)
+                    users = await _until_left(directory)
             if not users:
                 return True
-            users = await _users(directory, of)
+            users = await _users(directory)
         return False
 
     async def grow_device(self, device: str, file: str, size: int, permit: Permit) -> bool:
@@ -218,22 +246,19 @@ def _close_late(attaching: "asyncio.Future[tuple[str, int]]") -> None:
         os.close(attaching.result()[1])
 
 
-async def _until_left(directory: str, of: str) -> list[int]:
-    while users := await _users(directory, of):
+async def _until_left(directory: str) -> list[int]:
+    while users := await _users(directory):
         del users
         await asyncio.sleep(0.05)
     return []
 
 
-async def _users(directory: str, of: str) -> list[int]:
-    return await _looked(lambda at: _listed(at, of), directory)
+async def _users(directory: str) -> list[int]:
+    return await _looked(lambda at: list(mount_table.users(at)), directory)
 
 
-def _listed(directory: str, of: str) -> list[int]:
-    try:
-        return list(mount_table.users(directory, of))
-    except FileNotFoundError:
-        return []  # the process `of` has ended, and its namespace may be gone
+def _has_device(disk: str) -> bool:
+    return bool(loop_devices(disk)) or (disk.startswith("/dev/") and _is_device(disk))
 
 
 async def _looked(look: Callable[[str], _T], what: str) -> _T:

@@ -114,6 +114,12 @@ EVENTS: tuple[EventType, ...] = (
     ),
     info("volume_locked", "resource device who reason", "The person gave the disk back."),
     warning(
+        "disk_holders_ended",
+        "resource processes",
+        "Processes outside the group still held its disk, and were ended to release it.",
+        "Make them resources of the group, so that they are stopped gracefully before the disk.",
+    ),
+    warning(
         "disk_not_released",
         "resource reason",
         "A shared disk was unmounted here, but its reservation could not be given up.",

@@ -1,0 +1,241 @@
+"""Frees a file system from the mount namespaces and processes that still hold it.
+
+A container, or a unit with `PrivateTmp=`, has its own copy of each mount. While a copy exists,
+`umount` succeeds without writing anything, and the file system stays alive. The steps go from
+harmless to harmful: a process that only inherited a copy is ended only if nothing else helps.
+
+The agent runs this as a child process with one JSON argument, because any step may hang.
+"""
+
+import errno
+import fcntl
+import json
+import os
+import re
+import shutil
+import signal
+import stat
+import struct
+import sys
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+
+from reconciler.disks import namespaces
+from reconciler.disks.device import is_taken
+from reconciler.disks.namespaces import Mount, Namespace
+
+KILL_TIMEOUT_S = 3.0
+SETTLE_S = 0.5
+FREE_TIMEOUT_S = 4.0
+_POLL_S = 0.02
+_LOOP_GET_STATUS64 = 0x4C05
+_LOOP_STATUS = struct.Struct("QQ8xQ200x")  # lo_device, lo_inode, lo_offset
+_GONE = (errno.ENXIO, errno.ENOENT, errno.ENODEV, errno.ENOTCONN, errno.ECONNABORTED)
+
+
+class StillHeld(Exception):
+    """The file system is still alive on this server."""
+
+
+class Release:
+    """One attempt. `ended` names the processes that got a signal."""
+
+    def __init__(self, grace_s: float) -> None:
+        self._grace_s = grace_s
+        self.ended: dict[int, str] = {}
+
+    def disk(self, disk: str, directories: Sequence[str], offset: int | None) -> None:
+        """Free a disk that was unmounted from `directories` in this namespace.
+
+        The proof is an exclusive open. The kernel allows that only after it has written the file
+        system back and closed it, whoever held it and however.
+        """
+        nodes = list(_open_devices(disk, offset))
+
+        def is_free() -> bool:
+            return not any(is_taken(node) for node in nodes)
+
+        if is_free():
+            return
+        devices = {os.stat(node).st_rdev for node in nodes}
+
+        def is_copy(mount: Mount) -> bool:
+            # btrfs reports an anonymous device number.
+            is_named = mount.kind == "btrfs" and os.path.realpath(mount.source) in nodes
+            return mount.device in devices or is_named or _is_overlay_on(mount, directories)
+
+        for mount in filter(is_copy, namespaces.own_mounts()):
+            raise StillHeld(f"{disk} is still mounted on {mount.directory}")
+        self._remove_copies(is_copy, devices)
+        if not _wait(is_free, SETTLE_S):
+            for directory in directories:
+                _replace_mount_point(directory, is_copy)
+            self._remove_copies(is_copy, devices)  # a new process may have copied a copy
+            self._end_namespaces(is_copy)
+        if not _wait(is_free, FREE_TIMEOUT_S):
+            os.sync()  # a failed stop may reset the server
+            raise StillHeld(f"{disk} is still in use on this server{_holders(is_copy)}")
+
+    def copies(self, directory: str) -> None:
+        """Remove the copies of a mount of this namespace. The mount itself stays.
+
+        Several mounts of one NFS export share a device number. A mount that may be a copy of
+        another one of them is left alone. A hidden or locked copy stays, but its users are ended.
+        """
+        mounts = namespaces.own_mounts()
+        ours = next((m for m in reversed(mounts) if m.directory == directory), None)
+        if ours is None:
+            return
+        others = [m for m in mounts if m.device == ours.device and m.directory != directory]
+
+        def is_copy(mount: Mount) -> bool:
+            if mount.device != ours.device or not _is_within(mount.root, ours.root):
+                return False
+            is_ambiguous = any(_is_within(mount.root, other.root) for other in others)
+            return mount.directory == directory or not is_ambiguous
+
+        # Detaching a peer may propagate to our own mount, whose users would then go on unseen.
+        has_peer = ours.peers and any(m.peers == ours.peers for _, m in _copies(is_copy))
+        if has_peer:
+            self._end(lambda: namespaces.users(set(), {ours.id}))
+        self._remove_copies(is_copy, set())
+
+    def _remove_copies(self, is_copy: Callable[[Mount], bool], devices: set[int]) -> None:
+        ids = {mount.id for _, mount in _copies(is_copy)}
+        if not ids and not devices:
+            return
+        # End the users first, so that they can still save their files.
+        self._end(lambda: namespaces.users(devices, ids))
+        # Detaching a mount may uncover another copy.
+        while sum(namespaces.detach(space, mount) for space, mount in _copies(is_copy)):
+            pass
+
+    def _end_namespaces(self, is_copy: Callable[[Mount], bool]) -> None:
+        """End what keeps a copy that cannot be removed. The alternative is to reset the server."""
+        self._end(lambda: {p for s, _ in _copies(is_copy) if 1 not in s.pids for p in s.pids})
+
+    def _end(self, find: Callable[[], set[int]]) -> None:
+        spared = {1, os.getpid(), os.getppid()}
+        for number, timeout in ((signal.SIGTERM, self._grace_s), (signal.SIGKILL, KILL_TIMEOUT_S)):
+            pids = find() - spared
+            for pid in pids:
+                with suppress(OSError), open(f"/proc/{pid}/comm", errors="replace") as name:
+                    self.ended[pid] = name.read().strip()
+                    os.kill(pid, number)
+            if not pids or _wait(lambda: not find() - spared, timeout):
+                return
+        raise StillHeld(f"processes that use the file system do not end: {sorted(pids)}")
+
+
+def loop_devices(file: str) -> list[str]:
+    """Return the loop devices whose backing file has this path."""
+    real, found = os.path.realpath(file), []
+    for name in os.listdir("/sys/block"):
+        with suppress(FileNotFoundError), open(f"/sys/block/{name}/loop/backing_file", "rb") as at:
+            try:
+                if os.fsdecode(at.read().rstrip(b"\n")) == real:
+                    found.append(f"/dev/{name}")
+            except OSError as error:
+                if error.errno not in _GONE:
+                    raise
+    return found
+
+
+def _open_devices(disk: str, offset: int | None) -> Iterator[str]:
+    """Yield a block device, or the loop devices of a file.
+
+    Loop devices stay open until this process ends, so that their numbers cannot go to other files.
+    """
+    try:
+        found = os.stat(disk)
+    except FileNotFoundError:
+        return
+    if stat.S_ISBLK(found.st_mode):
+        yield os.path.realpath(disk)
+        return
+    for node in loop_devices(disk):
+        try:
+            descriptor = os.open(node, os.O_RDONLY)
+            status = fcntl.ioctl(descriptor, _LOOP_GET_STATUS64, bytes(_LOOP_STATUS.size))
+        except OSError as error:
+            if error.errno in _GONE:
+                continue
+            raise
+        device, inode, start = _LOOP_STATUS.unpack(status)
+        # A container may have another file under the same path.
+        if (device, inode) == (found.st_dev, found.st_ino) and offset in (None, start):
+            yield node
+        else:
+            os.close(descriptor)
+
+
+def _copies(is_copy: Callable[[Mount], bool]) -> list[tuple[Namespace, Mount]]:
+    spaces = namespaces.other_namespaces()
+    return [(space, m) for space in spaces for m in reversed(space.mounts) if is_copy(m)]
+
+
+def _holders(is_copy: Callable[[Mount], bool]) -> str:
+    found = [f"{mount.directory} in {space.paths[0]}" for space, mount in _copies(is_copy)]
+    return f": it is mounted on {', '.join(found[:5])}" if found else ""
+
+
+def _replace_mount_point(directory: str, is_copy: Callable[[Mount], bool]) -> None:
+    """Replace an empty mount point with a new directory, if possible.
+
+    The kernel then detaches the mounts on it in all namespaces, including hidden ones and those
+    that a user namespace has locked. See mount_namespaces(7).
+    """
+    for space in namespaces.other_namespaces():
+        there = [mount for mount in space.mounts if mount.directory == directory]
+        if there and not any(map(is_copy, there)):
+            return  # that would detach somebody else's file system
+    new = f"{directory}.{os.urandom(4).hex()}"
+    with suppress(OSError):
+        old = os.stat(directory)
+        os.mkdir(new)
+        try:
+            os.chown(new, old.st_uid, old.st_gid)
+            shutil.copystat(directory, new)
+            os.rename(new, directory)  # fails if the directory holds files
+        except OSError:
+            os.rmdir(new)
+
+
+def _is_overlay_on(mount: Mount, directories: Sequence[str]) -> bool:
+    """Return whether this is an overlay, such as a container's root, with a layer on the disk."""
+    layers = re.split("[,=:]", mount.options) if mount.kind == "overlay" else ()
+    return any(_is_within(layer, directory) for layer in layers for directory in directories)
+
+
+def _is_within(path: str, directory: str) -> bool:
+    return f"{path}/".startswith(f"{directory.rstrip('/')}/")
+
+
+def _wait(condition: Callable[[], bool], timeout_s: float) -> bool:
+    deadline = time.monotonic() + timeout_s
+    while not condition():
+        if time.monotonic() >= deadline:
+            return False
+        time.sleep(_POLL_S)
+    return True
+
+
+def main(argument: str) -> int:
+    """Print the processes that were ended, or the reason for a failure."""
+    request = json.loads(argument)
+    release = Release(request["grace_s"])
+    try:
+        if "disk" in request:
+            release.disk(request["disk"], request["directories"], request["offset"])
+        else:
+            release.copies(request["directory"])
+    except (StillHeld, OSError) as error:
+        sys.stdout.write(str(error))
+        return 1
+    sys.stdout.write(", ".join(f"{name} ({pid})" for pid, name in sorted(release.ended.items())))
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1]))

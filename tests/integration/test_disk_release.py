@@ -1,0 +1,183 @@
+"""A disk is released only after its file system is written back and closed in every namespace."""
+
+import asyncio
+import signal
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from pathlib import Path
+
+import pytest
+
+from reconciler.adapters.linux.host import LinuxHost
+from reconciler.binding import BoundDriver, clear
+from reconciler.disks.device import is_taken
+from reconciler.ports.driver import ResourceError
+from reconciler.ports.host import HostError
+from reconciler.resources._release import releasing_ocf_mount
+from tests.integration.test_shared_disk import (
+    device,
+    driver,
+    host,
+    image,
+    pytestmark,
+    resource,
+    run,
+)
+from tests.integration.test_volumes import Disk, disk
+from tests.resources.places import driver_of, permit
+
+__all__ = ["device", "disk", "driver", "host", "image", "pytestmark"]
+
+IDLE = "echo up; exec sleep 600"
+
+
+@asynccontextmanager
+async def namespace(script: str, *options: str) -> AsyncIterator[asyncio.subprocess.Process]:
+    process = await asyncio.create_subprocess_exec(
+        *("unshare", "--mount", *options, "sh", "-ec", script), stdout=asyncio.subprocess.PIPE
+    )
+    try:
+        assert process.stdout is not None
+        assert await process.stdout.readline() == b"up\n"
+        yield process
+    finally:
+        with suppress(ProcessLookupError):
+            process.kill()
+        await process.wait()
+
+
+def table(process: asyncio.subprocess.Process) -> str:
+    """Return the mount table of a process. This fails if the process has ended."""
+    return Path(f"/proc/{process.pid}/mountinfo").read_text()
+
+
+def is_closed(disk: Disk) -> bool:
+    """Return whether every volume is clean in the file, as after a complete unmount."""
+    volumes = (f"{disk.file}?offset={one.extent.offset}" for one in disk.systems.volumes)
+    heads = [run("dumpe2fs", "-h", volume) for volume in volumes]
+    return all("has_journal" in head and "needs_recovery" not in head for head in heads)
+
+
+@pytest.mark.parametrize(
+    ("script", "options"),
+    [
+        pytest.param(":", (), id="private"),
+        pytest.param("mkdir {at}/v; mount --move {at}/last {at}/v", (), id="other-path"),
+        pytest.param("mount --bind /dev/null $(command -v umount)", (), id="no-umount"),
+        pytest.param("mount -t tmpfs cover {at}", (), id="hidden"),
+        pytest.param(":", ("--map-root-user",), id="locked"),
+    ],
+)
+async def test_an_inherited_mount_is_removed_and_its_process_lives(
+    disk: Disk, script: str, options: tuple[str, ...]
+) -> None:
+    async with namespace(f"{script.format(at=disk.root)}; {IDLE}", *options) as daemon:
+        assert not is_closed(disk)
+        await disk.systems.unmount(disk.place, str(disk.file), 0.0)
+        assert is_closed(disk)
+        assert f"{disk.root}/outer" not in table(daemon)
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        pytest.param("mkdir v; mount --move last v; exec 3>v/log", id="other-path"),
+        pytest.param("exec 3>last/log; umount -l last", id="detached"),
+        pytest.param("trap '' TERM; cd last", id="ignores-sigterm"),
+        pytest.param(
+            "mkdir v last/a last/b last/c; at=$PWD/last; "
+            "mount -t overlay o -o lowerdir=$at/a,upperdir=$at/b,workdir=$at/c v; cd v",
+            id="overlay",
+        ),
+    ],
+)
+async def test_a_user_in_another_namespace_is_ended(disk: Disk, script: str) -> None:
+    async with namespace(f"cd {disk.root}; {script}; {IDLE}") as user:
+        await disk.systems.unmount(disk.place, str(disk.file), 0.1)
+        assert is_closed(disk)
+        assert await user.wait() in (-signal.SIGTERM, -signal.SIGKILL)
+
+
+async def test_a_frozen_file_system_is_closed(disk: Disk) -> None:
+    run("fsfreeze", "--freeze", str(disk.root / "last"))
+    await disk.systems.unmount(disk.place, str(disk.file), 0.0)
+    assert is_closed(disk)
+
+
+async def test_a_volume_that_was_unmounted_by_hand_is_not_mounted_twice(disk: Disk) -> None:
+    async with namespace(IDLE):
+        (disk.root / "last/orders").write_text("paid")
+        run("umount", str(disk.root / "last"))
+        await disk.systems.release_unmounted(disk.place, str(disk.file), 0.0)
+        await disk.mount()
+        assert (disk.root / "last/orders").read_text() == "paid"
+
+
+async def test_closed_files_are_on_the_disk_even_if_the_stop_fails(
+    driver: BoundDriver, tmp_path: Path, image: Path
+) -> None:
+    await driver.activate(permit())
+    (tmp_path / "mnt/orders").write_text("paid in full")
+    with (tmp_path / "mnt/held-by-the-agent").open("w"):
+        with pytest.raises(ResourceError, match="cannot be unmounted"):
+            await driver.deactivate(1)
+        assert b"paid in full" in await asyncio.to_thread(image.read_bytes)
+
+
+@pytest.mark.long
+async def test_a_holder_that_cannot_be_ended_fails_the_release(disk: Disk) -> None:
+    with (disk.root / "last/held-by-the-agent").open("w"):
+        run("umount", "--lazy", str(disk.root / "last"))
+        with pytest.raises(HostError, match="still in use"):
+            await disk.systems.unmount(disk.place, str(disk.file), 0.0)
+
+
+@pytest.mark.usefixtures("image")
+@pytest.mark.parametrize("has_spec", [True, False])
+async def test_a_shared_file_is_freed(tmp_path: Path, host: LinuxHost, has_spec: bool) -> None:
+    bound = driver_of(resource(tmp_path), host)
+    await bound.activate(permit())
+    await bound.close()
+    async with namespace(IDLE) as daemon:
+        await (bound.deactivate(1) if has_spec else clear(host, "data", 1))
+        assert str(tmp_path) not in table(daemon)
+
+
+async def test_another_disk_under_the_same_path_stays(driver: BoundDriver, tmp_path: Path) -> None:
+    await driver.activate(permit())
+    at = tmp_path / "mnt"
+    script = f"mkdir {at}2; mount --move {at} {at}2; mount -t tmpfs theirs {at}; cd {at}"
+    async with namespace(f"{script}; {IDLE}") as daemon:
+        await driver.deactivate(1)
+        assert "tmpfs theirs" in table(daemon)
+
+
+async def test_the_mount_of_an_ocf_agent_is_freed(
+    driver: BoundDriver, device: str, tmp_path: Path
+) -> None:
+    at = str(tmp_path / "mnt")
+    run("mount", "--mkdir", device, at)
+    async with namespace(IDLE), namespace(f"mount -t tmpfs cover {tmp_path}; {IDLE}"):
+        async with releasing_ocf_mount(driver.place, {"device": device, "directory": at}, 120.0):
+            run("umount", at)
+        assert not is_taken(device)
+
+
+async def test_a_remote_mount_goes_everywhere_and_its_sibling_stays(
+    host: LinuxHost, tmp_path: Path
+) -> None:
+    """The bind mount shares the device number, as a second mount of one NFS export does."""
+    ours, sibling = str(tmp_path / "ours"), str(tmp_path / "sibling")
+    run("mount", "--mkdir", "-t", "tmpfs", "export", ours)
+    run("mount", "--mkdir", "--bind", ours, sibling)
+    try:
+        async with (
+            namespace(f"exec 3>{ours}/log; {IDLE}") as writer,
+            namespace(f"cd {sibling}; {IDLE}") as daemon,
+        ):
+            assert await host.remote_mounts.unmount(ours, 120.0, lazy=False) == ""
+            assert ours not in table(daemon)
+            assert sibling in table(daemon)
+            assert await writer.wait() == -signal.SIGTERM
+    finally:
+        run("umount", sibling)
