@@ -11,6 +11,7 @@ from pathlib import Path
 
 from tests.guests.guest import TOOLS, TREE, blank_disk
 
+INIT = TREE / "tests/guests/tiny-init"
 MODULES = ("button", "evdev", "virtio_pci", "virtio_blk", "virtio_console")
 LIBRARIES = ("/lib/x86_64-linux-gnu", "/usr/lib/x86_64-linux-gnu")
 
@@ -28,13 +29,13 @@ def make_qemu(directory: Path) -> Path:
     return path
 
 
-def make_initramfs(directory: Path, *, agent: bool = False) -> Path:
+def make_initramfs(directory: Path, *, agent: bool = False, init: Path = INIT) -> Path:
     """Return the initramfs, with the QEMU guest agent if a test needs it."""
     tree, root = directory / "tree", TOOLS / "root/usr"
     (tree / "bin").mkdir(parents=True)
     (tree / "modules").mkdir()
     shutil.copy(root / "bin/busybox", tree / "bin")
-    shutil.copy(TREE / "tests/guests/tiny-init", tree / "init")
+    shutil.copy(init, tree / "init")
     (tree / "init").chmod(0o755)
     names = [_copy_module(path, tree) for path in _modules()]
     (tree / "order").write_text("".join(f"/modules/{name}\n" for name in names))
