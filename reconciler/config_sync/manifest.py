@@ -14,6 +14,9 @@ MOST_ENTRIES = 1000
 FILE_BYTES = 1 << 20
 KEYED_FILE_BYTES = 128 << 10
 TOTAL_BYTES = 4 << 20
+OVER_LIMIT = (
+    f"the resource has more than {MOST_ENTRIES} files or {TOTAL_BYTES >> 20}MiB; exclude some"
+)
 STAGED_PREFIX = ".clusterctl-staged-"
 NEVER = (f"{STAGED_PREFIX}*", "*~", ".*.sw?", ".#*", "*.dpkg-new", "*.dpkg-tmp")
 """Names of files that only exist while another one is written."""
@@ -73,13 +76,14 @@ class Entry(BaseModel):
 
 class Manifest(Record):
     """One version. What `selections` cover and `entries` lack did not exist, unless it is at or
-    below a path that is `unknown`."""
+    below a path that is `unknown`. `deleted_keys` are the (path, key) that an owner has removed."""
 
     model_config = ConfigDict(defer_build=True)
 
     selections: tuple[Selection, ...] = ()
     entries: tuple[Entry, ...] = ()
     unknown: tuple[str, ...] = ()
+    deleted_keys: tuple[tuple[str, str], ...] = ()
 
     @property
     def digests(self) -> frozenset[str]:
@@ -90,7 +94,11 @@ class Manifest(Record):
 class Scan:
     """What a server has now. `contents` are by digest. `skipped` says for each path that cannot be
     published why; `is_unfinished` means that one of them is still being written. `directories` are
-    those to watch, with their inodes. What is `settled` need not be read again."""
+    those to watch, with their inodes. What is `settled` need not be read again.
+
+    `unsupported` are the skipped files that are not damaged, only too large or ambiguous. In the
+    folders that are `over_limit`, only the paths that were synchronised before have been read.
+    """
 
     selections: tuple[Selection, ...]
     entries: tuple[Entry, ...] = ()
@@ -99,16 +107,37 @@ class Scan:
     is_unfinished: bool = False
     directories: Mapping[str, int] = field(default_factory=dict)
     settled: Mapping[Stamp, tuple[Entry, ...]] = field(default_factory=dict)
+    unsupported: frozenset[str] = frozenset()
+    over_limit: frozenset[str] = frozenset()
+    stamps: Mapping[str, Stamp] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
 class RestorePlan:
-    """What to write and remove. The paths in `save` hold something that no version has."""
+    """What to write and remove. The paths in `save` hold something that no version has.
+
+    `kept` and `conflicts` are the paths whose local changes stay and are overruled. `stamps` are
+    those of the scan that the plan is based on.
+    """
 
     selections: tuple[Selection, ...]
     write: tuple[Entry, ...]
     remove: tuple[Entry, ...]
     save: tuple[str, ...]
+    kept: tuple[str, ...] = ()
+    conflicts: tuple[str, ...] = ()
+    stamps: Mapping[str, Stamp] = field(default_factory=dict)
+
+
+class RestoreResult(BaseModel):
+    """`copies` is the directory with the saved files, if any. `conflicts` are the paths whose local
+    changes were replaced. `refused` gives the reason for each file whose keys could not be set."""
+
+    model_config = ConfigDict(frozen=True, defer_build=True)
+
+    copies: str = ""
+    conflicts: tuple[str, ...] = ()
+    refused: dict[str, str] = Field(default_factory=dict)
 
 
 def digest_of(content: bytes) -> str:
@@ -123,16 +152,13 @@ def skip_emptied(scan: Scan, previous: Manifest) -> Scan:
     """Skip each listed folder that has lost all its files: an unmounted disk looks like that."""
     emptied = {
         one.path: "it has no files any more; if that is meant, put one there, such as .keep"
-        for one in _empty_folders(scan)
+        for one in empty_folders(scan)
         if any(entry.digest and one.covers(*entry.where) for entry in previous.entries)
     }
-    if not emptied:
-        return scan
-    entries = tuple(entry for entry in scan.entries if not is_within(entry.path, emptied))
-    return replace(scan, entries=entries, skipped={**emptied, **scan.skipped})
+    return skip_paths(scan, emptied)
 
 
-def _empty_folders(scan: Scan) -> list[Selection]:
+def empty_folders(scan: Scan) -> list[Selection]:
     folders = {entry.path for entry in scan.entries if entry.kind == "directory"}
     files = [entry.path for entry in scan.entries if entry.digest]
     return [
@@ -147,37 +173,43 @@ def next_manifest(scan: Scan, previous: Manifest) -> Manifest:
     kept = [
         entry
         for entry in previous.entries
-        if is_within(entry.path, scan.skipped) and _is_covered(entry, scan.selections)
+        if is_within(entry.path, scan.skipped) and is_covered(entry, scan.selections)
     ]
     # A first server that has only the bare folder must not delete the files of the others.
-    unknown = {*scan.skipped, *(one.path for one in _empty_folders(scan))}
+    unknown = {*scan.skipped, *(one.path for one in empty_folders(scan))}
+    absent = {(one.path, key) for one in scan.selections for key in one.keys}
+    absent -= {entry.where for entry in (*scan.entries, *kept)}
+    existed = {*previous.deleted_keys, *(entry.where for entry in previous.entries)}
     return Manifest(
         selections=scan.selections,
         entries=tuple(sorted((*scan.entries, *kept), key=lambda entry: entry.where)),
         unknown=tuple(sorted(unknown - {entry.path for entry in kept})),
+        deleted_keys=tuple(sorted(absent & existed)),
     )
 
 
-def plan_restore(scan: Scan, version: Manifest, known: frozenset[str]) -> RestorePlan:
-    """Return what makes a server equal to a version, as far as it and today's spec cover a path.
+def skip_paths(scan: Scan, reasons: Mapping[str, str]) -> Scan:
+    if not reasons:
+        return scan
+    entries = tuple(entry for entry in scan.entries if not is_within(entry.path, reasons))
+    return replace(scan, entries=entries, skipped={**reasons, **scan.skipped})
 
-    `known` are the digests that the store has.
-    """
-    write, remove, save = [], [], set()
-    for here, wanted in differences(scan.entries, version.entries):
-        if wanted is not None and _is_covered(wanted, scan.selections):
-            write.append(wanted)
-            if wanted.path in scan.skipped:
-                save.add(wanted.path)
-        elif here and _is_covered(here, version.selections):
-            if is_within(here.path, version.unknown):
-                continue
-            remove.append(here)
-        else:
-            continue
-        if here is not None and here.digest and here.digest not in known:
-            save.add(here.path)
-    return RestorePlan(scan.selections, tuple(write), tuple(remove), tuple(sorted(save)))
+
+def unpublished(scan: Scan) -> list[str]:
+    """Explain everything that the spec selects and a version of this scan lacks."""
+    found = {entry.where for entry in scan.entries}
+    problems = [f"{path} is not published: {why}" for path, why in sorted(scan.skipped.items())]
+    problems += [
+        f"new files in {path} are not published: {OVER_LIMIT}" for path in sorted(scan.over_limit)
+    ]
+    for one in scan.selections:
+        form = "SECTION/NAME" if one.format == "ini" else "NAME/NAME"
+        problems += [
+            f"the key {key} matches nothing in {one.path}: check its spelling ({form})"
+            for key in one.keys
+            if (one.path, key) not in found and one.path not in scan.skipped
+        ]
+    return problems
 
 
 def differences(
@@ -189,5 +221,5 @@ def differences(
     return [(one, other) for one, other in pairs if one is not other and one != other]
 
 
-def _is_covered(entry: Entry, selections: Iterable[Selection]) -> bool:
+def is_covered(entry: Entry, selections: Iterable[Selection]) -> bool:
     return any(selection.covers(*entry.where) for selection in selections)

@@ -9,8 +9,9 @@ from reconciler.plugin import type_field
 class ConfigSync(OfResource):
     """Checks that the store has the files of a `config-sync` as they are on this server.
 
-    A change that cannot be published is a warning, never a failure: a restart or a failover would
-    replace it with the last published version. It probes at once when that begins or ends.
+    It warns of a change that cannot be published, a key that matches nothing, and a local change
+    that a start has replaced. These are never failures, because a restart or failover would not
+    fix them. It probes at once when a warning begins or ends.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -3,24 +3,41 @@
 from collections.abc import Callable, Mapping
 from typing import Protocol
 
-from reconciler.config_sync.manifest import RestorePlan, Scan, Selection
+from reconciler.config_sync.manifest import Manifest, RestorePlan, RestoreResult, Scan, Selection
 from reconciler.ports.driver import Permit
 
 
 class ConfigFiles(Protocol):
-    """`scan` and `restore` end in bounded time, and raise `HostError`."""
+    """The coroutines end in bounded time, and raise `HostError`."""
 
-    async def scan(self, selections: tuple[Selection, ...], last: Scan | None = None) -> Scan:
-        """Return all that is selected, reading only what changed since `last`. Change nothing."""
+    async def scan(
+        self,
+        selections: tuple[Selection, ...],
+        last: Scan | None = None,
+        tracked: frozenset[str] = frozenset(),
+    ) -> Scan:
+        """Return all that is selected, reading only what changed since `last`. Change nothing.
+
+        In a folder that exceeds the limits, only the `tracked` paths are read.
+        """
+        ...
+
+    async def baseline(self, resource: str) -> Manifest:
+        """Return the last saved baseline, or one that covers nothing."""
+        ...
+
+    async def save_baseline(self, resource: str, baseline: Manifest) -> None:
+        """Store a baseline so that it survives a power loss."""
+        ...
+
+    async def has_copies(self, directory: str) -> bool:
+        """Return whether the copies that a restore has made still exist."""
         ...
 
     async def restore(
         self, resource: str, plan: RestorePlan, contents: Mapping[str, bytes], permit: Permit
-    ) -> str:
-        """Write all new files beside the old ones, check the permit, and rename them.
-
-        Return the directory with copies of what the plan saves, or "".
-        """
+    ) -> RestoreResult:
+        """Write all new files beside the old ones, check the permit, and rename them."""
         ...
 
     def watch(self, scan: Scan, wake: Callable[[], None]) -> Callable[[], None]:

@@ -1,22 +1,27 @@
 """Moves the files of one `config-sync` resource between this server and the store."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Callable, Mapping
+from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 
 from reconciler.config_sync.archive import ArchiveError, ConfigArchive, Overtaken, Publisher
 from reconciler.config_sync.manifest import (
+    Manifest,
+    RestoreResult,
     Scan,
     Selection,
     next_manifest,
-    plan_restore,
     skip_emptied,
+    skip_paths,
+    unpublished,
 )
+from reconciler.config_sync.merge import next_baseline, plan_restore
 from reconciler.plugin import Place
 from reconciler.ports.driver import Permit, PermitExpired
 from reconciler.ports.host import HostError
 from reconciler.ports.store import Denied, StoreError
-from reconciler.resources._claimed import note_problem
+from reconciler.resources._claimed import claim_of, note_problem
 
 FAILURES = (StoreError, ArchiveError, HostError)
 RESCAN_S = 60.0
@@ -40,8 +45,29 @@ def explained(error: Exception) -> str:
     return f"the store does not answer: {error}" if isinstance(error, StoreError) else str(error)
 
 
+def first_of(items: Sequence[str]) -> str:
+    return "".join(items[:1]) + (f" (+{len(items) - 1} more)" if items[1:] else "")
+
+
+def paths_in(*manifests: Manifest) -> frozenset[str]:
+    return frozenset(entry.path for manifest in manifests for entry in manifest.entries)
+
+
+async def update_baseline(place: Place, scan: Scan, version: Manifest) -> None:
+    """A full disk must not stop a start. Without a baseline, local changes are still saved."""
+    files = place.host.config_files
+    with suppress(HostError):
+        old = await files.baseline(place.name)
+        if (new := next_baseline(scan, version, old)) != old:
+            await files.save_baseline(place.name, new)
+
+
 class Synchroniser:
-    """The owner's side at one epoch. Its methods raise one of `FAILURES`."""
+    """The owner's side at one epoch. Its methods raise one of `FAILURES`.
+
+    `restored` is what the last restore left for a person to resolve. The claim holds a copy, so
+    that a restarted agent does not publish the outdated keys of a file that was refused.
+    """
 
     def __init__(
         self, place: Place, selections: tuple[Selection, ...], keep: int, epoch: int
@@ -54,29 +80,55 @@ class Synchroniser:
         self._end_watch: Callable[[], None] = lambda: None
         self._last: Scan | None = None
         self._paid_until = float("-inf")
+        claim = claim_of(place)
+        held = claim.held if claim and claim.epoch == epoch else ""
+        self.restored = RestoreResult.model_validate_json(held or "{}")
 
-    async def restore(self, permit: Permit) -> None:
-        """Make the files those of the newest version. Raises `PermitExpired`, too."""
-        archive, name = self._archive, self._place.name
+    async def restore(self, permit: Permit, *, only_refused: bool = False) -> None:
+        """Bring the files up to the newest version. Raises `PermitExpired`, too."""
+        archive, name, events = self._archive, self._place.name, self._place.events
         await archive.refresh()
-        scan = await self._files.scan(self._selections)
-        plan = plan_restore(scan, await archive.newest(), await archive.stored())
+        version, baseline = await archive.newest(), await self._files.baseline(name)
+        selections, is_chosen = self._selections, archive.head.pending
+        if only_refused and not is_chosen:
+            selections = tuple(one for one in selections if one.path in self.restored.refused)
+        scan = await self._files.scan(selections, None, paths_in(version, baseline))
+        plan = plan_restore(scan, version, await archive.stored(), None if is_chosen else baseline)
+        result = RestoreResult()
         if plan.write or plan.remove:
             contents = await archive.contents(entry.digest for entry in plan.write)
-            saved = await self._files.restore(name, plan, contents, permit)
-            events, number = self._place.events, archive.head.versions[-1].number
-            changes = len(plan.write) + len(plan.remove)
+            result = await self._files.restore(name, plan, contents, permit)
+        if changes := sum(one.path not in result.refused for one in (*plan.write, *plan.remove)):
+            number = archive.head.versions[-1].number
             events.emit("config_restored", resource=name, version=number, changes=changes)
-            if saved:
-                events.emit("config_replaced", resource=name, directory=saved)
-        if archive.head.pending:
+        if result.copies:
+            events.emit("config_replaced", resource=name, directory=result.copies)
+        if result.conflicts:
+            events.emit("config_conflict", resource=name, path=first_of(result.conflicts))
+        if kept := [path for path in plan.kept if path not in result.refused]:
+            events.emit("config_kept", resource=name, path=first_of(kept))
+        self._remember(result)
+        if is_chosen:
             await archive.confirm(self._who)
+
+    def _remember(self, result: RestoreResult) -> None:
+        unresolved = result if result.conflicts else self.restored
+        self.restored = unresolved.model_copy(update={"refused": result.refused})
+        claim, held = claim_of(self._place), self.restored.model_dump_json()
+        if claim and claim.epoch == self._who.epoch and claim.held != held:
+            self._place.host.claims.put(self._place.name, replace(claim, held=held))
 
     async def publish(self) -> str:
         """Publish what has changed. Return what had to be left out, or ""."""
-        scan = await self._files.scan(self._selections)
         await self._archive.refresh()
-        return "" if self._archive.head.pending else await self._publish(scan)
+        if self._archive.head.pending:
+            return ""
+        return first_of(await self._publish(await self._scan()))
+
+    async def _scan(self) -> Scan:
+        tracked = paths_in(await self._archive.newest())
+        self._last = await self._files.scan(self._selections, self._last, tracked)
+        return self._last
 
     async def follow(self, permit: Permit) -> None:
         """Publish each change, and carry out each restore that a person asks for. Never returns."""
@@ -123,23 +175,30 @@ class Synchroniser:
         """Return what is not in the store, and whether it may pass without a change of a file."""
         try:
             await self._archive.refresh()
-            if self._archive.head.pending:
-                await self.restore(permit)
-            scan = self._last = await self._files.scan(self._selections, self._last)
+            if self._archive.head.pending or self.restored.refused:
+                await self.restore(permit, only_refused=True)
+            scan = await self._scan()
             if scan.directories != self._watched:
                 self._end_watch()
                 self._end_watch = self._files.watch(scan, self._wake.set)
                 self._watched = scan.directories
-            return await self._publish(scan), scan.is_unfinished
+            problems, restored = await self._publish(scan), self.restored
+            if restored.copies and await self._files.has_copies(restored.copies):
+                problems.append(
+                    f"a local change of {first_of(restored.conflicts)} was replaced; take what "
+                    f"is needed from {restored.copies}, then remove that directory"
+                )
+            return first_of(problems), scan.is_unfinished
         except (*FAILURES, PermitExpired) as error:
             return explained(error), True
 
-    async def _publish(self, scan: Scan) -> str:
+    async def _publish(self, scan: Scan) -> list[str]:
         archive, place = self._archive, self._place
         previous = await archive.newest()
-        scan = skip_emptied(scan, previous)
+        scan = skip_paths(skip_emptied(scan, previous), self.restored.refused)
         new = next_manifest(scan, previous)
         if (new.entries, new.selections) != (previous.entries, previous.selections):
+            await update_baseline(place, scan, previous)  # what was restored, even if this fails
             made = await archive.publish(
                 self._who, new, scan.contents, place.clock.wall(), self._keep
             )
@@ -148,12 +207,10 @@ class Synchroniser:
             place.events.emit(
                 "config_published", resource=place.name, version=made.number, changes=made.changes
             )
+        await update_baseline(place, scan, new)
         with suppress(Overtaken):
             await archive.sweep()
-        if not scan.skipped:
-            return ""
-        (path, reason), *others = sorted(scan.skipped.items())
-        return f"{path} is not published: {reason}" + (f" (+{len(others)} more)" if others else "")
+        return unpublished(scan)
 
     def _report(self, problem: str) -> None:
         place = self._place

@@ -18,7 +18,14 @@ from reconciler.ports.probes import Sample
 from reconciler.ports.store import Denied, Indeterminate, StoreError, Unavailable
 from reconciler.resources._checks import Line, OwnPath, lacking, refuse_newer
 from reconciler.resources._claimed import Claimed, claim_of
-from reconciler.resources._synchronising import FAILURES, Synchroniser, archive_of, explained
+from reconciler.resources._synchronising import (
+    FAILURES,
+    Synchroniser,
+    archive_of,
+    explained,
+    paths_in,
+    update_baseline,
+)
 from specs.declaration import live_field
 from specs.document import Model
 from specs.resource import Use
@@ -110,12 +117,14 @@ class ConfigSync(Claimed):
     """Files, folders and single keys, kept in the store and restored where the group starts.
 
     Edit them on the server that runs the group: each change becomes a version, with owner, mode and
-    extended attributes. The first version is what the first server has. A start makes the files
-    those of the newest version before the workload runs, and keeps a copy of anything it replaces
-    that no version has. `clusterctl config` lists, compares and restores versions.
+    extended attributes. The first version is what the first server has. A start writes the newest
+    version before the workload runs. A file that has changed only on that server, as by a package
+    update, is kept and published. If it has also changed in the store, the start saves a copy,
+    replaces it and warns. `clusterctl config` lists, compares and restores versions.
 
     A file that is being written, is not valid in its `format`, or is larger than 1MiB stays as it
-    was published last. One resource holds at most 1000 files and 4MiB.
+    was published last. One resource holds at most 1000 files and 4MiB; beyond that, new files
+    are not synchronised.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -164,19 +173,24 @@ class ConfigSync(Claimed):
         try:
             await archive.check_access()
             await archive.refresh()
-            entries = (await archive.newest()).entries
-            scan = await place.host.config_files.scan(self._selections)
+            version = await archive.newest()
+            tracked = paths_in(version, await place.host.config_files.baseline(place.name))
+            scan = await place.host.config_files.scan(self._selections, None, tracked)
         except (Denied, ArchiveError, HostError) as error:
             return lacking(explained(error))
         except StoreError as error:
             raise HostError(explained(error)) from error
-        names = {(LackCode.USER, e.user) for e in entries}
-        names |= {(LackCode.USER_GROUP, e.group) for e in entries}
+        if claim_of(place) is None:
+            # A standby that never ran the group must recognise later changes of its files, too.
+            await update_baseline(place, scan, version)
+        names = {(LackCode.USER, e.user) for e in version.entries}
+        names |= {(LackCode.USER_GROUP, e.group) for e in version.entries}
         needs = (Need(code, name) for code, name in sorted(names) if name and not name.isdecimal())
         found = await place.look_for(*needs)
         for path in (one.path for one in self.paths if one.keys):
             found += StartCheck(looked=(path,))
-            if path in scan.skipped and not is_within(path, place.mount_points):
+            is_damaged = path in scan.skipped and path not in scan.unsupported
+            if is_damaged and not is_within(path, place.mount_points):
                 found += lacking(f"keys cannot be set in {path}: {scan.skipped[path]}")
         return found
 
@@ -198,7 +212,8 @@ class ConfigSync(Claimed):
                 raise ResourceError(explained(error)) from error
         with suppress(*FAILURES):  # the upkeep tries again, and reports it
             await files.publish()
-        place.host.claims.put(place.name, ResourceClaim(permit.epoch, started=True))
+        held = files.restored.model_dump_json()
+        place.host.claims.put(place.name, ResourceClaim(permit.epoch, started=True, held=held))
 
     async def keep(self, place: Place, permit: Permit) -> None:
         await self._synchroniser(place, permit.epoch).follow(permit)

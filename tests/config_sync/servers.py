@@ -21,6 +21,14 @@ class Servers:
         self.folder, self.store, self.epoch = directory / "etc", store, 0
         self.folder.mkdir()
         self._drivers: list[BoundDriver] = []
+        self._server = ""
+
+    def switch_to(self, server: str) -> None:
+        """Show the files and state of this server. Until then, each start is on a new server."""
+        self.folder.rename(self.folder.with_name(f"etc-{self._server}"))
+        own, self._server = self.folder.with_name(f"etc-{server}"), server
+        own.mkdir(exist_ok=True)
+        own.rename(self.folder)
 
     def write(self, **files: str) -> None:
         for name, text in files.items():
@@ -35,7 +43,9 @@ class Servers:
         record = Ownership(group="web", epoch=self.epoch, owner="n1")
         await self.store.commit(Transaction((), (Put(KEYS.group("web"), record.to_bytes()),)))
         host = MemoryHost()
-        host.config_files = LinuxConfigFiles(self.folder.parent)
+        host.config_files = LinuxConfigFiles(
+            self.folder.with_name(f"state-{self._server or self.epoch}")
+        )
         spec = resource("config-sync", paths=[{"path": str(self.folder), **path}], versions=3)
         driver = driver_of(spec, host)
         driver.place = replace(driver.place, archive=lambda n: ConfigArchive(self.store, KEYS, n))

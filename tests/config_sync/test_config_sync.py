@@ -4,7 +4,6 @@ import errno
 import os
 import random
 import shutil
-from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
@@ -16,16 +15,8 @@ from reconciler.ports.driver import PermitExpired, ResourceError, ResourceState
 from reconciler.ports.store import Delete, Denied, Transaction, Unavailable
 from reconciler.resources import _synchronising
 from tests.config_sync.servers import KEYS, Servers
-from tests.resources.memory_host import MemoryHost
 from tests.resources.places import permit, permit_for
 from tests.services.bed import lacks, sample, told, until
-
-
-@pytest.fixture
-async def servers(tmp_path: Path) -> AsyncIterator[Servers]:
-    made = Servers(tmp_path, MemoryHost().store)
-    yield made
-    await made.close()
 
 
 async def until_published(servers: Servers, **files: str) -> None:
@@ -239,8 +230,10 @@ async def test_a_store_that_takes_no_writes_holds_up_no_start(
 
 async def test_only_the_keys_follow(servers: Servers) -> None:
     path = {"path": f"{servers.folder}/db", "keys": ["db/size", "db/gone"], "format": "ini"}
+    servers.write(db="[db]\nid = 1\nsize = 9\ngone = 1\n")
+    driver = await servers.start(**path)
     servers.write(db="[db]\nid = 1\nsize = 9\n")
-    await servers.start(**path)
+    await driver.deactivate(1)
     servers.write(db="[db")
     assert "line 1 is not valid INI" in await lacks(await servers.next_owner(**path))
     servers.write(db="[db]\ngone\nsize=1\nid = 2\n")
@@ -256,8 +249,10 @@ async def test_limits_and_odd_files(servers: Servers) -> None:
     await servers.start()
     assert len(servers.files()) == 4
     servers.write(**dict.fromkeys("bcde", "x" * 2**20))
-    with pytest.raises(ResourceError, match="more than 1000 files or 4MiB"):
-        await servers.start()
+    driver = await servers.start()
+    await driver.deactivate(servers.epoch)
+    assert "more than 1000 files or 4MiB" in told(driver, "config_not_published")[0]["reason"]
+    assert (len(servers.files()), await servers.published()) == (8, {"a": "1"})
 
 
 def test_only_what_has_changed_is_read_again(

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 
 from reconciler.config_sync.archive import ConfigArchive, Publisher
-from reconciler.config_sync.manifest import RestorePlan, Scan, Selection
+from reconciler.config_sync.manifest import Manifest, RestorePlan, RestoreResult, Scan, Selection
 from reconciler.ports.claims import ResourceClaim
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import Network, Workload
@@ -136,15 +136,29 @@ class MemoryDaemons(MayHang):
 class MemoryConfigFiles(MayHang):
     """A server without files. tests/config_sync has real ones."""
 
-    async def scan(self, selections: tuple[Selection, ...], last: Scan | None = None) -> Scan:
+    async def scan(
+        self,
+        selections: tuple[Selection, ...],
+        last: Scan | None = None,
+        tracked: frozenset[str] = frozenset(),
+    ) -> Scan:
         await self._answer()
         return Scan(selections)
 
     async def restore(
         self, resource: str, plan: RestorePlan, contents: Mapping[str, bytes], permit: Permit
-    ) -> str:
+    ) -> RestoreResult:
         permit.check()
-        return ""
+        return RestoreResult()
+
+    async def baseline(self, resource: str) -> Manifest:
+        return Manifest()
+
+    async def save_baseline(self, resource: str, baseline: Manifest) -> None:
+        await self._answer()
+
+    async def has_copies(self, directory: str) -> bool:
+        return False
 
     def watch(self, scan: Scan, wake: Callable[[], None]) -> Callable[[], None]:
         return lambda: None

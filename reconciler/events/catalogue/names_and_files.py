@@ -43,6 +43,19 @@ EVENTS: tuple[EventType, ...] = (
         "Their copies are in the directory on this server. Copy back what is needed.",
     ),
     warning(
+        "config_kept",
+        "resource path",
+        "A start kept a change that was made on this server while the group did not run here.",
+        "It is published for all servers. `clusterctl config diff` shows it, and "
+        "`clusterctl config restore` undoes it.",
+    ),
+    warning(
+        "config_conflict",
+        "resource path",
+        "A start replaced a local change: the store has changed too or the file is damaged.",
+        "Repeat the change on the server that runs the group. `config_replaced` names the copy.",
+    ),
+    warning(
         "config_not_published",
         "resource reason",
         "The store lacks a change, so another server would start without it.",

@@ -8,8 +8,15 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
 
-from reconciler.adapters.linux.config_files import reading, writing
-from reconciler.config_sync.manifest import RestorePlan, Scan, Selection, is_within
+from reconciler.adapters.linux.config_files import baselines, reading, writing
+from reconciler.config_sync.manifest import (
+    Manifest,
+    RestorePlan,
+    RestoreResult,
+    Scan,
+    Selection,
+    is_within,
+)
 from reconciler.ports.driver import Permit, PermitExpired
 from reconciler.ports.host import HostError
 
@@ -24,20 +31,41 @@ class LinuxConfigFiles:
 
     def __init__(self, state_directory: Path) -> None:
         self._replaced = state_directory / "replaced"
+        self._baselines = state_directory / "config-baselines"
         self._threads = ThreadPoolExecutor(4, "config")
         self._writing: dict[str, threading.Lock] = {}
 
-    async def scan(self, selections: tuple[Selection, ...], last: Scan | None = None) -> Scan:
-        return await self._in_thread(lambda: reading.scan(selections, last))
+    async def scan(
+        self,
+        selections: tuple[Selection, ...],
+        last: Scan | None = None,
+        tracked: frozenset[str] = frozenset(),
+    ) -> Scan:
+        return await self._in_thread(lambda: reading.scan(selections, last, tracked))
+
+    async def baseline(self, resource: str) -> Manifest:
+        return await self._in_thread(lambda: baselines.load(self._baselines / resource))
+
+    async def save_baseline(self, resource: str, baseline: Manifest) -> None:
+        lock = self._writing.setdefault(resource, threading.Lock())
+
+        def work() -> None:
+            with lock:
+                baselines.save(self._baselines / resource, baseline)
+
+        await self._in_thread(work)
+
+    async def has_copies(self, directory: str) -> bool:
+        return await self._in_thread(Path(directory).is_dir)
 
     async def restore(
         self, resource: str, plan: RestorePlan, contents: Mapping[str, bytes], permit: Permit
-    ) -> str:
+    ) -> RestoreResult:
         given_up, lock = threading.Event(), self._writing.setdefault(resource, threading.Lock())
         # A thread cannot be cancelled, but it must rename nothing once nobody waits for it.
         awaited = Permit(permit.epoch, lambda: not given_up.is_set() and permit.is_valid())
 
-        def work() -> str:
+        def work() -> RestoreResult:
             with lock:
                 return writing.restore(plan, contents, self._replaced / resource, awaited)
 

@@ -14,10 +14,12 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+from reconciler.config_sync.key_syntax import UnsupportedContent
 from reconciler.config_sync.manifest import (
     FILE_BYTES,
     KEYED_FILE_BYTES,
     MOST_ENTRIES,
+    OVER_LIMIT,
     TOTAL_BYTES,
     Entry,
     Scan,
@@ -39,6 +41,14 @@ LOCAL_XATTRS = ("security.selinux", "security.ima", "security.evm", "trusted.ove
 
 class _Unfinished(ValueError):
     """The file is being written."""
+
+
+class _OverLimit(Exception):
+    """The scan has exceeded the limits, and this listed folder contributes the most."""
+
+
+def stamp_of(path: str, found: os.stat_result) -> Stamp:
+    return (path, found.st_ino, found.st_size, found.st_ctime_ns)
 
 
 @contextmanager
@@ -69,15 +79,25 @@ def read_content(descriptor: int, limit: int) -> bytes:
     with os.fdopen(descriptor, "rb", closefd=False) as file:
         content = file.read(min(os.fstat(descriptor).st_size, limit) + 1)
     if len(content) > limit:
-        raise ValueError(f"it is larger than {format_size(limit)}")
+        raise UnsupportedContent(f"it is larger than {format_size(limit)}")
     return content
 
 
-def scan(selections: tuple[Selection, ...], last: Scan | None = None) -> Scan:
-    """Read everything. Raises `HostError` as soon as it is more than the limits allow."""
-    reader = _Reader(last or Scan(selections))
-    for selection in selections:
-        reader.read(selection)
+def scan(
+    selections: tuple[Selection, ...],
+    last: Scan | None = None,
+    tracked: frozenset[str] = frozenset(),
+) -> Scan:
+    """Read everything, but only the `tracked` paths of a folder that exceeds the limits."""
+    over_limit: frozenset[str] = frozenset()
+    while True:
+        reader = _Reader(last or Scan(selections), tracked, over_limit)
+        try:
+            for selection in selections:
+                reader.read(selection)
+            break
+        except _OverLimit as error:
+            over_limit |= {error.args[0]}
     return Scan(
         selections,
         tuple(reader.entries),
@@ -86,14 +106,20 @@ def scan(selections: tuple[Selection, ...], last: Scan | None = None) -> Scan:
         reader.is_unfinished,
         reader.directories,
         reader.settled,
+        frozenset(reader.unsupported),
+        over_limit,
+        reader.stamps,
     )
 
 
 class _Reader:
     """Collects one scan."""
 
-    def __init__(self, last: Scan) -> None:
-        self._last = last
+    def __init__(self, last: Scan, tracked: frozenset[str], over_limit: frozenset[str]) -> None:
+        self._last, self._tracked, self._over_limit = last, tracked, over_limit
+        self._growth: dict[str, float] = {}
+        self.unsupported: set[str] = set()
+        self.stamps: dict[str, Stamp] = {}
         self.settled: dict[Stamp, tuple[Entry, ...]] = {}
         self.entries: list[Entry] = []
         self.contents: dict[str, bytes] = {}
@@ -122,15 +148,30 @@ class _Reader:
         except ValueError as error:
             self.skipped[os.fsencode(path).decode(errors="replace")] = str(error)
             self.is_unfinished |= isinstance(error, _Unfinished)
-        if len(self.entries) + len(self.skipped) > MOST_ENTRIES or self._bytes > TOTAL_BYTES:
-            most = f"{MOST_ENTRIES} files or {format_size(TOTAL_BYTES)}"
-            raise HostError(f"{selection.path} makes it more than {most}: exclude some")
+            if isinstance(error, UnsupportedContent):
+                self.unsupported.add(path)
+
+    def _check_limits(self, selection: Selection, path: str, found: os.stat_result) -> None:
+        """Make room for one more path at the expense of the folder that has grown the most."""
+        is_whole_file = stat.S_ISREG(found.st_mode) and not selection.keys
+        size = found.st_size if is_whole_file and found.st_size <= FILE_BYTES else 0
+        if path != selection.path and path not in self._tracked:
+            share = max(1 / MOST_ENTRIES, size / TOTAL_BYTES)
+            self._growth[selection.path] = self._growth.get(selection.path, 0.0) + share
+        is_too_large = size > 0 and self._bytes + size > TOTAL_BYTES
+        if self._growth and (is_too_large or len(self.entries) + len(self.skipped) >= MOST_ENTRIES):
+            raise _OverLimit(max(self._growth, key=self._growth.__getitem__))
+        if is_too_large:
+            raise UnsupportedContent(OVER_LIMIT)
 
     def _read_any(self, selection: Selection, path: str, parent: int) -> None:
         name = path.rpartition("/")[2]
+        found = os.lstat(name, dir_fd=parent)
+        if not stat.S_ISDIR(found.st_mode):
+            self.stamps[path] = stamp_of(path, found)
+        self._check_limits(selection, path, found)
         if not name.isprintable() or path.count("/") > DEEPEST:
             raise ValueError("its name is not printable text, or it lies too deep")
-        found = os.lstat(name, dir_fd=parent)
         if stat.S_ISLNK(found.st_mode):
             if path == selection.path:
                 raise HostError(f"{path} is a symbolic link: write {os.path.realpath(path)}")
@@ -145,7 +186,7 @@ class _Reader:
     def _read_if_changed(
         self, selection: Selection, path: str, parent: int, found: os.stat_result
     ) -> None:
-        stamp, first = (path, found.st_ino, found.st_size, found.st_ctime_ns), len(self.entries)
+        stamp, first = stamp_of(path, found), len(self.entries)
         is_settled = time.time() - found.st_ctime > SETTLED_S
         if stamp in self._last.settled:
             for entry in self._last.settled[stamp]:
@@ -163,6 +204,8 @@ class _Reader:
         found, xattrs = os.fstat(descriptor), read_xattrs(descriptor)
         with os.scandir(descriptor) as listing:
             inside = sorted(f"{path}/{one.name}" for one in listing)
+        if selection.path in self._over_limit:
+            inside = [below for below in inside if below in self._tracked]
         self.directories[path] = found.st_ino
         self.entries.append(Entry(path=path, kind="directory", xattrs=xattrs, **self._of(found)))
         for below in filter(selection.covers, inside):

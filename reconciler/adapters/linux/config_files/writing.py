@@ -16,12 +16,19 @@ from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path, PurePath
 
-from reconciler.adapters.linux.config_files.reading import opened, read_content, read_xattrs
+from reconciler.adapters.linux.config_files.reading import (
+    opened,
+    read_content,
+    read_xattrs,
+    stamp_of,
+)
+from reconciler.config_sync.key_syntax import UnsupportedContent
 from reconciler.config_sync.manifest import (
     KEYED_FILE_BYTES,
     STAGED_PREFIX,
     Entry,
     RestorePlan,
+    RestoreResult,
     Selection,
     digest_of,
     is_within,
@@ -33,8 +40,10 @@ from reconciler.ports.host import HostError
 KEPT_COPIES = 10
 
 
-def restore(plan: RestorePlan, contents: Mapping[str, bytes], copies: Path, permit: Permit) -> str:
-    """Carry out the plan. Return where below `copies` the files to save are, or ""."""
+def restore(
+    plan: RestorePlan, contents: Mapping[str, bytes], copies: Path, permit: Permit
+) -> RestoreResult:
+    """Carry out the plan. The files to save go into a new directory below `copies`."""
     writer = _Writer(plan, contents)
     try:
         writer.stage()
@@ -45,7 +54,7 @@ def restore(plan: RestorePlan, contents: Mapping[str, bytes], copies: Path, perm
         writer.discard()
     for old in sorted(copies.iterdir())[:-KEPT_COPIES] if saved else ():
         shutil.rmtree(old, ignore_errors=True)
-    return saved
+    return RestoreResult(copies=saved, conflicts=tuple(writer.conflicts), refused=writer.refused)
 
 
 class _Writer:
@@ -55,6 +64,8 @@ class _Writer:
         self._plan, self._contents = plan, contents
         self._staged: set[str] = set()
         self._adjusted: list[Entry] = []
+        self.conflicts: list[str] = []
+        self.refused: dict[str, str] = {}
 
     def stage(self) -> None:
         for entry in self._plan.write:
@@ -65,9 +76,15 @@ class _Writer:
 
     def save(self, copies: Path) -> str:
         directory = copies / datetime.now(UTC).strftime("%Y%m%dT%H%M%S.%fZ")
-        for path in self._plan.save:
+        plan = self._plan
+        for path in sorted(self._staged | {entry.path for entry in plan.remove if not entry.key}):
             with self._at(path) as (parent, name):
-                if _kind(name, parent) in (stat.S_IFREG, stat.S_IFLNK):
+                is_file = _kind(name, parent) in (stat.S_IFREG, stat.S_IFLNK)
+                stamp = stamp_of(path, os.lstat(name, dir_fd=parent)) if is_file else None
+                changed_since_scan = is_file and stamp != plan.stamps.get(path)
+                if changed_since_scan or path in plan.conflicts:
+                    self.conflicts.append(path)
+                if changed_since_scan or (is_file and path in plan.save):
                     directory.mkdir(0o700, parents=True, exist_ok=True)
                     _copy(name, parent, directory / path.lstrip("/"))
         return str(directory) if directory.exists() else ""
@@ -112,8 +129,15 @@ class _Writer:
         if not (values and selection.keys and selection.format):
             return
         with self._at(path) as (parent, name), opened(name, parent) as descriptor:
-            found, old = os.fstat(descriptor), read_content(descriptor, KEYED_FILE_BYTES)
-            content, xattrs = write_keys(old, selection.format, values), read_xattrs(descriptor)
+            found, xattrs = os.fstat(descriptor), read_xattrs(descriptor)
+            try:
+                old = read_content(descriptor, KEYED_FILE_BYTES)
+                content = write_keys(old, selection.format, values)
+            except UnsupportedContent as error:
+                self.refused[path] = str(error)
+                return
+        if content == old:
+            return
         mode, user, group = stat.S_IMODE(found.st_mode), str(found.st_uid), str(found.st_gid)
         entry = Entry(path=path, kind="file", mode=mode, user=user, group=group, xattrs=xattrs)
         self._stage(entry, content)

@@ -1,0 +1,123 @@
+"""Decides what a start takes from the store, and which local changes it keeps. Pure.
+
+Each server has a baseline: its files as they were when they last matched the store, or when it
+first saw them. Comparing both sides with it shows which one has changed, without using clocks.
+"""
+
+from reconciler.config_sync.manifest import (
+    Entry,
+    Manifest,
+    RestorePlan,
+    Scan,
+    differences,
+    digest_of,
+    empty_folders,
+    is_covered,
+    is_within,
+)
+
+_Where = tuple[str, str]
+_Changes = dict[_Where, tuple[Entry | None, Entry | None]]
+_EMPTY = digest_of(b"")
+
+
+def plan_restore(
+    scan: Scan, version: Manifest, known: frozenset[str], baseline: Manifest | None
+) -> RestorePlan:
+    """Return what brings a server up to a version, as far as it and today's spec cover a path.
+
+    `known` are the digests that the store has. Without a `baseline` no local change is kept,
+    because a person has chosen this version.
+    """
+    changes = _changes(scan, version, known)
+    kept, conflicts = _local_changes(scan, changes, baseline) if baseline else (set(), set())
+    write, remove, save = [], [], {path for path, _ in conflicts}
+    for where, (here, wanted) in changes.items():
+        if where in kept:
+            continue
+        if wanted:
+            write.append(wanted)
+        elif here:
+            remove.append(here)
+        if where[0] in scan.skipped or (here and here.digest and here.digest not in known):
+            save.add(where[0])
+    return RestorePlan(
+        scan.selections,
+        tuple(write),
+        tuple(remove),
+        save=tuple(sorted(save)),
+        kept=tuple(sorted({path for path, _ in kept} - scan.unsupported)),
+        conflicts=tuple(sorted({path for path, _ in conflicts})),
+        stamps=scan.stamps,
+    )
+
+
+def next_baseline(scan: Scan, version: Manifest, baseline: Manifest) -> Manifest:
+    """Record what matches the version or is seen for the first time. The rest stays as it was."""
+    unread = _unread(scan)
+    stored = {entry.where: entry for entry in version.entries}
+    entries = {one.where: one for one in baseline.entries if is_covered(one, scan.selections)}
+    for before, here in differences(tuple(entries.values()), scan.entries):
+        entry = here or before
+        if entry is None or is_within(entry.path, unread):
+            continue
+        if _same(here, stored.get(entry.where)) or not _describes(baseline, entry):
+            entries.pop(entry.where, None)
+            entries |= {entry.where: here} if here else {}
+    return Manifest(
+        selections=scan.selections,
+        entries=tuple(entries[where] for where in sorted(entries)),
+        unknown=tuple(sorted(unread - {path for path, _ in entries})),
+    )
+
+
+def _changes(scan: Scan, version: Manifest, known: frozenset[str]) -> _Changes:
+    changes: _Changes = {}
+    for here, wanted in differences(scan.entries, version.entries):
+        if wanted and is_covered(wanted, scan.selections) and not _same(here, wanted):
+            changes[wanted.where] = (here, wanted)
+        elif here and not wanted and _describes(version, here):
+            # A key that no owner ever had is more likely misspelt there than meant to be absent.
+            if here.key and here.where not in version.deleted_keys and here.digest not in known:
+                continue
+            changes[here.where] = (here, None)
+    return changes
+
+
+def _local_changes(
+    scan: Scan, changes: _Changes, baseline: Manifest
+) -> tuple[set[_Where], set[_Where]]:
+    """Return the local changes that stay, and those that the version overrules."""
+    before, unread = {entry.where: entry for entry in baseline.entries}, _unread(scan)
+    changed, kept = set(), set()
+    for where, (here, wanted) in changes.items():
+        path, entry = where[0], here or wanted
+        if entry is None or not _describes(baseline, entry) or _same(here, before.get(where)):
+            continue
+        if is_within(path, unread) and path not in scan.stamps:
+            continue  # a missing or empty folder is a lost disk or a purged package, not an edit
+        changed.add(where)
+        is_invalid = path in scan.skipped and path not in scan.unsupported
+        is_truncated = here and wanted and here.digest == _EMPTY != wanted.digest
+        if _same(wanted, before.get(where)) and not (is_invalid or is_truncated):
+            kept.add(where)
+    for (path, _), sides in changes.items():
+        # A directory that only one side has is taken from one side as a whole.
+        if sum(1 for side in sides if side and side.kind == "directory") == 1:
+            inside = {where for where in changes if is_within(where[0], (path,))}
+            if not inside <= kept:
+                kept -= inside
+    return kept, changed - kept
+
+
+def _unread(scan: Scan) -> set[str]:
+    return {*scan.skipped, *(one.path for one in empty_folders(scan))}
+
+
+def _describes(manifest: Manifest, entry: Entry) -> bool:
+    return is_covered(entry, manifest.selections) and not is_within(entry.path, manifest.unknown)
+
+
+def _same(one: Entry | None, other: Entry | None) -> bool:
+    """The mode of a key is that of each server's own file, so it does not count."""
+    return one.digest == other.digest if one and other and one.key else one == other
