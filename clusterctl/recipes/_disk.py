@@ -12,8 +12,8 @@ _SIZE = "10GiB"
 _PORT = 7788
 # One text for a new mirror and for one that exists, so that a second `create` changes nothing.
 _WHY_DRBD = (
-    "DRBD mirrors in the kernel. It is chosen when both servers have it, or when this mirror uses "
-    "it already. It gives up growing, volumes, hybrid disks, TLS, compression and several "
+    "DRBD mirrors in the kernel. "
+    "It gives up growing, volumes, hybrid disks, TLS, compression and several "
     "networks. Writes in `mode: async` wait for a round trip. A replaced owner with waiting writes "
     "resets its server. If the standby loses its disk, writes are answered until the agent "
     "notices: they are lost if the owner fails in that moment, too. For the engine without these "
@@ -47,8 +47,10 @@ class Disk:
             notes[place] = "A block device is faster: `device: /dev/vg0/data`, the same on both."
         notes["port"] = "Each mirror of the cluster needs its own."
         engine = self.engine
-        if engine is None and basics.default_engine(name, basics.servers) == "drbd":
-            engine, notes["engine"] = "drbd", _WHY_DRBD
+        if engine is None and basics.default_engine(name) == "drbd":
+            engine = "drbd"
+        if engine == "drbd":
+            notes["engine"] = _WHY_DRBD
         spec = {
             **head,
             "type": "mirror-disk",
@@ -98,7 +100,7 @@ def with_disk(cook: Cook) -> Cook:
             type=click.Choice(["own", "drbd"]),
             help="What mirrors the disk. DRBD works in the kernel; it must be installed on both"
             " servers, and its disk cannot grow."
-            "  [default: drbd for a new mirror if both servers report DRBD 8.4, else own]",
+            "  [default: own; an existing mirror keeps its engine]",
         ),
         click.option(
             "--mirror-port",

@@ -1,7 +1,6 @@
 """Chooses the engine of a recipe's mirror when nobody named one."""
 
 import asyncio
-from collections.abc import Sequence
 from dataclasses import replace
 
 import click
@@ -12,30 +11,20 @@ from clusterctl.engine_rules import engine_of
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.settings import Settings
-from reconciler.decide.records import ServerFacts
 from reconciler.ports.store import StoreError
 from reconciler.spec_revisions import RepositoryError
 from specs.errors import SpecErrors
 from specs.spec_set import SpecSet
 
 ASK_S = 2.0
-_TESTED_LINE = "8.4."
 
 
-def default_engine(cluster: ClusterState, name: str, servers: Sequence[str]) -> str:
-    """Return the engine that this mirror has or had; for a new one DRBD, if all servers have it."""
-    records = cluster.records
-    if kept := engine_of(name, cluster.specs or SpecSet.of(()), records.mirrors):
-        return kept
-    return "drbd" if all(_has_drbd(records.server_facts.get(s)) for s in servers) else "own"
+def default_engine(cluster: ClusterState, name: str) -> str:
+    """Return the engine that this mirror has or had. A new mirror gets the own engine."""
+    return engine_of(name, cluster.specs or SpecSet.of(()), cluster.records.mirrors) or "own"
 
 
-def _has_drbd(facts: ServerFacts | None) -> bool:
-    storage = facts.storage if facts else None
-    return storage is not None and storage.drbd.startswith(_TESTED_LINE)
-
-
-def asked_engine(cli: CliContext, name: str, servers: Sequence[str]) -> str:
+def asked_engine(cli: CliContext, name: str) -> str:
     """Return `default_engine` of the chosen cluster, or "own" if there is none that answers."""
     try:
         if (settings := _chosen(cli)) is None:
@@ -49,7 +38,7 @@ def asked_engine(cli: CliContext, name: str, servers: Sequence[str]) -> str:
             err=True,
         )
         return "own"
-    return default_engine(cluster, name, servers)
+    return default_engine(cluster, name)
 
 
 def _chosen(cli: CliContext) -> Settings | None:

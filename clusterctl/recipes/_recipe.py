@@ -2,7 +2,7 @@
 
 import functools
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from typing import Any, cast
 
@@ -12,8 +12,8 @@ from clusterctl.connection import CliContext
 from clusterctl.exit_codes import ExitCode
 from clusterctl.global_options import ClusterCommand, output_option
 
-DefaultEngine = Callable[[str, Sequence[str]], str]
-"""Returns the engine for the mirror of this name between these servers. It may ask the cluster."""
+DefaultEngine = Callable[[str], str]
+"""Returns the engine for the mirror of this name. It may ask the cluster."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -148,10 +148,10 @@ class RecipeCommand(ClusterCommand):
         return (sys.modules[self.cook.__module__].__doc__ or "").partition("\n\n")[0]
 
 
-def _asked_engine(cli: CliContext, name: str, servers: Sequence[str]) -> str:
+def _asked_engine(cli: CliContext, name: str) -> str:
     from clusterctl.recipes._engine import asked_engine
 
-    return asked_engine(cli, name, servers)
+    return asked_engine(cli, name)
 
 
 def recipe(*, needs_address: bool = True) -> Callable[[Cook], click.Command]:

@@ -1,4 +1,4 @@
-"""A new mirror gets DRBD where both servers have it, and none changes its engine unasked."""
+"""A new mirror gets DRBD only on request, and none changes its engine unasked."""
 
 import asyncio
 from typing import Any
@@ -56,18 +56,14 @@ def test_the_case_of_an_id_tells_its_engine() -> None:
 def test_drbd_is_written_with_what_it_gives_up(cluster: FakeCluster, recipe: str) -> None:
     report(cluster.applied(), "drbd")
     more = ("--image", "/root/a.qcow2") if recipe == "vm" else AT
-    result = cluster.run("create", recipe, "db", *TWO, *more)
+    result = cluster.run("create", recipe, "db", *TWO, *more, "--engine", "drbd")
     assert (result.code, result.err) == (0, "")
     for words in ("engine: drbd", "growing", "standby loses its disk", "--engine own"):
         assert words in result.out.replace("\n  # ", " ")
 
 
-@pytest.mark.parametrize("facts", [None, {}, {"drbd": "9.2.5"}, {"drbd": "8.3.16"}])
-def test_both_servers_need_the_tested_line(cluster: FakeCluster, facts: Any) -> None:
-    for server in ("n1", "n3"):
-        tell(cluster, server, drbd="8.4.11")
-    if facts is not None:
-        tell(cluster, "n2", **facts)
+def test_an_installed_drbd_is_not_chosen(cluster: FakeCluster) -> None:
+    report(cluster.applied(), "drbd")
     result = create(cluster)
     assert ("engine:" in result.out, result.err) == (False, "")
 
@@ -87,7 +83,7 @@ def test_a_silent_store_is_not_waited_for(cluster: FakeCluster) -> None:
 @both_ways
 def test_a_second_create_prints_the_same(cluster: FakeCluster, was: str, now: str) -> None:
     report(cluster.applied(), was)
-    first = create(cluster).out
+    first = create(cluster, *(("--engine", was) if was == "drbd" else ())).out
     assert piped(cluster, first).code == 0
     report(cluster, now)
     assert create(cluster).out == first
@@ -98,7 +94,7 @@ def test_what_was_created_without_the_store_is_refused(
     cluster: FakeCluster, generation: str
 ) -> None:
     report(cluster.applied(), "drbd")
-    assert piped(cluster, create(cluster).out).code == 0
+    assert piped(cluster, create(cluster, "--engine", "drbd").out).code == 0
     served(cluster, generation)
     cluster.store_errors.append(Unavailable("away"))
     blind = create(cluster)

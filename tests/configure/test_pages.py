@@ -176,8 +176,8 @@ async def test_the_wizard_is_resumed_and_asks_before_it_goes_without_fencing(
     assert "type: address" in await text_of(site, "Monitor/shop-address-check")
 
 
-@pytest.mark.parametrize("engine", ["", "own"])
-async def test_the_wizard_takes_drbd_where_both_servers_have_it(
+@pytest.mark.parametrize("engine", ["", "drbd"])
+async def test_the_wizard_takes_drbd_only_on_request(
     person: Opener, site: Site, cluster: FakeCluster, engine: str
 ) -> None:
     for server in ("n1", "n2"):
@@ -188,8 +188,8 @@ async def test_the_wizard_takes_drbd_where_both_servers_have_it(
     assert {(await page.press("Make the group", answers)).url for _ in "12"} == {"/wizard/5"}
     await (await page.go(REVIEW)).press("Apply")
     text = await text_of(site, "Resource/db-disk")
-    assert f"engine: {engine or 'drbd'}\n" in text
-    assert ("It gives up" in text) is (not engine)
+    assert ("engine: drbd\n" in text) is bool(engine)
+    assert ("It gives up" in text) is bool(engine)
 
 
 @pytest.mark.long
