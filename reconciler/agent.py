@@ -17,6 +17,7 @@ from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from typing import TextIO, cast
 
 import structlog
 
@@ -35,6 +36,7 @@ from reconciler.adapters.linux.priority import bound_share, raise_priority
 from reconciler.adapters.linux.probes import LinuxProbes
 from reconciler.adapters.linux.runners import LinuxRunners
 from reconciler.adapters.linux.shutdown import shut_down
+from reconciler.adapters.linux.system_disk import LossyLog, SystemDisk
 from reconciler.adapters.peers.pulse_peers import PulsePeers
 from reconciler.adapters.power import RegisteredPower
 from reconciler.adapters.ticks import until_tick
@@ -137,6 +139,8 @@ class Agent:
         )
         self.state.next_look = lambda period_s: until_tick(self.clock.now(), period_s)
         self.posts = Posts(self.state)
+        directories = (config.state_directory, config.run_directory)
+        self.system_disk = SystemDisk(directories, self.clock, self.events)
         ports = AgentPorts(
             version=VERSION,
             specs=RepositorySpecs(self.store, self.keys, self.clock, self.events, self._read_head),
@@ -144,7 +148,11 @@ class Agent:
             make_driver=self._driver,
             read_resource=self._read_resource,
             follow=Follow(self._follow, self._unfollow),
-            start_checks=StartChecks(self._check_start, self.host.inventory.stamps),
+            start_checks=StartChecks(
+                self._check_start,
+                self.host.inventory.stamps,
+                disk_problems=lambda: self.system_disk.problems,
+            ),
             store_failover=self.store.failover,
             power=RegisteredPower(self.registry, self.clock),
             prober=AddressProber(self.host),
@@ -173,6 +181,7 @@ class Agent:
                 tasks.create_task(Sidecars(self.state, self.config, self.events, VERSION).run())
                 tasks.create_task(self._facts().run())
                 tasks.create_task(self.decisions.run())
+                tasks.create_task(self.system_disk.run(self.state.on_update))
                 reader = partial(answers, self.config, network=self.host.network)
                 tasks.create_task(LogsLoop(self.state, reader).run())
                 tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
@@ -375,7 +384,7 @@ def main() -> int:
             structlog.processors.format_exc_info,
             structlog.processors.JSONRenderer(),
         ],
-        logger_factory=structlog.PrintLoggerFactory(sys.stderr),
+        logger_factory=structlog.PrintLoggerFactory(cast("TextIO", LossyLog(sys.stderr))),
     )
     try:
         config = load_config(options.config)

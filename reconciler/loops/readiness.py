@@ -40,6 +40,7 @@ class StartChecks:
 
     check: Callable[[Resource, tuple[str, ...]], Awaitable[StartCheck]]
     stamps: Callable[[Iterable[str]], Awaitable[Mapping[str, str]]]
+    disk_problems: Callable[[], tuple[str, ...]] = tuple
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,6 +220,7 @@ class ReadinessLoop:
             facts={name: dict(one.found.facts) for name, one in known.items() if one.found.facts},
             running=tuple(name for name, one in known.items() if one.found.runs),
             answers=self._answers,
+            disk_problems=self._checks.disk_problems(),
         )
         if new == state.readiness:
             return

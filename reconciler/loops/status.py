@@ -226,7 +226,7 @@ class StatusLoop:
                 path: "heard" if seen.heard_at is not None and seen.missed < 2 else "silent"
                 for path, seen in sorted(peer.paths.items())
             }
-        warnings = []
+        warnings = list(state.readiness.disk_problems if state.readiness else ())
         if doubted is not None:
             warnings.append(doubted)
         if not view.pulse_alive:

@@ -14,7 +14,7 @@ class LocalState(Protocol):
         ...
 
     def drop_epoch(self, group: str, epoch: int) -> None:
-        """Save that this epoch is never activated here again."""
+        """Save that this epoch is never activated here again. On a full disk, for this boot only."""
         ...
 
     def known_store(self) -> KnownStore | None:
@@ -25,7 +25,7 @@ class LocalState(Protocol):
         ...
 
     def remember_store(self, known: KnownStore) -> None:
-        """Save the store that this server works with."""
+        """Save the store that this server works with. A full disk may lose its revision."""
         ...
 
     def machine_actions(self) -> tuple[PastAction, ...]:

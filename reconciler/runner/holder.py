@@ -298,7 +298,12 @@ class Holder:
 
     def _note(self, **changes: Any) -> None:
         self.record = replace(self.record, **changes)
-        records.write(self.directory, self.record)
+        try:
+            records.write(self.directory, self.record)
+        except OSError:
+            # A stop ends by removing the record. A full disk must not turn it into a kill.
+            if self.stop is None:
+                raise
         self._tell_watchers()
 
     def _tell_watchers(self) -> None:

@@ -8,7 +8,6 @@ import shutil
 import subprocess
 import sys
 from collections.abc import AsyncIterator, Iterator
-from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -292,14 +291,10 @@ async def test_a_file_that_is_mounted_still_is_not_mounted_again(
     await driver.activate(permit(1))
     process = await user_of(HOLD, tmp_path / "mnt/file")
     run("umount", "--lazy", str(tmp_path / "mnt"))
-    with pytest.raises(ResourceError, match="still in use through a loop device"):
-        await driver.activate(permit(2))
-    process.kill()
-    await process.wait()
-    async with asyncio.timeout(20):
-        while not is_mounted(tmp_path / "mnt"):  # the kernel lets go a little later
-            with suppress(ResourceError):
-                await driver.activate(permit(2))
+    await driver.activate(permit(2))
+    assert await process.wait() == -15
+    assert (tmp_path / "mnt/file").exists()
+    assert len(run("losetup", "--associated", str(image)).splitlines()) == 1
     await driver.deactivate(2)
     await driver.close()
 

@@ -2,10 +2,14 @@
 
 Epochs that were given up survive a reboot. Started groups do not: their files are in /run, and
 their processes end with the boot as well.
+
+A full or read-only state directory must not tie a group to this server, so epochs and the store's
+revision then go to /run. That is enough: an ownership names one boot, and no other boot uses it.
 """
 
 import json
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
 from typing import Any
@@ -23,12 +27,21 @@ class FileLocalState:
         self._store_path = state_directory / "store.json"
         self._actions_path = state_directory / "machine-actions.json"
         self._groups = run_directory / "groups"
+        self._dropped_markers = run_directory / "dropped-epochs"
+        self._latest_store_path = run_directory / "latest-store.json"
 
     def dropped_epochs(self) -> Mapping[str, int]:
         """Return the epochs. Raises `ValueError` for an unreadable file.
 
         Otherwise it would look as if nothing had been given up.
         """
+        found = self._durable_epochs()
+        for marker in self._dropped_markers.iterdir() if is_there(self._dropped_markers) else ():
+            group, _, epoch = marker.name.rpartition("@")
+            found[group] = max(found.get(group, 0), int(epoch))
+        return found
+
+    def _durable_epochs(self) -> dict[str, int]:
         if not is_there(self._dropped_path):
             return {}
         content = read_json(self._dropped_path)
@@ -40,13 +53,25 @@ class FileLocalState:
         return {str(group): int(epoch) for group, epoch in content.items()}
 
     def drop_epoch(self, group: str, epoch: int) -> None:
-        _write_durably(self._dropped_path, {**self.dropped_epochs(), group: epoch})
+        try:
+            _write_durably(self._dropped_path, {**self.dropped_epochs(), group: epoch})
+        except OSError:
+            # An empty file needs no block, so this works even if /run is full, too.
+            self._dropped_markers.mkdir(parents=True, exist_ok=True, mode=0o700)
+            (self._dropped_markers / f"{group}@{epoch}").touch(mode=0o600)
 
     def known_store(self) -> KnownStore | None:
         """Return the known store.
 
         Raises `ValueError` for an unreadable file, for the same reason.
         """
+        saved, content = self._durable_store(), read_json(self._latest_store_path)
+        if saved is None or content is None:
+            return saved
+        latest = KnownStore(content["store_id"], content["generation"], content["revision"])
+        return latest if _is_same(saved, latest) and latest.revision > saved.revision else saved
+
+    def _durable_store(self) -> KnownStore | None:
         if not is_there(self._store_path):
             return None
         content = read_json(self._store_path)
@@ -62,7 +87,14 @@ class FileLocalState:
             ) from None
 
     def remember_store(self, known: KnownStore) -> None:
-        _write_durably(self._store_path, asdict(known))
+        try:
+            _write_durably(self._store_path, asdict(known))
+        except OSError:
+            # The saved revision is only a lower bound, but a new identity must survive a reboot.
+            if not _is_same(self._durable_store(), known):
+                raise
+            with suppress(OSError):
+                write_json(self._latest_store_path, asdict(known))
 
     def machine_actions(self) -> tuple[PastAction, ...]:
         """Return the actions.
@@ -104,6 +136,13 @@ class FileLocalState:
             path.unlink(missing_ok=True)
         else:
             write_json(path, dict(started))
+
+
+def _is_same(saved: KnownStore | None, new: KnownStore) -> bool:
+    return saved is not None and (saved.store_id, saved.generation) == (
+        new.store_id,
+        new.generation,
+    )
 
 
 def _write_durably(path: Path, content: Mapping[str, Any]) -> None:

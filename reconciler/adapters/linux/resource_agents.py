@@ -91,16 +91,27 @@ class LinuxResourceAgents:
         They are written anew by each agent of the cluster, which may be of another version.
         """
         if not self._are_tools_placed:
-            self._tools.mkdir(mode=0o755, parents=True, exist_ok=True)
-            for tool in TOOLS:
-                words = (sys.executable, "-S", "-E", client.__file__, str(self.tools_socket), tool)
-                script = f'#!/bin/sh\nexec {shlex.join(words)} "$@"\n'
-                replace_file(self._tools / tool, script, mode=0o755)
-            for program in BESIDE_TOOLS:
-                with suppress(FileExistsError):
-                    (self._tools / program).symlink_to(f"/usr/sbin/{program}")
+            try:
+                self._write_tools()
+            except OSError:  # a full system disk must not fail a stop
+                self._tools = self.tools_socket.with_name("crm-tools")
+                self._write_tools()
             self._are_tools_placed = True
         return self._tools
+
+    def _write_tools(self) -> None:
+        self._tools.mkdir(mode=0o755, parents=True, exist_ok=True)
+        for tool in TOOLS:
+            words = (sys.executable, "-S", "-E", client.__file__, str(self.tools_socket), tool)
+            script, path = (
+                f'#!/bin/sh\nexec {shlex.join(words)} "$@"\n'.encode(),
+                self._tools / tool,
+            )
+            if not path.is_file() or path.read_bytes() != script:
+                replace_file(path, script, mode=0o755)
+        for program in BESIDE_TOOLS:
+            with suppress(FileExistsError):
+                (self._tools / program).symlink_to(f"/usr/sbin/{program}")
 
     async def find(self, agent: str) -> StartCheck:
         now, known = time.monotonic(), self._found.get(agent)

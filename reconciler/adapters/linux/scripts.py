@@ -16,20 +16,28 @@ KEPT_FILES = 500
 class LinuxScripts:
     """The script files, named by the SHA-256 of their content.
 
-    Files and directory have mode 0700.
+    Files and directory have mode 0700. If the state directory cannot be written, they go to the
+    run directory, so that a stop script can still run.
     """
 
-    def __init__(self, state_directory: Path) -> None:
+    def __init__(self, state_directory: Path, run_directory: Path | None = None) -> None:
         self._directory = state_directory / "scripts"
+        self._fallback = LinuxScripts(run_directory / "fallback") if run_directory else None
 
     async def place(self, text: str) -> str:
-        return await asyncio.to_thread(self._place, text.encode())
+        try:
+            return await asyncio.to_thread(self._place, text.encode())
+        except HostError:
+            if self._fallback is None:
+                raise
+            return await self._fallback.place(text)
 
     def _place(self, data: bytes) -> str:
         path = self._directory / hashlib.sha256(data).hexdigest()
         try:
             if self._is_intact(path, data):
-                os.utime(path)
+                with suppress(OSError):  # the time only decides which file is removed first
+                    os.utime(path)
             else:
                 self._write(path, data)
         except OSError as error:

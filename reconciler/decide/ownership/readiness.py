@@ -4,7 +4,7 @@ They report it themselves (`ServerReadiness`). It changes the order of the candi
 excludes one: a report may be wrong, and a failed start harms less than none.
 """
 
-from reconciler.decide.records.readiness import Lack
+from reconciler.decide.records.readiness import Lack, LackCode
 from reconciler.decide.servers.membership import session_of
 from reconciler.decide.snapshot import Snapshot
 
@@ -22,4 +22,6 @@ def lacking(snapshot: Snapshot, group: str) -> dict[str, Lack]:
         for resource, lack in said.lacks_of(group):
             if resource not in stopped:
                 found.setdefault(server, lack)
+        for problem in said.disk_problems:
+            found.setdefault(server, Lack(code=LackCode.OTHER, name=problem, detail=problem))
     return found

@@ -60,6 +60,7 @@ class ServerReadiness(Record):
     and `facts` are by resource. Facts, such as the version of a program, should be equal on all
     servers. `running` are resources that run there although nobody of the cluster started them.
     `answers` has the lacks by resource for each open `Inquiry`.
+    `disk_problems` name the system disks that are full or read-only.
     """
 
     server: str
@@ -70,6 +71,7 @@ class ServerReadiness(Record):
     facts: dict[str, dict[str, str]] = Field(default_factory=dict)
     running: tuple[str, ...] = ()
     answers: dict[str, dict[str, tuple[Lack, ...]]] = Field(default_factory=dict)
+    disk_problems: tuple[str, ...] = ()
 
     def lacks_of(self, group: str) -> Iterator[tuple[str, Lack]]:
         """Yield (resource, lack) for everything that keeps the group from starting."""

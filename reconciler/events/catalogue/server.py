@@ -17,6 +17,13 @@ EVENTS: tuple[EventType, ...] = (
         "Its agent may be away until then: its pulse waits that long before it ends what runs.",
     ),
     info("server_hold_ended", "server reason", "The pulse has its short deadline again."),
+    error(
+        "system_disk_unwritable",
+        "reason",
+        "A system disk is full or read-only. Groups can leave this server, and prefer others.",
+        "Free some space, or repair the disk.",
+    ),
+    info("system_disk_writable", "", "The system disks can be written again."),
     info("pulse_started", "pid", "The agent started the process that sends heartbeats."),
     info("pulse_heard", "", "The pulse reports again."),
     error(
