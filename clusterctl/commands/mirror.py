@@ -216,14 +216,15 @@ def rejoin(cli: CliContext, name: str, server: str | None, options: OperationOpt
     return _of_side(cli, OperationKind.MIRROR_REJOIN, name, server, options)
 
 
-@command.command(cls=ClusterCommand, short_help="Overwrite one side after a split brain.")
+@command.command(cls=ClusterCommand, short_help="Overwrite one side with the other.")
 @click.argument("name")
 @click.option("--server", required=True, metavar="NAME", help="The side to overwrite.")
 @operation_options
 @click.pass_obj
 def discard(cli: CliContext, name: str, server: str, options: OperationOptions) -> ExitCode:
-    """Overwrite one side with the other after a split brain. Its own changes are lost.
+    """Overwrite one side with the other. Data that only this side has is lost.
 
+    Use it after a split brain, and for a disk that holds data which is not from this mirror.
     Refused for the side that serves the disk, and for the only one with all acknowledged data.
     """
     return _of_side(cli, OperationKind.MIRROR_DISCARD, name, server, options)

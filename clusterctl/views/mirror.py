@@ -11,6 +11,7 @@ from typing import Any
 
 from clusterctl.views.group import iso
 from clusterctl.views.stored import StoredRecords
+from reconciler.decide.mirrors.identity import holding, is_blank, lacks_source
 from reconciler.decide.records import MirrorRecord
 from reconciler.decide.records.mirror_status import MirrorCheck, MirrorStatus
 from reconciler.decide.servers.store_life import COUNTER_BITS
@@ -98,6 +99,7 @@ class SideView:
                 "sizeBytes": status.size or None,
                 "roomBytes": status.room or None,
                 "generation": status.generation,
+                "existingData": status.content or None,
                 "consistent": status.consistent,
                 "isolatedUntil": iso(status.isolated_until_wall),
                 "behindBytes": 0 if self.has_all else status.to_copy,
@@ -191,7 +193,10 @@ def mirror_view(
     statuses = {server: _present(server, name, records) for server in servers}
     serving = _serving(statuses.values(), record)
     unsettled = _is_unsettled(record, records)
-    holders = record.servers if record and not unsettled else ()
+    is_pair = all(server == side for server, side in servers.items())
+    inspects = any(one is not None and one.disk is not None for one in statuses.values())
+    undecided = is_pair and not serving and inspects and lacks_source(record, statuses)
+    holders = record.servers if record and not (unsettled or undecided) else ()
     sides = _with_idle(
         servers,
         tuple(
@@ -206,6 +211,8 @@ def mirror_view(
             _why_unsettled(servers, sides),
             f"clusterctl mirror promote {name} --server SERVER",
         )
+    elif undecided:
+        reasons, command = _choice(name, statuses)
     return MirrorView(
         name=name,
         group=group,
@@ -219,6 +226,16 @@ def mirror_view(
         last_check=serving.check if serving else None,
         record=record,
     )
+
+
+def _choice(name: str, statuses: Mapping[str, MirrorStatus | None]) -> tuple[tuple[str, ...], str]:
+    """Show what each side holds, and how to choose between them."""
+    sides = tuple(holding(server, status) for server, status in statuses.items())
+    if all(s and s.engine and s.consistent and not is_blank(s) for s in statuses.values()):
+        text = "both sides hold data, and nothing is copied: choose the side to overwrite"
+        return (text, *sides), f"clusterctl mirror discard {name} --server SERVER"
+    text = "no side is known to have all data: bring the missing disk back, or choose a side"
+    return (text, *sides), f"clusterctl mirror promote {name} --server SERVER"
 
 
 def _is_unsettled(record: MirrorRecord | None, records: StoredRecords) -> bool:
@@ -325,7 +342,7 @@ def _following(status: MirrorStatus) -> tuple[str, str]:
     if not status.consistent:
         return "copied-to", "its copy is incomplete"
     if status.fresh:
-        return "new", "it has never received a copy"
+        return "new", status.content or "it has never received a copy"
     return ("follows", "") if status.connected else ("not-connected", status.unfit)
 
 
@@ -364,6 +381,10 @@ def _state(
         text = f"{serving.server} and {other.server} each have data that the other lacks"
         command = f"clusterctl mirror discard {name} --server {other.server}"
         return MirrorState.SPLIT_BRAIN, (text, serving.verdict_reason), command
+    if other is not None and other.status and other.status.content and not other.status.discard:
+        text = f"{holding(other.server, other.status)}; it is not overwritten without consent"
+        command = f"clusterctl mirror discard {name} --server {other.server}"
+        return MirrorState.ALONE, (only, text), command
     return MirrorState.ALONE, (only, *_why_alone(serving, other)), _when_alone(name, group, other)
 
 

@@ -26,7 +26,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.local.rights import plan_local
 from reconciler.decide.maintenance.plan import maintenance_due, plan_maintenance
 from reconciler.decide.memo import with_memo
-from reconciler.decide.mirrors.after_restore import settle_mirrors
+from reconciler.decide.mirrors.source import plan_mirror_records
 from reconciler.decide.operations.cancel import plan_cancels
 from reconciler.decide.operations.drill_requests import drills_end
 from reconciler.decide.operations.plan import (
@@ -191,7 +191,7 @@ def _as_coordinator(
     writes.extend(_without_specs(known, keys))
     writes.extend((*cancels.writes, *operations.writes))
     changed = {write.key for write in operations.writes}
-    cares = (end_of_cordons, end_of_holds, settle_mirrors)
+    cares = (end_of_cordons, end_of_holds, plan_mirror_records)
     ended = (write for care in cares for write in care(known, keys))
     writes.extend(w for w in ended if w.key not in changed)
     writes.extend(plan_maintenance(known, keys, barrier, writes, limit))

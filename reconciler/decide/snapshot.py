@@ -308,6 +308,7 @@ class Snapshot:
     inquiries: Mapping[str, Stored[Inquiry]] = field(default_factory=dict)
     attributes: Mapping[str, Stored[Attributes]] = field(default_factory=dict)
     mirror_status: Mapping[tuple[str, str], MirrorStatus] = field(default_factory=dict)
+    awaits_disks: bool = False  # False in forecasts, where no report on a new mirror will arrive
     readiness: Mapping[str, ServerReadiness] = field(default_factory=dict)
     machine_actions: tuple[PastAction, ...] = ()
     system_uuid: str = ""

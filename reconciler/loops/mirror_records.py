@@ -10,12 +10,16 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
+from reconciler.decide.mirrors.identity import described, is_undecided, why_undecided
 from reconciler.decide.records import MirrorRecord, Ownership, Release
 from reconciler.loops.owned_records import TIMEOUT_S, NotRead, owns, read_record
 from reconciler.loops.state import AgentState
 from reconciler.mirror.decide.promotion import Current
 from reconciler.ports.mirrors import RecordLost, RecordUnavailable
 from reconciler.ports.store import Put, StoreError, Transaction, Unchanged
+
+SOURCE_TIMEOUT_S = 15.0
+SOURCE_POLL_S = 0.1
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,11 +43,35 @@ class StoreMirrorRecords:
         self._state = state
 
     async def read(self, resource: str) -> Current | None:
+        await self._until_decided(resource)
         try:
             found = await read_record(self._state, self._state.keys.mirror(resource), MirrorRecord)
         except NotRead as error:
             raise RecordUnavailable(str(error)) from error
         return _current(found[1])
+
+    async def _until_decided(self, name: str) -> None:
+        """Wait for the source of a mirror that was added to a running group, or renamed in it."""
+        clock = self._state.clock
+        deadline = clock.now() + SOURCE_TIMEOUT_S
+        while self._state.specs is not None and (snapshot := self._state.snapshot()) is not None:
+            resource = snapshot.specs.resources.get(name)
+            if resource is None or not is_undecided(snapshot, resource):
+                return
+            if clock.now() >= deadline:
+                why = why_undecided(snapshot, resource)
+                raise RecordLost(f"{why}; next: clusterctl mirror status {name}")
+            await clock.sleep(SOURCE_POLL_S)
+
+    def _described(self, name: str, record: MirrorRecord | None) -> dict[str, Any]:
+        """Return which disks the record is about. An engine may outlive the spec that it serves."""
+        specs, side = self._state.specs, self._state.mirror_sides.get(name)
+        if specs is not None and (resource := specs.resources.get(name)) is not None:
+            fields = described(resource, specs.servers_of(resource.spec.group))
+            served = side.disk if side is not None and side.serving else None
+            if not served or served == fields.get("disks", {}).get(self._state.me):
+                return fields
+        return record.model_dump(include={"engine", "disks", "volumes"}) if record else {}
 
     async def commit(
         self,
@@ -89,6 +117,7 @@ class StoreMirrorRecords:
             epoch=new.epoch,
             at_wall=state.clock.wall(),
             **_forced(seen.record, new),
+            **self._described(resource, seen.record),
         )
         names = (keys.group(group), keys.release(group), keys.mirror(resource))
         compares = tuple(Unchanged(key, at) for key, at in zip(names, seen.at, strict=True))

@@ -18,7 +18,7 @@ from reconciler.loops.idle_mirrors import IdleMirrors, ReadMirror, Seen
 from reconciler.loops.state import AgentState
 from reconciler.mirror.decide.promotion import order_is_lost
 from reconciler.ports.host import HostError
-from reconciler.ports.mirrors import EngineView, Mirrors
+from reconciler.ports.mirrors import EngineView, Mirrors, StartProblems
 from specs.scalars import format_size
 
 LOOK_EVERY_S = 1.0
@@ -162,7 +162,9 @@ class MirrorReporter:
             "at_wall": round(state.clock.wall(), 3),
         }
         if view is None:
-            return MirrorStatus(**common, engine=False, problem="its engine does not run")
+            common["disk"] = ""
+            why = self._mirrors.problem(name) if isinstance(self._mirrors, StartProblems) else ""
+            return MirrorStatus(**common, engine=False, problem=why or "its engine does not run")
         fields = side(view)
         if fields["as_of_wall"] is None:
             fields["as_of_wall"] = self._last_whole(name, view)
@@ -170,6 +172,12 @@ class MirrorReporter:
 
     def _seen(self, snapshot: Snapshot, status: MirrorStatus, seen: Seen) -> MirrorStatus:
         fields: dict[str, Any] = {"roles": seen.roles}
+        # The snapshot is older than the engine's report, so a side that is merely late never lacks.
+        stored = snapshot.mirrors.get(status.resource)
+        if stored is not None and status.disk and status.server in stored.record.servers:
+            named = stored.record.generation
+            if not status.serving and named not in (status.generation, *status.pending):
+                fields["lacks_generation"] = named
         if seen.problem:
             fields["problem"] = seen.problem
         if seen.mirror is not None:
@@ -222,6 +230,10 @@ def side(view: EngineView) -> dict[str, Any]:
         "ancestors": tuple(dict.fromkeys((*header.bases, *header.history)))[:16],
         "served": header.primary and not header.clean,
         "fresh": header.fresh,
+        "disk": view.disk if view.inspected else "",
+        "content": view.content,
+        "pending": header.pending,
+        "floor": header.floor,
         "consistent": header.consistent,
         "clean": header.clean,
         "discard": header.discard,

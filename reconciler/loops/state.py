@@ -265,6 +265,7 @@ class AgentState:
             wall=self.clock.wall(),
             me=self.me,
             boot_id=self.boot_id,
+            awaits_disks=True,
             **self._views,
             specs=self.specs,
             peers=view,

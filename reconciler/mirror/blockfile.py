@@ -80,13 +80,18 @@ class OsBlockFile:
     Only its bytes from `begin` up to `end` are used, or up to the end of the file.
     """
 
-    def __init__(self, fd: int, begin: int = 0, end: int | None = None) -> None:
+    def __init__(
+        self, fd: int, begin: int = 0, end: int | None = None, *, direct: bool = True
+    ) -> None:
         self._fd, self._begin, self._end = fd, begin, end
         self._device = stat.S_ISBLK(os.fstat(fd).st_mode)
         self._size = self._measure()
         self._direct = -1
-        with suppress(OSError):  # not every file system supports it
-            self._direct = os.open(f"/proc/self/fd/{fd}", os.O_RDWR | os.O_CLOEXEC | os.O_DIRECT)
+        if direct:
+            with suppress(OSError):  # not every file system supports it
+                self._direct = os.open(
+                    f"/proc/self/fd/{fd}", os.O_RDWR | os.O_CLOEXEC | os.O_DIRECT
+                )
         self._reading = memoryview(b"")
         self._unflushed = _FEW + 1
 

@@ -227,14 +227,14 @@ def _accept(asked: Asked) -> dict[str, Any]:
     """Let this side serve without the newest data, because an operator said so.
 
     This clears everything that forbids it to serve, except for an unfinished copy. The generation
-    that this side holds does not change.
+    that this side holds does not change. With `first`, a side that never got a copy may serve too.
     """
     engine, header = asked.engine, asked.engine.disk.metadata.header
     if engine.primary is not None:
         raise EngineError("this side serves already")
     if asked.request.get("confirm") != engine.settings.resource:
         raise EngineError("the resource's name must be repeated in 'confirm'")
-    if header.fresh or not header.consistent:
+    if not header.consistent or (header.fresh and not asked.request.get("first")):
         raise EngineError("this side is an incomplete copy; wait until the copy has finished")
     engine.listening.dismiss("an operator wants this side to serve")
     engine.disk.metadata.save(order_kept=False, isolated=False, discard=False)

@@ -60,7 +60,10 @@ class Copying:
         elif not target.fresh:
             metadata.dirty.merge(dirty)
         metadata.save_bitmap()
-        if target.current != header.current and target.current not in header.bases:
+        if verdict.meeting is Meeting.FULL:
+            # From now on the bitmap describes this target, and not a disk that it has replaced.
+            metadata.save(bases=(target.current,))
+        elif target.current != header.current and target.current not in header.bases:
             metadata.save(bases=(*header.bases, target.current)[-KEPT:])
 
     def end(self) -> None:

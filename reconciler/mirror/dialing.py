@@ -170,6 +170,12 @@ class Dialing:
             self._drop("this side serves no more")
             return
         header = Header.from_json(found["header"])
+        if header.fresh and not (found["blank"] or header.discard or found.get("guards_data")):
+            self._drop(
+                "its older engine cannot tell whether its disk holds data; only "
+                "`clusterctl mirror discard` lets it be overwritten"
+            )
+            return
         self.peer_size = header.size
         if self.settings.compress and "zlib" in found.get("unpacks", ()):
             ordered = {Op.WRITE} if self.settings.asynchronous else set()

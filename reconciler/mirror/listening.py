@@ -12,6 +12,7 @@ import zlib
 from collections.abc import Callable
 
 from reconciler.mirror.channel import Channel, KeepAlive, at_once, widen
+from reconciler.mirror.content import describe
 from reconciler.mirror.polling import Poll
 from reconciler.mirror.secondary import Refused, Secondary
 from reconciler.mirror.settings import Settings, proof, proves
@@ -97,6 +98,7 @@ class IncomingPeer:
             "blank": blank,
             "proof": proof(keys[0], "target", *bound),
             "server": settings.server,
+            "guards_data": True,
             "unpacks": ["zlib"],
         }
         text = json.dumps(state).encode()
@@ -210,7 +212,7 @@ class Listening:
 
         If the peer is larger, this side grows to the same size.
         """
-        refusal = self._why_not()
+        refusal = self._why_not() or self._unknown_data()
         if refusal is not None:
             return refusal
         try:
@@ -228,6 +230,23 @@ class Listening:
             self.dismiss("replaced by a newer connection")
         self.current = peer
         return session
+
+    def _unknown_data(self) -> Refused | None:
+        """Refuse a first copy over existing data, unless an operator has discarded that data."""
+        header = self.disk.metadata.header
+        if not header.fresh or header.discard:
+            return None
+        try:
+            found = describe(self.disk.data)
+        except OSError as error:
+            return Refused(f"its disk cannot be read: {error}", 0)
+        if not found:
+            return None
+        return Refused(
+            f"{self.settings.server} holds data that is not from this mirror ({found}); only "
+            "`clusterctl mirror discard` lets it be overwritten",
+            0,
+        )
 
     def dismiss(self, reason: str) -> None:
         """Stop following. Messages that are still on their way are not applied."""

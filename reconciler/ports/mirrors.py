@@ -6,10 +6,12 @@ implement these ports; tests have their own implementations.
 
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Protocol
+from typing import Any, Protocol, runtime_checkable
 
 from reconciler.mirror.decide.promotion import Current
 from reconciler.mirror.header import Header
+
+STATE_DIRECTORY = "/var/lib/clusterctl/mirrors"
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +51,9 @@ class EngineView:
 
     `epoch` is 0 on a side that does not serve. `over` says why the service of a side has ended.
     `details` is the complete status, for people.
+
+    `disk` is the path of the data, and `file_systems` are (offset, size) of those on it. `content`
+    describes data on a side that never got a copy. All three are unknown unless `inspected`.
     """
 
     serves: bool
@@ -59,6 +64,10 @@ class EngineView:
     header: Header
     boot: str
     details: Mapping[str, Any] = field(default_factory=dict)
+    disk: str | None = None
+    content: str = ""
+    file_systems: tuple[tuple[int, int], ...] = ()
+    inspected: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,6 +156,15 @@ class Mirrors(Protocol):
         ...
 
 
+@runtime_checkable
+class StartProblems(Protocol):
+    """Implemented by `Mirrors` that remember why an engine could not be started."""
+
+    def problem(self, name: str) -> str:
+        """Return why the last `ensure` failed, or ""."""
+        ...
+
+
 class RecordUnavailable(Exception):
     """The store could not be asked, so nothing is known."""
 
@@ -159,7 +177,7 @@ class MirrorRecords(Protocol):
     """The records `run/mirrors/<resource>`. Each commit compares this server's ownership."""
 
     async def read(self, resource: str) -> Current | None:
-        """Return the record. Raises `RecordUnavailable`."""
+        """Return the record. Raises `RecordUnavailable`, and `RecordLost` if no side counts yet."""
         ...
 
     async def commit(

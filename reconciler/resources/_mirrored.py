@@ -24,6 +24,7 @@ from reconciler.ports.driver import (
 from reconciler.ports.host import HostError
 from reconciler.ports.inventory import Need
 from reconciler.ports.mirrors import (
+    EngineView,
     MirrorPlan,
     Question,
     RecordLost,
@@ -158,14 +159,15 @@ class ServingSide:
 
     async def _promote(self, place: Place, permit: Permit) -> None:
         mirrors, side = place.host.mirrors, self.plan(place).server
+        current = await self._record(place)
         view = await mirrors.view(place.name)
         if view is None:
             raise HostError("its engine does not run")
-        current = await self._record(place)
         refusal = promotion.why_not(current, side, view.header, view.boot, permit.epoch)
+        refusal = refusal or self._misfit(view, self.plan(place))
         if refusal is not None:
             raise ResourceError(refusal, retry=False)
-        if current is None:
+        if view.header.fresh:
             await self._note_new(place, permit)
         permit.check()
         generation = await mirrors.prepare(place.name, current.generation if current else "")
@@ -185,6 +187,21 @@ class ServingSide:
             await mirrors.stop(place.name)
             permit.check()
 
+    def _misfit(self, view: EngineView, plan: MirrorPlan) -> str | None:
+        """Return why the engine's disk is not the one that the spec describes, or None."""
+        if view.disk not in (None, plan.data):
+            return f"its engine uses {view.disk}, not {plan.data}"
+        starts = {volume.extent.offset: volume.extent.name for volume in self.systems.volumes}
+        for offset, size in view.file_systems:
+            # Free space inside a file system looks blank, and would be formatted.
+            inside = [name for start, name in starts.items() if offset < start < offset + size]
+            if inside and offset in starts:
+                return (
+                    f"volume {inside[0]} would begin inside an existing file system: volume "
+                    f"{starts[offset]} needs {size} bytes"
+                )
+        return None
+
     async def _note_new(self, place: Place, permit: Permit) -> None:
         """Record a new disk before its very first start.
 
@@ -199,6 +216,8 @@ class ServingSide:
         for _ in range(RECORD_TRIES):
             try:
                 return await place.records.read(place.name)
+            except RecordLost as error:
+                raise ResourceError(str(error), retry=False) from error
             except RecordUnavailable as error:
                 reason = str(error)
                 await place.clock.sleep(RETRY_S)

@@ -16,7 +16,7 @@ from reconciler.plugin import Place, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError
 from reconciler.ports.host import HostError
 from reconciler.ports.inventory import Need, StartCheck
-from reconciler.ports.mirrors import MirrorPlan
+from reconciler.ports.mirrors import STATE_DIRECTORY, MirrorPlan
 from reconciler.resources._disk_fields import AbsolutePath, MirroredDisk
 from reconciler.resources._growing import grow_following
 from reconciler.resources._mirrored import OWN_ENGINE, Side, plan_of, serving_side
@@ -28,7 +28,6 @@ LOOK_EVERY_S = 2.0
 ANEW_S = 60.0
 """After this time, a side whose disk failed is tried once more."""
 
-STATE_DIRECTORY = "/var/lib/clusterctl/mirrors"
 _DRBD = (
     Need(LackCode.KERNEL_MODULE, "drbd"),
     *(Need(LackCode.PROGRAM, name, compared=True) for name in PROGRAMS),
@@ -59,6 +58,9 @@ class MirrorDisk(MirroredDisk):
     this side is current. A side that is not current is never mounted. When the other side comes
     back, only the difference is copied, while the disk is in use. After a split brain (which needs
     an operator's override) an operator must give up one side.
+
+    If one disk already holds a file system, it is copied to the blank one. If both hold data, an
+    operator must discard one side.
 
     The file system is created only if `formatConsent` is given, once, and only on a blank disk.
     With `volumes` the disk is divided into several file systems. After a failover all of them are

@@ -7,10 +7,10 @@ only its beginning is damaged, not blank: its data can often be saved.
 
 import asyncio
 import os
-from collections.abc import Iterator
 from dataclasses import dataclass
 
 from reconciler.adapters.linux.command import run
+from reconciler.mirror.signature_places import places_of
 from reconciler.ports.host import HostError
 
 LOOK_TIMEOUT_S = 20.0
@@ -22,14 +22,6 @@ _UNCLEAR = "something unclear"
 
 _FIRST = 128 << 10
 """A disk in use is recognised within these bytes, so only they are read at each start."""
-
-_HEAD = 8 << 20
-_TAIL = 1 << 20
-_COPY = 4096
-_EXT_BLOCKS = (1024, 2048, 4096)
-_BTRFS_COPIES = (64 << 20, 256 << 30)
-_XFS_LARGEST_GROUP = (1 << 28) - 1
-"""Blocks in an allocation group of xfs. Each group begins with a copy of the superblock."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,28 +99,3 @@ def first_trace(device: str, limit: int | None = None) -> int | None:
     finally:
         os.close(descriptor)
     return None
-
-
-def places_of(size: int) -> Iterator[tuple[int, int]]:
-    """Yield (offset, length) of the places to read on a disk of `size` bytes."""
-    yield from ((at, _FIRST) for at in range(0, min(size, _HEAD), _FIRST))
-    yield max(0, size - _TAIL), _TAIL
-    copies = {*_ext_copies(size), *_BTRFS_COPIES, *_xfs_copies(size)}
-    yield from ((at, _COPY) for at in sorted(copies) if _HEAD <= at < size)
-
-
-def _ext_copies(size: int) -> Iterator[int]:
-    """Yield the superblock copies of ext4: in block group 1, and in all powers of 3, 5 and 7."""
-    for block in _EXT_BLOCKS:
-        group, first = 8 * block * block, block if block == 1024 else 0
-        for base in (3, 5, 7):
-            number = 1
-            while number * group < size:
-                yield number * group + first
-                number *= base
-
-
-def _xfs_copies(size: int) -> Iterator[int]:
-    """Yield the superblock copies of xfs: at each quarter, or at each TiB of a large disk."""
-    blocks = min(-(-(size // 4096) // 4), _XFS_LARGEST_GROUP)
-    yield from (number * blocks * 4096 for number in (1, 2, 3))

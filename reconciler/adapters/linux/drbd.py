@@ -69,6 +69,13 @@ class LinuxDrbd:
             if state.connection == "StandAlone" and side.may_connect(serves=state.serves):
                 await side.admin("connect")
 
+    async def adopt(self, plan: MirrorPlan, generation: str) -> None:
+        """Start DRBD on existing data, as the source of the first copy."""
+        side = self._side(plan.name)
+        async with self._alone_with(plan.name):
+            await side.adopt(plan, self._cluster_key, generation)
+            await self._settled(side)
+
     async def _settled(self, side: DrbdSide) -> State:
         for _ in range(SETTLE_LOOKS):
             state = await self._state(side)

@@ -163,6 +163,15 @@ class DrbdSide:
         self.note(plan=wanted, epoch=0, refusal="")
         await self._up(plan, key, version, "")
 
+    async def adopt(self, plan: MirrorPlan, key: Path | None, generation: str) -> None:
+        """Give existing data its id before the first connection, so that it is never a target."""
+        version = await self._version()
+        if (found := await self.state()) is not None:
+            await self.down(found)
+        self.note(plan=asdict(plan), epoch=0, refusal="")
+        self.note_begun(generation)
+        await self._up(plan, key, version, generation)
+
     async def begin(self, generation: str, key: Path | None) -> None:
         """Set a new id and mark the data as consistent, before the very first start.
 

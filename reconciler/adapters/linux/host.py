@@ -3,12 +3,12 @@
 from pathlib import Path
 from typing import Self
 
+from reconciler.adapters.linux.bound_mirrors import BoundMirrors
 from reconciler.adapters.linux.claims import LinuxClaims
 from reconciler.adapters.linux.config_files.files import LinuxConfigFiles
 from reconciler.adapters.linux.daemons import LinuxDaemons
 from reconciler.adapters.linux.disks import LinuxDisks
 from reconciler.adapters.linux.inventory import LinuxInventory
-from reconciler.adapters.linux.mirror_engines import LinuxMirrorEngines
 from reconciler.adapters.linux.names import LinuxNames
 from reconciler.adapters.linux.network import LinuxNetwork
 from reconciler.adapters.linux.probes import LinuxProbes
@@ -41,7 +41,7 @@ class LinuxHost:
         probes: LinuxProbes | None = None,
     ) -> None:
         self._probes = probes or LinuxProbes()
-        self.mirrors = LinuxMirrorEngines(run_directory, cluster_key, boot, pki)
+        self.mirrors = BoundMirrors(run_directory, cluster_key, boot, pki)
         self.volumes = LinuxVolumes()
         self.disks = LinuxDisks(run_directory, pki / "ca.crt" if pki is not None else None)
         self.scripts = LinuxScripts(state_directory or run_directory)

@@ -13,8 +13,9 @@ from collections.abc import Sequence
 
 from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
-from reconciler.decide.mirrors.eligibility import is_unsettled, mirror_status, side_of
+from reconciler.decide.mirrors.eligibility import claims_on, is_unsettled, side_of
 from reconciler.decide.mirrors.hybrid import partner_depends
+from reconciler.decide.mirrors.identity import mirror_status
 from reconciler.decide.mirrors.shared_disks import at_rest, holder, roles
 from reconciler.decide.records import MirrorRecord
 from reconciler.decide.records.mirror_status import MirrorStatus
@@ -51,7 +52,7 @@ def _settle(snapshot: Snapshot, keys: Keys, resource: Resource) -> Write | None:
     shared = group in snapshot.specs.pairings
     sides = (_shared if shared else _own)(snapshot, resource, servers)
     holders = holders_of(sides)
-    if not holders:
+    if not holders or claims_on(snapshot, resource):  # `source` knows more of a renamed mirror
         return None
     stored, release = snapshot.mirrors.get(name), snapshot.releases.get(group)
     nothing = MirrorRecord(resource=name, servers=(), generation="", epoch=0)
@@ -129,7 +130,7 @@ def _content(status: MirrorStatus) -> tuple[object, ...]:
 def holders_of(sides: dict[str, MirrorStatus]) -> tuple[str, ...]:
     """Return which of two sides have all data that was ever acknowledged; none when that is in
     doubt."""
-    if len(sides) != 2:
+    if len(sides) != 2 or any(side.content and not side.discard for side in sides.values()):
         return ()
     (a, one), (b, other) = sorted(sides.items())
     if not (_has_data(one) and _has_data(other)):

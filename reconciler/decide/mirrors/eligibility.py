@@ -8,10 +8,17 @@ from collections.abc import Iterable
 from typing import NamedTuple
 
 from reconciler.decide.keys import Keys
+from reconciler.decide.mirrors.identity import (
+    disks_of,
+    is_undecided,
+    lacks,
+    mirror_status,
+    shares_disk,
+    why_undecided,
+)
 from reconciler.decide.records import MirrorRecord
 from reconciler.decide.records.mirror_status import MirrorStatus
-from reconciler.decide.servers.membership import session_of
-from reconciler.decide.servers.store_life import first_epoch, generation
+from reconciler.decide.servers.store_life import COUNTER_BITS, first_epoch, generation
 from reconciler.decide.snapshot import Snapshot
 from specs.resource import Resource
 
@@ -28,14 +35,16 @@ class Missing(NamedTuple):
 
 def missing_copies(snapshot: Snapshot, group: str, servers: Iterable[str]) -> dict[str, Missing]:
     """Map each server that must not run the group to the first mirrored disk that it cannot serve.
-    A mirror that was never built excludes nobody."""
-    if not (snapshot.mirrors or snapshot.unreadable or generation(snapshot)):
+    A mirror on two blank disks excludes nobody."""
+    if not (
+        snapshot.awaits_disks or snapshot.mirrors or snapshot.unreadable or generation(snapshot)
+    ):
         return {}
     owned = snapshot.ownerships.get(group)
     stopped = owned.record.stopped_resources if owned else ()
     found: dict[str, Missing] = {}
     for name, resource in snapshot.specs.resources_of(group).items():
-        if name in stopped:
+        if name in stopped or resource.spec.side_of("", ()) is None:
             continue
         for server in servers:
             reason = why_no_copy(snapshot, resource, server)
@@ -66,12 +75,19 @@ def why_no_copy(snapshot: Snapshot, resource: Resource, server: str) -> str | No
         return "this version cannot read the record of which servers have its data"
     if is_unsettled(snapshot, name):
         return "since the store was restored, it is not known which servers have its data"
+    if is_undecided(snapshot, resource):
+        return why_undecided(snapshot, resource)
     stored = snapshot.mirrors.get(name)
     if stored is None:
         return None
     if side not in stored.record.servers:
         return _stale(stored.record)
-    status = mirror_status(snapshot, server, name)
+    return _objection(mirror_status(snapshot, server, name), stored.record)
+
+
+def _objection(status: MirrorStatus | None, record: MirrorRecord) -> str | None:
+    if lacks(status, record):
+        return "its disk or metadata was replaced, so it does not have the current data"
     return (status.unfit or None) if status is not None else None
 
 
@@ -104,9 +120,25 @@ def _stale(record: MirrorRecord) -> str:
     return f"only {holders} {'have' if len(record.servers) > 1 else 'has'} all acknowledged data"
 
 
-def mirror_status(snapshot: Snapshot, server: str, resource: str) -> MirrorStatus | None:
-    """Return what the server's present boot reports of its side; None when it reports nothing."""
-    status, session = snapshot.mirror_status.get((server, resource)), session_of(snapshot, server)
-    if status is None or session is None or status.boot_id != session.record.boot_id:
-        return None
-    return status
+def claims_on(snapshot: Snapshot, resource: Resource) -> list[MirrorRecord]:
+    """Return the records, under any name, that are or may be about one of this mirror's disks."""
+    disks = disks_of(resource, snapshot.specs.servers_of(resource.spec.group))
+    return [
+        stored.record
+        for name, stored in snapshot.mirrors.items()
+        if not is_of_before(snapshot, stored.record)
+        and (
+            shares_disk(stored.record, disks)
+            or (name == resource.metadata.name and stored.record.disks is None)
+        )
+    ]
+
+
+def highest_epoch(snapshot: Snapshot, group: str) -> int:
+    """Return the highest epoch that the group's mirrors have seen, possibly in another group."""
+    epochs = [0]
+    for name in snapshot.specs.resources_of(group) if snapshot.mirrors else ():
+        if (stored := snapshot.mirrors.get(name)) is not None:
+            sides = (mirror_status(snapshot, s, name) for s in snapshot.specs.servers_of(group))
+            epochs += [stored.record.epoch, *(side.floor for side in sides if side is not None)]
+    return max(epoch for epoch in epochs if epoch >> COUNTER_BITS <= generation(snapshot))

@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from reconciler.decide.keys import Keys
+from reconciler.decide.mirrors.eligibility import highest_epoch
 from reconciler.decide.pairing import Pairing
 from reconciler.decide.records import Ownership, Phase
 from reconciler.decide.servers.membership import unreadable
@@ -156,6 +157,7 @@ def followed(snapshot: Snapshot, group: str) -> str:
 def next_epoch(snapshot: Snapshot, group: str, last: int) -> int:
     """Return the epoch of the next grant, above `last`. In a pair the serving group has the even
     epochs and the derived one the odd ones, above those of both."""
+    last = max(last, highest_epoch(snapshot, group))  # a mirror's engine refuses lower ones
     pairing = snapshot.specs.pairings.get(group)
     if pairing is None:
         return last + 1

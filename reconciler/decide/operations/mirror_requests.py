@@ -9,7 +9,15 @@ from dataclasses import dataclass
 
 from reconciler.decide.actions import Advice, Reason, Write
 from reconciler.decide.keys import Keys
-from reconciler.decide.mirrors.eligibility import is_unsettled, mirror_status, side_of
+from reconciler.decide.mirrors.eligibility import is_unsettled, side_of
+from reconciler.decide.mirrors.identity import (
+    described,
+    is_blank,
+    is_undecided,
+    lacks,
+    mirror_status,
+    reports_of,
+)
 from reconciler.decide.mirrors.shared_disks import holder
 from reconciler.decide.ownership.placement import availability
 from reconciler.decide.records import (
@@ -136,6 +144,8 @@ def _isolated(snapshot: Snapshot, resource: Resource) -> Advice | None:
 def _why_not_discard(snapshot: Snapshot, resource: Resource, to: str, serves: bool) -> str | None:
     name, stored = resource.metadata.name, snapshot.mirrors.get(resource.metadata.name)
     status = mirror_status(snapshot, to, name)
+    if is_undecided(snapshot, resource):
+        return _why_not_choose_other(snapshot, resource, to)
     if serves:
         return f"{to} serves {name}, so its data cannot be discarded; discard the other side"
     known = stored is not None and not is_unsettled(snapshot, name)
@@ -147,6 +157,16 @@ def _why_not_discard(snapshot: Snapshot, resource: Resource, to: str, serves: bo
     return None
 
 
+def _why_not_choose_other(snapshot: Snapshot, resource: Resource, to: str) -> str | None:
+    """Allow to discard a side only in favour of one that is known to hold usable data."""
+    for server, status in reports_of(snapshot, resource).items():
+        if status is None:
+            return f"{server} has not reported what its disk holds"
+        if server != to and (is_blank(status) or status.discard or not status.consistent):
+            return f"{server} has no data that could replace that of {to}"
+    return None
+
+
 def _why_not_promote(snapshot: Snapshot, resource: Resource, to: str) -> str | Advice | None:
     """Explain why data must not be given up. That is allowed only when nothing else is left: nobody
     runs the group, and no server that has all data is present."""
@@ -154,18 +174,24 @@ def _why_not_promote(snapshot: Snapshot, resource: Resource, to: str) -> str | A
     if (owner := _owner(snapshot, group)) is not None:
         return f"{owner} owns group {group} and is not proven stopped"
     stored = snapshot.mirrors.get(name)
-    unsettled = is_unsettled(snapshot, name)
+    undecided = is_undecided(snapshot, resource)
+    unsettled = undecided or is_unsettled(snapshot, name)
     if stored is None and not unsettled:
         return Advice(f"{name} has never been served", f"clusterctl start group/{group}")
     holders = () if stored is None or unsettled else stored.record.servers
     for server in _sides(snapshot, resource):
         status = mirror_status(snapshot, server, name)
         unfit = status is not None and bool(status.unfit)
+        unfit = unfit or (stored is not None and lacks(status, stored.record))
         holds = side_of(snapshot, resource, server) in holders
         if holds and not unfit and availability(snapshot, server) is None:
             text = f"{server} is online and has all data; if its disk is lost, drain it first"
             return Advice(text, f"clusterctl start group/{group}")
     status = mirror_status(snapshot, to, name)
+    if status is not None and status.engine and status.fresh:
+        reports = [one for one in reports_of(snapshot, resource).values() if one is not None]
+        if status.content or (undecided and all(map(is_blank, reports))):
+            return None
     return _why_not_this_side(status, to)
 
 
@@ -229,6 +255,7 @@ def _forced(
         forced_why=operation.why,
         forced_wall=snapshot.wall,
         given_up=given_up,
+        **described(resource, snapshot.specs.servers_of(group)),
     )
     reason = Reason.of(
         "mirror_forced",

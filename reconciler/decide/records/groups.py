@@ -115,6 +115,9 @@ class MirrorRecord(Record):
     The group's owner writes it, compared with its ownership. The coordinator writes it when an
     operator discards the data of the servers in `given_up`, which stay in the record until both
     sides are current.
+
+    `disks` (the path by side), `engine` and `volumes` (name and size) say what the record is about.
+    Versions up to 0.2.0 do not write them.
     """
 
     resource: str
@@ -126,6 +129,9 @@ class MirrorRecord(Record):
     forced_why: str = ""
     forced_wall: float | None = None
     given_up: tuple[str, ...] = ()
+    engine: str | None = None
+    disks: dict[str, str] | None = None
+    volumes: tuple[tuple[str, int], ...] | None = None
 
 
 class Phase(StrEnum):

@@ -72,6 +72,11 @@ class MirrorStatus(Record):
     `roles` is reported for a hybrid disk whose record is from before a restore: the epochs of both
     its groups at the time of this report. `at_rest` means that no server uses the disk of this
     server's server group, and that the data were read from the disk, without an engine.
+
+    `disk` is the path that this report is about: "" until it has been inspected, None from older
+    agents and for hybrid disks. `content` describes existing data on a `fresh` side. `pending` are
+    further generations that this side may serve, and `floor` is the highest epoch that it has seen.
+    `lacks_generation` is that of a record which names this side although its disk has other data.
     """
 
     resource: str
@@ -115,3 +120,8 @@ class MirrorStatus(Record):
     roles: tuple[int, int] | None = None
     at_rest: bool = False
     at_wall: float = 0.0
+    disk: str | None = None
+    content: str = ""
+    pending: tuple[str, ...] = ()
+    floor: int = 0
+    lacks_generation: str | None = None

@@ -21,6 +21,11 @@ EVENTS: tuple[EventType, ...] = (
         "resource group servers generation",
         "The store came out of a backup; what both sides have says who has all data.",
     ),
+    info(
+        "mirror_source_chosen",
+        "resource group servers reason",
+        "A new, renamed or re-created mirror starts from the data on these servers.",
+    ),
     error(
         "mirror_tail_at_risk",
         "resource reason",

@@ -1,0 +1,225 @@
+"""Runs each mirror's engine with the metadata of its disk (`ports.mirrors.Mirrors`).
+
+DRBD copies over any side with new metadata as soon as it connects. So a disk with data of unknown
+lineage is *held*: DRBD gets it only when it was chosen as the source, or discarded by an operator.
+The own engine has this guard built in. Hybrid disks carry their metadata and need no binding.
+"""
+
+import asyncio
+import time
+from collections import defaultdict
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any, TypeVar
+
+from reconciler.adapters.linux import mirror_bindings as bindings
+from reconciler.adapters.linux.atomic_file import read_json
+from reconciler.adapters.linux.disk_identity import medium_of
+from reconciler.adapters.linux.mirror_bindings import Binding
+from reconciler.adapters.linux.mirror_engines import LinuxMirrorEngines
+from reconciler.mirror.header import Header
+from reconciler.ports.host import HostError
+from reconciler.ports.mirrors import EngineView, MirrorPlan
+
+DISK_TIMEOUT_S = 20.0
+WANTED_FOR_S = 6.0
+"""A mirror that is in the specs asks for its engine more often than this."""
+
+_A, _T = TypeVar("_A"), TypeVar("_T")
+
+
+@dataclass(frozen=True, slots=True)
+class _Side:
+    """`plan` is as the spec gives it. `content` is set only for data without a lineage."""
+
+    plan: MirrorPlan
+    binding: Binding
+    content: str
+    layout: tuple[tuple[int, int], ...]
+
+
+class BoundMirrors(LinuxMirrorEngines):
+    """The engines of this server, each bound to one disk."""
+
+    def __init__(
+        self, run_directory: Path, cluster_key: Path | None, boot: str, pki: Path | None = None
+    ) -> None:
+        super().__init__(run_directory, cluster_key, boot, pki)
+        self._root, self._boot = run_directory / "mirrors", boot
+        self._sides: dict[str, _Side] = {}
+        self._problems: dict[str, str] = {}
+        self._wanted: dict[str, tuple[str, float]] = {}
+        self._locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
+        self._pending: dict[str, asyncio.Future[Any]] = {}
+
+    def problem(self, name: str) -> str:
+        return self._problems.get(name, "")
+
+    async def ensure(self, plan: MirrorPlan) -> None:
+        if plan.shared:
+            await super().ensure(plan)
+            return
+        self._wanted[plan.name] = (plan.data, time.monotonic() + WANTED_FOR_S)
+        try:
+            async with self._locks[plan.name]:
+                await self._ensure(plan)
+        except HostError as error:
+            self._problems[plan.name] = str(error)
+            raise
+        self._problems.pop(plan.name, None)
+
+    async def _ensure(self, plan: MirrorPlan) -> None:
+        name, view = plan.name, await super().view(plan.name)
+        binding = await self._kept(plan, view) if view is not None else None
+        if binding is None:
+            await self._free_disk(plan)
+            binding = await self._io(name, bindings.bind, plan)
+        if binding.held and plan.engine != "drbd":
+            binding = replace(binding, held="")
+        if not binding.held:
+            await super().ensure(_bound(plan, binding))
+            if view is None or not binding.identity.medium:
+                binding = await self._io(name, bindings.refresh, binding) or binding
+            if view is None or name not in self._sides:
+                view = await super().view(name)
+        fresh = view is None or view.header.fresh or bool(binding.held)
+        if binding.discard and not fresh:
+            binding = replace(binding, discard=False)
+            await self._io(name, bindings.save, binding)
+        found = await self._io(name, bindings.holds, plan.data) if fresh else ""
+        layout = await self._io(name, bindings.layout, plan.data)
+        self._sides[name] = _Side(plan, binding, found, layout)
+
+    async def _kept(self, plan: MirrorPlan, view: EngineView) -> Binding | None:
+        """Return the binding of the running engine, or end that engine if it has another disk."""
+        binding = await self._running(plan.name)
+        if binding is not None and binding.data == plan.data and not binding.held:
+            binding = await self._io(plan.name, bindings.refresh, binding)
+            # DRBD must not be set up again with new metadata in place of a lost file.
+            is_guarded = view.serves or plan.engine != "drbd"
+            if binding and (is_guarded or await self._io(plan.name, bindings.is_used, binding)):
+                return binding
+        if view.serves:
+            raise HostError(f"it still serves another disk than the one that is at {plan.data} now")
+        await self._end(plan.name)
+        return None
+
+    async def _running(self, name: str) -> Binding | None:
+        if name in self._sides:
+            return self._sides[name].binding
+        plan = self._started_with(name)
+        if not plan or plan.get("shared"):
+            return None
+        return await self._io(
+            name, lambda p: bindings.of_running(name, p["data"], p["metadata"]), plan
+        )
+
+    def _started_with(self, name: str) -> Mapping[str, Any]:
+        drbd = read_json(self._root / name / "drbd.json") or {}
+        return drbd.get("plan") or read_json(self._root / name / "settings.json") or {}
+
+    async def _free_disk(self, plan: MirrorPlan) -> None:
+        """End an engine that still has this disk under the mirror's former name."""
+        for other, data in await self._io(plan.name, self._same_disk, plan):
+            if (view := await super().view(other)) is None:
+                continue
+            wanted, until = self._wanted.get(other, ("", 0.0))
+            is_wanted = wanted == data and time.monotonic() < until
+            is_busy = self._locks[other].locked() or self._started_with(other).get("data") != data
+            if view.serves or is_wanted or is_busy:
+                raise HostError(f"{plan.data} is still in use by mirror {other}")
+            await self.quit(other)
+
+    def _same_disk(self, plan: MirrorPlan) -> list[tuple[str, str]]:
+        medium = medium_of(plan.data)
+        names = [one.name for one in self._root.iterdir()] if self._root.is_dir() else []
+        disks = ((one, self._started_with(one).get("data")) for one in names if one != plan.name)
+        return [(one, data) for one, data in disks if medium and data and medium_of(data) == medium]
+
+    async def view(self, name: str) -> EngineView | None:
+        side = self._sides.get(name)
+        if side is not None and side.binding.held:
+            header = Header(name, side.plan.size, side.binding.held)
+            view: EngineView | None = EngineView(False, 0, "", False, "", header, self._boot)
+        else:
+            view = await super().view(name)
+        if view is None:
+            return None
+        if side is None or side is not self._sides.get(name):
+            return replace(view, inspected=bool(self._started_with(name).get("shared")))
+        header = view.header
+        return replace(
+            view,
+            header=replace(header, discard=True)
+            if side.binding.discard and header.fresh
+            else header,
+            disk=side.plan.data,
+            content=side.content if header.fresh else "",
+            file_systems=side.layout,
+        )
+
+    async def prepare(self, name: str, named: str) -> str:
+        async with self._locks[name]:
+            side = self._sides.get(name)
+            if side is not None and side.binding.held:
+                if named != side.binding.held:
+                    raise HostError(f"the data on {side.plan.data} was not chosen as the source")
+                await self._drbd.adopt(_bound(side.plan, side.binding), named)
+                binding = replace(side.binding, held="")
+                await self._io(name, bindings.save, binding)
+                self._sides[name] = replace(side, binding=binding)
+            return await super().prepare(name, named)
+
+    async def ask(self, name: str, request: Mapping[str, Any]) -> Mapping[str, Any]:
+        side, what = self._sides.get(name), request.get("do")
+        if what == "accept":  # the coordinator has checked that a side without a copy may serve
+            request = {**request, "first": True}
+        if side is None or side.plan.engine != "drbd" or request.get("confirm") != name:
+            return await super().ask(name, request)
+        async with self._locks[name]:
+            view, side = await self.view(name), self._sides.get(name, side)
+            if view is not None and not view.serves:
+                if what == "accept" and view.header.fresh:
+                    return {"generation": view.header.current}
+                has_met = view.details.get("connected") or view.details.get("verdict")
+                if what == "discard" and (view.header.fresh or not has_met):
+                    await self._end(name)
+                    await self._io(name, bindings.discard_drbd, side.binding)
+                    await self._ensure(side.plan)
+                    return {}
+            return await super().ask(name, request)
+
+    async def quit(self, name: str) -> None:
+        self._wanted.pop(name, None)
+        async with self._locks[name]:
+            await self._end(name)
+
+    async def _end(self, name: str) -> None:
+        view = await super().view(name)
+        binding = await self._running(name) if view is not None and not view.over else None
+        await super().quit(name)
+        self._sides.pop(name, None)
+        if binding is not None:
+            with suppress(HostError):  # a failed or full disk must not keep a mirror from ending
+                await self._io(name, bindings.seal, binding)
+
+    async def _io(self, name: str, call: Callable[[_A], _T], argument: _A) -> _T:
+        """Run a blocking call. A disk that hangs occupies at most one thread."""
+        try:
+            async with asyncio.timeout(DISK_TIMEOUT_S):
+                if (earlier := self._pending.get(name)) is not None and not earlier.done():
+                    await asyncio.wait({earlier})
+                future = asyncio.get_running_loop().run_in_executor(None, call, argument)
+                self._pending[name] = future
+                return await asyncio.shield(future)
+        except TimeoutError:
+            raise HostError(f"the disk of mirror {name} does not answer") from None
+        except OSError as error:
+            raise HostError(f"{error.filename or 'its disk'}: {error.strerror}") from error
+
+
+def _bound(plan: MirrorPlan, binding: Binding) -> MirrorPlan:
+    history = plan.history and f"{binding.metadata}.history"
+    return replace(plan, metadata=binding.metadata, history=history)

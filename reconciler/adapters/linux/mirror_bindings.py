@@ -1,0 +1,235 @@
+"""Binds mirror metadata to the disk that it describes, for both engines.
+
+A small file `<metadata>.binding` identifies the disk. A mirror uses the metadata that is bound
+to its disk, under whichever name it was created. A disk without such metadata gets new metadata, so
+it never inherits the lineage of another disk. Old metadata is kept, because its disk may return.
+
+Every function blocks on disk I/O, and raises `OSError` and `HostError`.
+"""
+
+import fcntl
+import json
+import os
+import secrets
+from contextlib import closing, suppress
+from dataclasses import asdict, dataclass, fields, replace
+from itertools import chain, count
+from pathlib import Path
+from urllib.parse import quote
+
+from reconciler.adapters.linux import disk_identity
+from reconciler.adapters.linux.atomic_file import is_there, read_json
+from reconciler.adapters.linux.disk_identity import Identity, identify, reading
+from reconciler.files import replace_file
+from reconciler.mirror import content
+from reconciler.mirror.blockfile import OsBlockFile
+from reconciler.mirror.metadata import Metadata, MetadataDamaged
+from reconciler.mirror.opening import is_made
+from reconciler.ports.host import HostError
+from reconciler.ports.mirrors import STATE_DIRECTORY, MirrorPlan
+
+_HEAD = 8192
+
+
+@dataclass(frozen=True, slots=True)
+class Binding:
+    """The disk that `metadata` describes, last used as `data` by the mirror `name`.
+
+    `retired` means that the disk has got other metadata since. The last two fields are for DRBD,
+    whose metadata has no place for them: `held` is a generation id for existing data that DRBD must
+    not see yet, and `discard` is an operator's consent to overwrite that data.
+    """
+
+    metadata: str
+    data: str
+    name: str
+    identity: Identity
+    retired: bool = False
+    held: str = ""
+    discard: bool = False
+
+    @property
+    def seal(self) -> Path:
+        """The file with the disk's fingerprint. It exists only while no engine uses the disk."""
+        return _file_of(self.metadata).with_suffix(".seal")
+
+
+def find(plan: MirrorPlan) -> Binding | None:
+    """Return the binding with the lineage of the plan's disk, or None. This changes nothing."""
+    identity = identify(plan.data)
+    for binding in _all(plan):
+        if not binding.retired and is_used(binding) and _describes(binding, plan, identity):
+            return binding
+    # Versions up to 0.2.0 wrote no bindings. A blank disk has no lineage worth keeping.
+    old = Binding(plan.metadata, plan.data, plan.name, identity)
+    if is_there(_file_of(plan.metadata)) or not is_used(old):
+        return None
+    return None if identity.medium and is_made(plan.metadata) and not holds(plan.data) else old
+
+
+def bind(plan: MirrorPlan) -> Binding:
+    """Return the binding to start an engine with. No engine may be using the disk."""
+    binding = replace(find(plan) or _new(plan), name=plan.name, data=plan.data)
+    if plan.engine == "drbd" and not is_used(binding) and holds(plan.data):
+        binding = replace(binding, held=f"{secrets.randbits(60) << 4:016X}")
+    if binding.held:
+        _refuse_unfit(plan)
+    save(binding)
+    if plan.engine == "own" and _is_written(binding.metadata):
+        _rename(binding.metadata, plan.name)
+    if is_there(binding.seal):
+        binding.seal.unlink()
+        _sync(binding.seal.parent)
+    return binding
+
+
+def of_running(name: str, data: str, metadata: str) -> Binding:
+    """Return the binding of an engine that an earlier agent started."""
+    return _load(_file_of(metadata)) or Binding(metadata, data, name, Identity())
+
+
+def refresh(binding: Binding) -> Binding | None:
+    """Record what the running engine has done to its disk. Return None if the disk was replaced."""
+    identity = identify(binding.data)
+    if binding.identity.medium not in ("", identity.medium):
+        return None
+    new = replace(binding, identity=identity)
+    if new != _load(_file_of(new.metadata)) and is_used(new):
+        _sync(Path(new.data))  # after a power loss the disk must not look older than its binding
+        with suppress(OSError):  # a full system disk must not prevent a failover
+            save(new)
+    return new
+
+
+def seal(binding: Binding) -> None:
+    """Record the state of a disk whose engine has ended, to notice later changes by others."""
+    if refresh(binding) is not None:
+        replace_file(binding.seal, disk_identity.fingerprint(binding.data), durable=True)
+
+
+def discard_drbd(binding: Binding) -> None:
+    """Consent to a full copy onto a detached DRBD side: DRBD never joins unrelated generations."""
+    save(replace(binding, held="", discard=True))
+    path = f"{binding.metadata}.drbd" if is_made(binding.metadata) else binding.metadata
+    if _is_written(path):
+        with closing(OsBlockFile.open(path, 0)) as metadata:
+            metadata.write(0, bytes(_HEAD))
+            metadata.flush()
+
+
+def save(binding: Binding) -> None:
+    file = _file_of(binding.metadata)
+    if _load(file) != binding:
+        file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
+        replace_file(file, json.dumps(asdict(binding)), durable=True)
+
+
+def holds(path: str) -> str:
+    """Describe the data on a disk; "" if it is blank or missing."""
+    with suppress(FileNotFoundError), reading(path) as disk:
+        return content.describe(disk)
+    return ""
+
+
+def layout(path: str) -> tuple[tuple[int, int], ...]:
+    """Return (offset, size) of the file systems on a disk."""
+    with suppress(FileNotFoundError), reading(path) as disk:
+        return tuple(content.file_systems(disk))
+    return ()
+
+
+def _describes(binding: Binding, plan: MirrorPlan, identity: Identity) -> bool:
+    sealed = is_there(binding.seal)
+    if not identity.medium or not binding.identity.medium:
+        # With this metadata, the engine refuses to create an empty file in place of a missing one.
+        return binding.data == plan.data and (binding.name == plan.name or not sealed)
+    if not identity.continues(binding.identity):
+        return False
+    return not sealed or binding.seal.read_text() == disk_identity.fingerprint(plan.data)
+
+
+def _new(plan: MirrorPlan) -> Binding:
+    identity = identify(plan.data)
+    _refuse_unfit(plan)
+    if not is_made(plan.metadata) and _is_written(plan.metadata):
+        raise HostError(
+            f"{plan.metadata} has the metadata of other data than {plan.data} holds: bring that "
+            f"disk back, or erase {plan.metadata}"
+        )
+    known = _all(plan)
+    for old in known:
+        if identity.medium and old.identity.medium == identity.medium:
+            save(replace(old, retired=True))
+    taken = {old.metadata for old in known if is_used(old) and is_made(old.metadata)}
+    paths = chain([plan.metadata], (f"{plan.metadata}.{number}" for number in count(2)))
+    offered = (Binding(path, plan.data, plan.name, identity) for path in paths)
+    return next(new for new in offered if new.metadata not in taken and not is_used(new))
+
+
+def _refuse_unfit(plan: MirrorPlan) -> None:
+    """Refuse existing data that is in use, or that the mirror would cover only in part."""
+    if not holds(plan.data):
+        return
+    if (device := disk_identity.loop_device_of(plan.data)) is not None:
+        raise HostError(f"{plan.data} is in use through {device}: unmount it first")
+    needed = max((at + size for at, size in layout(plan.data) if at < plan.size), default=0)
+    needed = max(needed, Path(plan.data).stat().st_size)
+    if needed > plan.size:
+        raise HostError(
+            f"the data on {plan.data} takes {needed} bytes, but size is {plan.size}: raise size, "
+            "or erase the disk"
+        )
+
+
+def _rename(path: str, name: str) -> None:
+    fd = os.open(path, os.O_RDWR | os.O_CLOEXEC)
+    # The engine reports damaged metadata, and the lock of another engine.
+    with closing(OsBlockFile(fd)) as file, suppress(MetadataDamaged, BlockingIOError):
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        metadata = Metadata.open(file)
+        if metadata.header.resource != name:
+            metadata.save(resource=name)
+
+
+def _all(plan: MirrorPlan) -> list[Binding]:
+    files: list[Path] = []
+    for folder in dict.fromkeys((_file_of(plan.metadata).parent, Path(STATE_DIRECTORY))):
+        with suppress(FileNotFoundError):
+            files += sorted(file for file in folder.iterdir() if file.suffix == ".binding")
+    return [binding for binding in map(_load, files) if binding is not None]
+
+
+def _load(file: Path) -> Binding | None:
+    stored = read_json(file) or {}
+    try:
+        known = {field.name: stored[field.name] for field in fields(Binding)}
+        binding = Binding(**{**known, "identity": Identity(**known["identity"])})
+    except (KeyError, TypeError):
+        return None
+    return binding if _file_of(binding.metadata) == file else None
+
+
+def _file_of(metadata: str) -> Path:
+    if is_made(metadata):
+        return Path(f"{metadata}.binding")
+    return Path(STATE_DIRECTORY, f"{quote(metadata, safe='')}.binding")
+
+
+def is_used(binding: Binding) -> bool:
+    """Return whether there is metadata, or a decision in its place."""
+    files = (binding.metadata, f"{binding.metadata}.drbd")
+    return bool(binding.held) or binding.discard or any(map(_is_written, files))
+
+
+def _is_written(path: str) -> bool:
+    with suppress(FileNotFoundError), Path(path).open("rb") as file:
+        return any(file.read(_HEAD))
+    return False
+
+
+def _sync(path: Path) -> None:
+    fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        os.fsync(fd)
+    finally:
+        os.close(fd)

@@ -1,0 +1,102 @@
+"""Finds out what a disk holds without changing it. Used by the engine and by the agent."""
+
+import struct
+import time
+import uuid
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from reconciler.mirror.blockfile import BlockFile
+from reconciler.mirror.signature_places import places_of
+
+MIB = 1 << 20
+SCAN_BYTES = 64 * MIB
+"""How much allocated space is read in addition to the places of signatures."""
+
+MAX_FILE_SYSTEMS = 64
+_EXT_64BIT = 0x80
+
+
+@dataclass(frozen=True, slots=True)
+class Superblock:
+    """A file system of `size` bytes.
+
+    `written_kib` never decreases during its life, and `written_at` is the wall-clock time of the
+    last superblock update. Both are 0 if the file system does not keep them.
+    """
+
+    kind: str
+    uuid: str
+    size: int
+    label: str = ""
+    written_kib: int = 0
+    written_at: int = 0
+
+    def __str__(self) -> str:
+        label = f" {self.label!r}" if self.label else ""
+        text = f"{self.kind}{label}, {self.size // MIB} MiB, UUID {self.uuid}"
+        when = time.strftime("%Y-%m-%d %H:%M:%S UTC", time.gmtime(self.written_at))
+        return f"{text}, last written {when}" if self.written_at else text
+
+
+def superblock(disk: BlockFile, offset: int = 0) -> Superblock | None:
+    """Return the ext4, xfs or btrfs file system that begins at `offset`, if any."""
+    head = disk.read(offset, 4096)
+    if head.startswith(b"XFSB"):
+        block, count = struct.unpack_from(">IQ", head, 4)
+        return Superblock("xfs", _uuid(head, 32), block * count, _label(head[108:120]))
+    ext = head[1024:]
+    if ext[56:58] == b"\x53\xef" and _number(ext, 24) <= 6:
+        high = _number(ext, 336) if _number(ext, 96) & _EXT_64BIT else 0
+        size = (high << 32 | _number(ext, 4)) << (10 + _number(ext, 24))
+        label, written = _label(ext[120:136]), _number(ext, 376, 8)
+        return Superblock("ext4", _uuid(ext, 104), size, label, written, _number(ext, 48))
+    btrfs = disk.read(offset + (64 << 10), 4096)
+    if btrfs[64:72] == b"_BHRfS_M":
+        return Superblock("btrfs", _uuid(btrfs, 32), _number(btrfs, 112, 8), _label(btrfs[299:555]))
+    return None
+
+
+def file_systems(disk: BlockFile) -> Iterator[tuple[int, int]]:
+    """Yield (offset, size) of the file systems that follow each other like a mirror's volumes."""
+    offset = 0
+    for _ in range(MAX_FILE_SYSTEMS):
+        found = superblock(disk, offset) if offset < disk.size else None
+        if found is None or not found.size:
+            return
+        yield offset, found.size
+        offset += -(-found.size // MIB) * MIB
+
+
+def describe(disk: BlockFile) -> str:
+    """Return a short description of the disk's data, or "" if it is blank. Raises `OSError`."""
+    if disk.used(0) is None:
+        return ""
+    if (found := superblock(disk)) is not None:
+        return str(found)
+    for offset, length in (*places_of(disk.size), *_allocated(disk)):
+        data = disk.read(offset, min(length, disk.size - offset))
+        if data != bytes(len(data)):
+            first = offset + len(data) - len(data.lstrip(b"\0"))
+            return f"unrecognised data at byte {first}"
+    return ""
+
+
+def _allocated(disk: BlockFile) -> Iterator[tuple[int, int]]:
+    offset, left = 0, SCAN_BYTES
+    while left > 0 and (used := disk.used(offset)) is not None:
+        length = min(used[1] - used[0], MIB)
+        yield used[0], length
+        offset, left = used[0] + length, left - length
+
+
+def _number(data: bytes, offset: int, length: int = 4) -> int:
+    return int.from_bytes(data[offset : offset + length], "little")
+
+
+def _uuid(data: bytes, offset: int) -> str:
+    return str(uuid.UUID(bytes=data[offset : offset + 16]))
+
+
+def _label(data: bytes) -> str:
+    return data.partition(b"\0")[0].decode(errors="replace")
