@@ -39,6 +39,8 @@ def container(root: Path, name: str, *options: str) -> list[str]:
         *("--register=no", "--keep-unit"),
         # servers mount file systems and take real-time priority; the clock is this machine's
         *("--capability=all", "--drop-capability=CAP_SYS_TIME"),
+        # NFS-Ganesha opens files by handle, as it can on lab servers without systemd
+        "--system-call-filter=open_by_handle_at",
         *(f"--hostname={name}", "--console=pipe", "--link-journal=no"),
         *("--resolv-conf=off", "--timezone=off", *options),
     ]
