@@ -7,7 +7,7 @@ ARGS ?=
 export PATH := $(CURDIR)/.tools/usr/bin:$(CURDIR)/.venv/bin:$(PATH):/usr/sbin:/sbin
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo demo-data test test-long test-pythons lint format guest-test bench simulate simulate-mirror mirror-faults faults docs translations lock deb clean
+.PHONY: help setup demo demo-data test acceptance test-long test-pythons lint format guest-test bench simulate simulate-mirror mirror-faults faults docs translations lock deb clean
 
 help: ## show this list
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile
@@ -25,6 +25,10 @@ demo-data: setup ## PostgreSQL on a mirrored disk: a power loss, no acknowledged
 test: setup ## all tests but the long ones
 	@sh packaging/tools/setup.sh test
 	@$(PYTHON) -m pytest -m "not long" -n 3 --dist loadgroup --hypothesis-profile quick $(ARGS)
+
+acceptance: setup ## real workloads through faults on labs (ARGS=--table, ARGS="--minutes 60")
+	@sh packaging/tools/setup.sh acceptance
+	@$(PYTHON) -m tests.acceptance $(ARGS)
 
 test-long: setup ## all tests
 	@sh packaging/tools/setup.sh long

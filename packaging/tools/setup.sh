@@ -9,6 +9,7 @@
 #                               servers of tests boot systemd with; long: and what only the long
 #                               tests need; guest: what tests/guests needs; data: the database of
 #                               examples/03-postgres-mirror; bench: what only the benchmarks need
+#   setup.sh acceptance         the workloads of tests/acceptance, their clients, and the guest
 set -eu
 
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/../.." && pwd)
@@ -73,13 +74,21 @@ missing_packages() {
     have fio || printf 'fio '
     have keepalived || printf 'keepalived '
   fi
-  case $wish in long | data | bench) have mkfs.ext4 || printf 'e2fsprogs ' ;; esac
+  case $wish in long | acceptance | data | bench) have mkfs.ext4 || printf 'e2fsprogs ' ;; esac
   case $wish in long | bench) have chromium || printf 'chromium ' ;; esac
   [ "$wish" != long ] || [ -e /usr/share/doc/fonts-noto-cjk ] || printf 'fonts-noto-cjk '
-  case $wish in test | long) ;; *) return 0 ;; esac
+  case $wish in test | long | acceptance) ;; *) return 0 ;; esac
   for pair in systemd-nspawn:systemd-container dbus-daemon:dbus git:git; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
+  [ "$wish" != test ] || return 0
+  # The services that `create` makes groups of, and what resource agents need.
+  for pair in haproxy:haproxy mariadbd:mariadb-server tgtd:tgt nginx:nginx ganesha.nfsd:nfs-ganesha \
+    qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils fuser:psmisc ps:procps curl:curl modprobe:kmod; do
+    have "${pair%%:*}" || printf '%s ' "${pair##*:}"
+  done
+  dpkg -s nfs-ganesha-vfs >/dev/null 2>&1 || printf 'nfs-ganesha-vfs '
+  [ -d /usr/lib/ocf/resource.d/heartbeat ] || printf 'resource-agents '
   [ "$wish" = long ] || return 0
   for pair in bird:bird2 vtysh:frr named:bind9 dig:bind9-dnsutils avahi-publish:avahi-utils \
     smbd:samba smbclient:smbclient cupsfilter:cups mount.fuse3:fuse3 bindfs:bindfs; do
@@ -90,21 +99,18 @@ missing_packages() {
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
   [ -e /usr/share/doc/rsyslog-gnutls ] || printf 'rsyslog-gnutls '
-  [ -d /usr/lib/ocf/resource.d/heartbeat ] || printf 'resource-agents '
   # What the monitors are tried against.
   for package in vsftpd dovecot-imapd dovecot-pop3d postfix slapd bind9 clamav-daemon freeradius \
     nfs-ganesha libsqliteodbc odbc-postgresql tdsodbc; do
     dpkg -s $package >/dev/null 2>&1 || printf '%s ' $package
   done
   [ -d /usr/share/tomcat10 ] || printf 'tomcat10-common '
-  have ganesha.nfsd || printf 'nfs-ganesha nfs-ganesha-vfs '
-  for pair in libvirtd:libvirt-daemon-system virsh:libvirt-clients qemu-system-x86_64:qemu-system-x86 \
-    qemu-nbd:qemu-utils xmllint:libxml2-utils named:bind9 host:bind9-host curl:curl openssl:openssl; do
+  for pair in libvirtd:libvirt-daemon-system virsh:libvirt-clients \
+    xmllint:libxml2-utils named:bind9 host:bind9-host openssl:openssl; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
-  # What resource agents need, and the services that `create` makes groups of.
-  for pair in apache2:apache2-bin rsync:rsync wget:wget modprobe:kmod \
-    haproxy:haproxy mariadbd:mariadb-server tgtd:tgt; do
+  # What resource agents need.
+  for pair in apache2:apache2-bin rsync:rsync wget:wget; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
 }
@@ -186,7 +192,7 @@ packages=$(missing_packages)
 [ -z "$packages" ] || install_packages $packages
 unpack_etcd
 case $wish in test | long) unpack_other_etcds ;; esac
-case $wish in long | data | bench) install_postgres ;; esac
+case $wish in long | acceptance | data | bench) install_postgres ;; esac
 if [ ! -x "$venv/bin/python" ] || [ "$(cat "$stamp" 2>/dev/null)" != "$(fingerprint)" ]; then
   make_venv
   say "installing Python packages"
@@ -194,7 +200,7 @@ if [ ! -x "$venv/bin/python" ] || [ "$(cat "$stamp" 2>/dev/null)" != "$(fingerpr
   pip_install --no-build-isolation -e "$root"
   fingerprint >"$stamp"
 fi
-case $wish in long | bench)
+case $wish in long | acceptance | bench)
   if [ "$(cat "$stamp-long" 2>/dev/null)" != "$(fingerprint)" ]; then
     say "installing database drivers and the Python packages of the long tests"
     pip_install --require-hashes -r "$locks/long.txt"
@@ -204,4 +210,4 @@ case $wish in long | bench)
 esac
 # Servers of a lab cannot write bytecode: each of their processes would compile what has changed.
 "$venv/bin/python" -m compileall -q "$root/specs" "$root/reconciler" "$root/clusterctl" || true
-[ "$wish" != guest ] || sh "$root/packaging/tools/guest.sh"
+case $wish in guest | acceptance) sh "$root/packaging/tools/guest.sh" ;; esac

@@ -1,0 +1,65 @@
+"""Takes a cluster that the previous release installed to this checkout, one server at a time."""
+
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+from tests.acceptance import columns, observer
+from tests.acceptance.cluster import Cluster, Failed, other
+from tests.acceptance.installation import TREE
+from tests.integration.lab_under_test import SOURCE
+
+RELEASE = "a825891"
+_PARTS = ("specs", "reconciler", "clusterctl", "packaging")
+
+
+def unpack_release(directory: Path) -> Path:
+    command = ["git", "-C", str(SOURCE), "archive", RELEASE, *_PARTS]
+    archive = subprocess.run(command, capture_output=True, timeout=120, check=False)
+    if archive.returncode:
+        raise Failed(f"the git history lacks {RELEASE}; next: git fetch --unshallow")
+    directory.mkdir()
+    subprocess.run(["tar", "-x"], input=archive.stdout, cwd=directory, timeout=120, check=True)
+    subprocess.run([sys.executable, "-m", "compileall", "-q", directory], timeout=240, check=True)
+    return directory
+
+
+def rolling_upgrade(cluster: Cluster, server: str) -> None:
+    """Each release is primary once, and takes over from the other, before the last is upgraded."""
+    for part in _PARTS:
+        shutil.copytree(SOURCE / part, cluster.shared / "tree" / part)
+    standby = other(server)
+    _upgrade(cluster, "n3")
+    _upgrade(cluster, server)
+    cluster.source = SOURCE
+    # The reboot after the crash also replaces that server's mirror engines and heartbeat daemon.
+    for event, victim in ((columns.crash, server), (columns.move, standby)):
+        event(cluster, victim)
+        cluster.settle()
+    _upgrade(cluster, standby)
+
+
+def _upgrade(cluster: Cluster, server: str) -> None:
+    """Do what the package does. No workload may be restarted by it."""
+    old, names = cluster.plan.source, [row.name for row in cluster.rows]
+    before = observer.scan(cluster.plan, names)
+    # The mount replaces the files under running processes; the launchers survive a reboot.
+    cluster.shell(
+        server,
+        f"""
+        mount --bind {TREE} {old}
+        sed -i 's|PYTHONPATH=.*|PYTHONPATH={TREE}|' /opt/clusterctl/bin/*
+        cp -r {TREE}/packaging/systemd/. /usr/lib/systemd/system
+        agent() {{ systemctl show --value --property InvocationID clusterctl-agent; }}
+        previous=$(agent)
+        sh {TREE}/packaging/deb/postinst configure 0.2.0
+        until test "$(agent)" != "$previous" && systemctl is-active clusterctl-agent; do
+            sleep 0.5
+        done
+        """,
+    )
+    cluster.settle()
+    survivors = {row for row, _, _ in before & observer.scan(cluster.plan, names)}
+    if restarted := sorted(set(names) - survivors):
+        raise Failed(f"the upgrade of {server} restarted {', '.join(restarted)}")

@@ -1,0 +1,30 @@
+"""What `make acceptance` runs."""
+
+from tests.acceptance.columns import COLUMNS
+from tests.acceptance.rows import MIRRORED, SERVICES
+from tests.acceptance.scenario import UPGRADE, Scenario
+
+_MIRRORED = tuple(row.name for row in MIRRORED)
+_SERVICES = tuple(row.name for row in SERVICES)
+
+# Afterwards, what the old release stored must also survive a rename and a cold start.
+ROLLING_UPGRADE = Scenario(
+    UPGRADE, ("mariadb", "program", "ocf"), (UPGRADE, "rename", "power-loss")
+)
+
+TABLE = (
+    Scenario("mirrored", _MIRRORED, tuple(COLUMNS)),
+    Scenario("services", _SERVICES, tuple(COLUMNS)),
+)
+
+# Each row and each column at least once. Every row also meets a crash, as part of its history.
+DEFAULT = (
+    Scenario(
+        "mirrored", _MIRRORED, ("rename", "rollback", "package-upgrade", "full-disk", "power-loss")
+    ),
+    Scenario("services", _SERVICES, ("crash", "pause", "move", "reboot")),
+)
+
+# Long tests that run in addition to regressions/. Each entry holds the arguments of one pytest
+# process, such as "tests/faults/test_power.py" or "tests/mirror -m long".
+LONG_TESTS: tuple[str, ...] = ()
