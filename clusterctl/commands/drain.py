@@ -1,5 +1,7 @@
 """`drain`: moves all groups away from a server, and keeps it free until `undrain`."""
 
+import asyncio
+
 import click
 
 from clusterctl.connection import CliContext
@@ -7,6 +9,7 @@ from clusterctl.exit_codes import ExitCode
 from clusterctl.global_options import ClusterCommand
 from clusterctl.maintenance.options import move_back_option, seconds_until
 from clusterctl.maintenance.records import check_agents
+from clusterctl.maintenance.shutdown_drain import drain_for_shutdown
 from clusterctl.objects import Ref
 from clusterctl.operations import OperationOptions, operate, operation_options
 from clusterctl.this_server import myself
@@ -23,7 +26,8 @@ from reconciler.decide.records import OperationKind
 @click.option(
     "--for-shutdown",
     is_flag=True,
-    help="Drain only until the next boot. Groups that can run nowhere else are stopped.",
+    help="Drain only until the next boot. Groups that can run nowhere else are stopped. "
+    "--timeout does not count the time in which groups are stopping.",
 )
 @click.option(
     "--until",
@@ -54,6 +58,8 @@ def command(
     boot_id = None
     if this_server:
         name, boot_id = myself(cli)
+    if for_shutdown and options.wait:
+        return asyncio.run(drain_for_shutdown(cli, name, boot_id or "", options))
     if for_s or move_back:
         check_agents(cli, "--until and --move-back")
     return operate(

@@ -109,10 +109,10 @@ def test_a_shutdown_drains_before_anything_that_it_needs_is_stopped() -> None:
     assert "RemainAfterExit=yes" in text
     assert "PartOf=" not in text  # a restart of the agent is no shutdown
     assert "is-system-running" in text
-    # systemd waits longer than the command does
-    (limit,) = re.findall(r"^TimeoutStopSec=(\d+)s$", text, re.MULTILINE)
-    (patience,) = re.findall(r"--timeout (\d+)s\'$", text, re.MULTILINE)
-    assert int(limit) > int(patience)
+    assert "\nTimeoutStopSec=infinity\n" in text  # the groups' own timeouts end the command
+    wanted = " ".join(re.findall(r"^Wants=(.*)$", text, re.MULTILINE)).split()
+    assert {"virt-guest-shutdown.target", "resource-agents-deps.target"} <= {*wanted} & {*after}
+    assert {"libvirtd.service", "virtqemud.service"} <= set(after)
 
 
 @pytest.mark.parametrize("abstract", [False, True])
