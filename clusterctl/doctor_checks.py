@@ -19,7 +19,7 @@ from clusterctl.views.maintenance import (
     pause_notes,
 )
 from clusterctl.views.mirror import MirrorState
-from clusterctl.views.readiness import differences, reports, unready
+from clusterctl.views.readiness import differences, reports, unready, warnings_of
 from clusterctl.views.server import server_view
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import ServerFacts
@@ -498,6 +498,9 @@ def _readiness(context: CheckContext) -> Iterator[Check]:
             yield Check("readiness", name, Result.WARN, str(one), look)
         if not lacks:
             yield Check("readiness", name, Result.PASS, "could start every group that may run here")
+    for group in sorted(context.specs.groups):
+        for warning in warnings_of(group, records):
+            yield Check("coverage", group, Result.WARN, warning.text)
 
 
 def _differences(context: CheckContext) -> Iterator[Check]:

@@ -235,6 +235,7 @@ def _of_group(view: GroupView, in_specs: bool, records: StoredRecords) -> list[A
     if view.wanted != "offline":
         servers = f"clusterctl describe {subject}"
         found += [Attention(Severity.WARNING, subject, str(one), servers) for one in view.unready]
+    found += [Attention(Severity.WARNING, subject, warning) for warning in view.warnings]
     if not in_specs:
         gone = f"is still owned by {view.owner}, but no longer in the specs"
         found.append(Attention(Severity.WARNING, subject, gone))

@@ -8,14 +8,14 @@ import secrets
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from clusterctl.changes import Proposal
 from clusterctl.connection import Connection
 from clusterctl.views.readiness import reports, unready
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Session
-from reconciler.decide.records.readiness import Inquiry, Lack, LackCode, ServerReadiness
+from reconciler.decide.records.readiness import Findings, Inquiry, Lack, LackCode, ServerReadiness
 from reconciler.decide.ulid import RANDOM_BYTES, ulid
 from reconciler.ports.store import Put, StoreError, Transaction
 from specs.errors import SpecProblem
@@ -41,6 +41,7 @@ class Survey:
     resources: Sequence[Resource]
     answers: Answers
     silent: Sequence[str]
+    findings: Mapping[str, Mapping[str, Findings]] = field(default_factory=dict)
 
 
 async def survey_servers(
@@ -52,8 +53,7 @@ async def survey_servers(
         for name, resource in proposal.new.resources.items()
         if proposal.affects(name) or f"Group/{resource.spec.group}" in proposal.texts
     ]
-    answers, silent = await _ask(connection, changed, records) if changed else ({}, ())
-    return Survey(changed, answers, silent)
+    return await _ask(connection, changed, records) if changed else Survey((), {}, ())
 
 
 def reports_after(
@@ -137,8 +137,8 @@ def _as_report(
 
 
 async def _ask(
-    connection: Connection, resources: Iterable[Resource], records: StoredRecords
-) -> tuple[Answers, Sequence[str]]:
+    connection: Connection, resources: Sequence[Resource], records: StoredRecords
+) -> Survey:
     """Return the answers by server, and the servers that gave none.
 
     Agents that never report their readiness are not asked.
@@ -147,8 +147,9 @@ async def _ask(
     dumped = {r.metadata.name: r.model_dump(mode="json", by_alias=True) for r in resources}
     value, waiting = Inquiry(resources=dumped).to_bytes(), sorted(reports(records))
     answers: dict[str, Mapping[str, Sequence[Lack]]] = {}
+    findings: dict[str, Mapping[str, Findings]] = {}
     if not waiting or len(value) > LARGEST:
-        return answers, ()
+        return Survey(resources, answers, ())
     name, lease = ulid(connection.clock.wall(), secrets.token_bytes(RANDOM_BYTES)), 0
     try:
         lease = (await store.grant(LEASE_S)).lease
@@ -158,9 +159,11 @@ async def _ask(
                 await connection.clock.sleep(ASK_EVERY_S)
                 for server in tuple(waiting):
                     found = await store.get(keys.server_readiness(server))
-                    said = ServerReadiness.from_bytes(found.value).answers if found else {name: {}}
+                    report = ServerReadiness.from_bytes(found.value) if found else None
+                    said = report.answers if report else {name: {}}
                     if name in said:
                         answers[server] = said[name]
+                        findings[server] = report.findings.get(name, {}) if report else {}
                         waiting.remove(server)
     except (StoreError, TimeoutError, ValueError):
         pass  # a warning less is no reason to fail
@@ -168,4 +171,4 @@ async def _ask(
         if lease:
             with suppress(StoreError):
                 await store.revoke(lease)
-    return answers, waiting
+    return Survey(resources, answers, waiting, findings)

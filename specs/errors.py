@@ -158,6 +158,8 @@ CODES: dict[str, str] = {
     "W0627": "a time-out that is shorter than a resource agent advises",
     "W0628": "something is missing on a server that may run the group",
     "W0629": "a server did not say whether something is missing there",
+    "W0645": "a server can start the resource, but cannot control all of it",
+    "W0646": "a user has different numeric IDs on servers that share files",
     "W0660": "data that should follow a group are on none of its disks",
 }
 """The meaning of each code, which never changes. Codes with `W` are warnings."""

@@ -5,6 +5,7 @@ A new rule also gets a bad spec in `tests/configure/test_admission.py`.
 
 from clusterctl.admission.removals import refuse_removals
 from clusterctl.admission.rule import ClusterCheck, Entrance, Rule, SpecCheck
+from clusterctl.admission.server_findings import check_findings
 from clusterctl.admission.stays_down import check_stays_down
 from clusterctl.agent_rules import check_agents
 from clusterctl.device_rules import check_devices
@@ -39,6 +40,7 @@ CLUSTER_RULES: tuple[Rule[ClusterCheck], ...] = (
     Rule("fences", lambda c: check_fences(c.proposal, c.records, c.types)),
     Rule("ocf-agents", lambda c: check_agents(c.connection, c.proposal, c.records)),
     Rule("readiness", lambda c: check_readiness(c.proposal, c.records, c.survey)),
+    Rule("server-findings", check_findings),
     Rule("versions", lambda c: refuse_beside_older_agents(c.proposal, c.records)),
     Rule("removals", refuse_removals),
     Rule("stays-down", check_stays_down),

@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from clusterctl.views.liveness import doubt, is_proven_off
-from clusterctl.views.readiness import Unready, unready
+from clusterctl.views.readiness import Unready, unready, warnings_of
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import (
     Candidate,
@@ -87,6 +87,7 @@ class GroupView:
     next_try_wall: float = 0.0
     waits_since_wall: float = 0.0
     unready: tuple[Unready, ...] = ()
+    warnings: tuple[str, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
         return {
@@ -154,6 +155,7 @@ def group_view(
         next_try_wall=_next_try(phase, verdict, report),
         waits_since_wall=verdict.waits_since_wall if verdict and phase is verdict.phase else 0.0,
         unready=unready(group, records),
+        warnings=tuple(one.text for one in warnings_of(group, records) if one.needs_action),
     )
 
 

@@ -4,14 +4,14 @@ Servers find this out without starting anything (`ServerReadiness`). It is a rea
 proof.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from itertools import groupby
 from types import MappingProxyType
 from typing import Any
 
 from clusterctl.views.stored import StoredRecords
-from reconciler.decide.records.readiness import Lack, LackCode, ServerReadiness
+from reconciler.decide.records.readiness import Lack, LackCode, ReadinessWarning, ServerReadiness
 
 _SENTENCES: Mapping[str, str] = MappingProxyType(
     {
@@ -71,6 +71,29 @@ def unready(group: str, records: StoredRecords) -> tuple[Unready, ...]:
         if lacks:
             found.append(Unready(group, server, tuple(lacks), texts, server == owner))
     return tuple(found)
+
+
+def warnings_of(group: str, records: StoredRecords) -> tuple[ReadinessWarning, ...]:
+    """Return the warnings that servers report for the resources of a group."""
+    found: dict[str, list[ReadinessWarning]] = {}
+    for server, warning in records.warnings_of.get(group, ()):
+        if _is_current(records, server):
+            found.setdefault(server, []).append(warning)
+    return merged_warnings(found)
+
+
+def merged_warnings(
+    by_server: Mapping[str, Iterable[ReadinessWarning]],
+) -> tuple[ReadinessWarning, ...]:
+    """Return each warning once, with the names of its servers before its text."""
+    servers: dict[ReadinessWarning, list[str]] = {}
+    for server, warnings in sorted(by_server.items()):
+        for warning in dict.fromkeys(warnings):
+            servers.setdefault(warning, []).append(server)
+    return tuple(
+        warning.model_copy(update={"text": f"{', '.join(names)}: {warning.text}"})
+        for warning, names in servers.items()
+    )
 
 
 def reports(records: StoredRecords) -> dict[str, ServerReadiness]:

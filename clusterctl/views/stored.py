@@ -38,7 +38,7 @@ from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.notices import Delivery, ListenerStatus, PostedFailure
 from reconciler.decide.records.preparations import Prepared
-from reconciler.decide.records.readiness import Inquiry, Lack, ServerReadiness
+from reconciler.decide.records.readiness import Inquiry, Lack, ReadinessWarning, ServerReadiness
 from reconciler.decide.records.sync import SyncControl, Syncer, SyncStatus
 from reconciler.decide.records.table import OF_SERVERS, ON_SERVERS, RUN
 
@@ -137,6 +137,16 @@ class StoredRecords:
             for server, said in sorted(self.server_readiness.items())
             for resource, lacks in said.lacks.items()
             for lack in lacks
+        )
+
+    @cached_property
+    def warnings_of(self) -> Mapping[str, list[tuple[str, ReadinessWarning]]]:
+        """For each group, (server, warning) as reported in any boot."""
+        return _index(
+            (report.checked.get(resource, ""), (server, warning))
+            for server, report in self.server_readiness.items()
+            for resource, warnings in report.warnings.items()
+            for warning in warnings
         )
 
     @cached_property

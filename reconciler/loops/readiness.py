@@ -9,7 +9,8 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
 
-from reconciler.decide.records.readiness import Inquiry, Lack, LackCode, ServerReadiness
+from reconciler.decide.local.user_ids import mismatches, moves_files, user_ids, working_on
+from reconciler.decide.records.readiness import Findings, Inquiry, Lack, LackCode, ServerReadiness
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.act import wait_for
 from reconciler.loops.state import AgentState
@@ -21,6 +22,9 @@ from specs.resource import Resource
 
 LOOK_EVERY_S = 20.0
 """Time between two looks at the paths that the last answers depend on."""
+
+COMPARE_EVERY_S = 2.0
+"""The same until a start has shown which server's user IDs fit the files."""
 
 ANEW_S = 300.0
 """Everything is checked again after about this time, whether a path has changed or not."""
@@ -72,7 +76,9 @@ class ReadinessLoop:
         state.on_update, self._is_outdated = self._check_anew, False
         self._known: dict[str, _Known] = {}
         self._stamps: dict[str, str] = {}
-        self._answers: dict[str, dict[str, tuple[Lack, ...]]] = {}
+        self._answers: dict[str, dict[str, StartCheck]] = {}
+        self._worked_on: dict[str, str] = {}  # the last server on which each resource was active
+        self._awaits_start = False
         self._failing: dict[str, str] = {}
         self._free = asyncio.Semaphore(AT_ONCE)
         self._free_to_look = asyncio.Semaphore(LOOKS_AT_ONCE)
@@ -94,7 +100,8 @@ class ReadinessLoop:
                 await self._look(specs)
                 due, revision = clock.now() + LOOK_EVERY_S, specs.revision
             self._report(specs)
-            await wait_for(self._state, self._wake, LOOK_EVERY_S)
+            pause_s = COMPARE_EVERY_S if self._awaits_start else LOOK_EVERY_S
+            await wait_for(self._state, self._wake, pause_s)
 
     # -- what is applied -----------------------------------------------------------------------
 
@@ -125,6 +132,8 @@ class ReadinessLoop:
             return True
         if known.found.runs or name in self._failing:
             return True  # somebody may have stopped it; nobody could look the last time
+        if any(warning.needs_action for warning in known.found.warnings):
+            return True
         is_old = self._state.clock.now() >= known.until
         return is_old or changed is None or not changed.isdisjoint(known.found.looked)
 
@@ -158,11 +167,9 @@ class ReadinessLoop:
         self._answers = {name: said for name, said in self._answers.items() if name in asked}
         for name, stored in asked.items():
             if name not in self._answers:
-                self._answers[name] = await self._lacks_for(stored.record, specs)
+                self._answers[name] = await self._checks_for(stored.record, specs)
 
-    async def _lacks_for(
-        self, inquiry: Inquiry, specs: Specs | None
-    ) -> dict[str, tuple[Lack, ...]]:
+    async def _checks_for(self, inquiry: Inquiry, specs: Specs | None) -> dict[str, StartCheck]:
         resources = []
         for dumped in inquiry.resources.values():
             try:
@@ -173,7 +180,7 @@ class ReadinessLoop:
         mounted = mount_points((*applied, *resources))
         found = await self._ask_all(resources, mounted, applied=False)
         return {
-            resource.metadata.name: check.lacks
+            resource.metadata.name: check
             for resource, check in zip(resources, found, strict=True)
             if check is not None
         }
@@ -211,15 +218,22 @@ class ReadinessLoop:
 
     def _report(self, specs: Specs | None) -> None:
         state, known = self._state, self._known
+        other_ids = self._other_user_ids()
+        lacks = {name: one.found.lacks + other_ids.get(name, ()) for name, one in known.items()}
         new = ServerReadiness(
             server=state.me,
             boot_id=state.boot_id,
             revision=specs.revision if specs is not None else 0,
             checked={name: one.resource.spec.group for name, one in known.items()},
-            lacks={name: one.found.lacks for name, one in known.items() if one.found.lacks},
+            lacks={name: found for name, found in lacks.items() if found},
             facts={name: dict(one.found.facts) for name, one in known.items() if one.found.facts},
             running=tuple(name for name, one in known.items() if one.found.runs),
-            answers=self._answers,
+            warnings={n: one.found.warnings for n, one in known.items() if one.found.warnings},
+            answers={
+                inquiry: {name: check.lacks for name, check in checks.items()}
+                for inquiry, checks in self._answers.items()
+            },
+            findings={inquiry: _findings(checks) for inquiry, checks in self._answers.items()},
             disk_problems=self._checks.disk_problems(),
         )
         if new == state.readiness:
@@ -227,6 +241,29 @@ class ReadinessLoop:
         self._tell(state.readiness.lacks if state.readiness is not None else {}, new)
         state.readiness = new
         self._publish()
+
+    def _other_user_ids(self) -> dict[str, tuple[Lack, ...]]:
+        """Return by resource the users with other IDs than on the server where it last worked.
+
+        The current owner is no reference: it may be failing to start for this very reason.
+        """
+        compared = {name: one for name, one in self._known.items() if user_ids(one.found.facts)}
+        self._worked_on = {name: on for name, on in self._worked_on.items() if name in compared}
+        self._awaits_start, found = False, {}
+        snapshot = self._state.snapshot() if compared else None
+        if snapshot is None:
+            return {}
+        for name, known in compared.items():
+            group = known.resource.spec.group
+            if not moves_files(snapshot.specs.resources_of(group).values(), group):
+                continue
+            server = working_on(snapshot, group, name) or self._worked_on.get(name, "")
+            self._worked_on[name] = server
+            self._awaits_start |= not server
+            if server != snapshot.me and (report := snapshot.readiness.get(server)) is not None:
+                expected = report.facts.get(name, {})
+                found[name] = mismatches(snapshot.me, known.found.facts, server, expected)
+        return found
 
     def _tell(self, before: Mapping[str, tuple[Lack, ...]], new: ServerReadiness) -> None:
         """Emit an event for each resource that this server became ready for, or no longer is."""
@@ -246,6 +283,14 @@ def mount_points(resources: Iterable[Resource]) -> tuple[str, ...]:
     return tuple(
         use.name for r in resources for use in r.spec.uses() if use.is_mount_point or use.restored
     )
+
+
+def _findings(checks: Mapping[str, StartCheck]) -> dict[str, Findings]:
+    return {
+        name: Findings(warnings=check.warnings, facts=user_ids(check.facts))
+        for name, check in checks.items()
+        if check.warnings or user_ids(check.facts)
+    }
 
 
 def _other(name: str, reason: str) -> StartCheck:

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from reconciler.decide.records.readiness import Lack, LackCode
+from reconciler.decide.records.readiness import Lack, LackCode, ReadinessWarning
 from specs.program import DEFAULT_PATH
 
 
@@ -18,6 +18,7 @@ class Need:
 
     `code` is its kind and `name` its name. A program is looked for as at its start: in `path`, from
     `directory`. The version of what is `compared` is reported, and should be the same everywhere.
+    For a user, that is the numeric ID.
     """
 
     code: LackCode
@@ -40,6 +41,7 @@ class StartCheck:
     facts: Mapping[str, str] = field(default_factory=dict)
     looked: tuple[str, ...] = ()
     runs: bool = False
+    warnings: tuple[ReadinessWarning, ...] = ()
 
     def __add__(self, other: "StartCheck") -> "StartCheck":
         return StartCheck(
@@ -47,6 +49,7 @@ class StartCheck:
             {**self.facts, **other.facts},
             tuple(dict.fromkeys((*self.looked, *other.looked))),
             self.runs or other.runs,
+            (*self.warnings, *other.warnings),
         )
 
 

@@ -99,6 +99,8 @@ def check(
             for file in found.files if compared else ():
                 now, before = stamp(file), known.get(file, ("", ""))
                 versions[file] = (now, before[1] if before[0] == now else version(file))
+            if compared and code == "user" and not found.lacks:
+                facts[f"{code} {name}"] = f"uid {_user(name).pw_uid}"
             if compared and found.files:
                 facts[f"{code} {name}"] = ", ".join(versions[file][1] for file in found.files)
     return {"lacks": lacks, "facts": facts, "looked": list(looked), "versions": versions}
@@ -161,7 +163,7 @@ def _entry(code: str, table: str, exists: Callable[[str], object]) -> Callable[.
     return look
 
 
-def _user(name: str) -> object:
+def _user(name: str) -> pwd.struct_passwd:
     return pwd.getpwuid(int(name)) if name.isdigit() else pwd.getpwnam(name)
 
 
@@ -195,6 +197,7 @@ def _unit(name: str, path: str, directory: str) -> _Found:
         for file in files
         if os.path.isdir(f"{file}.d")
         for entry in sorted(os.listdir(f"{file}.d"))
+        if "-clusterctl" not in entry  # only the owner has the cluster's own drop-ins
     ]
     if not there:
         return _Found((("unit", name),), tuple(files))

@@ -55,7 +55,9 @@ class QemuMachine:
 
     async def readiness(self) -> StartCheck:
         needs = [Need(LackCode.PROGRAM, self.hardware.program, compared=True)]
-        needs += [Need(LackCode.USER, self.hardware.user)] if self.hardware.user else []
+        needs += (
+            [Need(LackCode.USER, self.hardware.user, compared=True)] if self.hardware.user else []
+        )
         needs += [image_need(disk.image) for disk in self.hardware.disks]
         found = await self.place.look_for(*needs)
         if self.hardware.accelerator != "kvm" or self._machines.accelerator() == "kvm":

@@ -167,7 +167,7 @@ class Application(Program):
         commands = [self.command, *([self.stop_command] if self.stop_command else [])]
         needs = [Need(LackCode.DIRECTORY, self.cwd)]
         needs += [self._needs_program(command[0]) for command in commands]
-        needs += [Need(LackCode.USER, self.user)] if self.user else []
+        needs += [Need(LackCode.USER, self.user, compared=True)] if self.user else []
         needs += [Need(LackCode.USER_GROUP, self.user_group)] if self.user_group else []
         served = self.started_when
         ports = [Need(LackCode.PORT, f"{served.address}:{served.port}")] if served else []

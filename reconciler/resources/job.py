@@ -99,7 +99,7 @@ class Job(Program):
         return Observation(ResourceState.ACTIVE, epoch=view.epoch)
 
     async def readiness(self, place: Place) -> StartCheck:
-        user = [Need(LackCode.USER, self.user)] if self.user else []
+        user = [Need(LackCode.USER, self.user, compared=True)] if self.user else []
         program = self._needs_program(self.command[0])
         return await place.look_for(Need(LackCode.DIRECTORY, self.cwd), program, *user)
 

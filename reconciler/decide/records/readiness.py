@@ -53,13 +53,35 @@ class Lack(BaseModel):
         return self.name if self.code == LackCode.OTHER else f"{self.code} {self.name}"
 
 
+class ReadinessWarning(BaseModel):
+    """A problem that does not prevent a start, so placement ignores it.
+
+    `apply` and `doctor` show every warning; `status` shows those with `needs_action`.
+    """
+
+    model_config = ConfigDict(frozen=True, extra="ignore")
+
+    code: str
+    text: str
+    needs_action: bool = True
+
+
+class Findings(BaseModel):
+    """The warnings and facts for a resource that is not applied yet."""
+
+    model_config = ConfigDict(frozen=True, extra="ignore")
+
+    warnings: tuple[ReadinessWarning, ...] = ()
+    facts: dict[str, str] = Field(default_factory=dict)
+
+
 class ServerReadiness(Record):
     """status/<server>/readiness: what a server found out without starting anything.
 
     `checked` maps each resource that was checked to its group, in the specs of `revision`. `lacks`
     and `facts` are by resource. Facts, such as the version of a program, should be equal on all
     servers. `running` are resources that run there although nobody of the cluster started them.
-    `answers` has the lacks by resource for each open `Inquiry`.
+    `answers` has the lacks by resource for each open `Inquiry`, and `findings` the rest.
     `disk_problems` name the system disks that are full or read-only.
     """
 
@@ -72,6 +94,8 @@ class ServerReadiness(Record):
     running: tuple[str, ...] = ()
     answers: dict[str, dict[str, tuple[Lack, ...]]] = Field(default_factory=dict)
     disk_problems: tuple[str, ...] = ()
+    warnings: dict[str, tuple[ReadinessWarning, ...]] = Field(default_factory=dict)
+    findings: dict[str, dict[str, Findings]] = Field(default_factory=dict)
 
     def lacks_of(self, group: str) -> Iterator[tuple[str, Lack]]:
         """Yield (resource, lack) for everything that keeps the group from starting."""

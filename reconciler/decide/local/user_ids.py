@@ -1,0 +1,49 @@
+"""Compares the numeric IDs of a resource's users between servers.
+
+A file system stores numbers, not names. Where a user has another number, the service cannot open
+its own files after a failover.
+"""
+
+from collections.abc import Iterable, Mapping
+
+from reconciler.decide.records.readiness import Lack, LackCode
+from reconciler.decide.snapshot import Snapshot
+from specs.resource import Resource
+
+_FACT = f"{LackCode.USER} "
+
+
+def user_ids(facts: Mapping[str, str]) -> dict[str, str]:
+    """Return the IDs among the facts of a readiness check, as {"user app": "uid 998"}."""
+    return {what: value for what, value in facts.items() if what.startswith(_FACT)}
+
+
+def moves_files(resources: Iterable[Resource], group: str) -> bool:
+    """Return whether files move between servers with the group."""
+    specs = [one.spec for one in resources if one.spec.group == group]
+    return any(spec.one_writer or any(use.is_mount_point for use in spec.uses()) for spec in specs)
+
+
+def working_on(snapshot: Snapshot, group: str, resource: str) -> str:
+    """Return the server on which the resource is active, so that its IDs fit the files, or ""."""
+    owned = snapshot.ownerships.get(group)
+    status = snapshot.group_status.get((owned.record.owner or "", group)) if owned else None
+    if owned is None or status is None or status.epoch != owned.record.epoch:
+        return ""
+    is_active = any(one.name == resource and one.state == "active" for one in status.resources)
+    return status.server if is_active else ""
+
+
+def mismatches(
+    server: str, facts: Mapping[str, str], reference: str, expected: Mapping[str, str]
+) -> tuple[Lack, ...]:
+    """Return the users whose ID on `server` differs from that on the server `reference`."""
+    return tuple(
+        Lack(
+            code=LackCode.OTHER,
+            name=f"{what} has {value} on {server}, but {expected[what]} on {reference}",
+            detail="the files on the group's disk need the same number, see usermod --uid",
+        )
+        for what, value in sorted(user_ids(facts).items())
+        if expected.get(what, value) != value
+    )
