@@ -167,7 +167,9 @@ class BoundDriver:
 
     def _differs(self, now: Observation) -> bool:
         seen = self._seen
-        return seen is None or (seen.state, seen.epoch) != (now.state, now.epoch)
+        if seen is None or seen.drift_rule != now.drift_rule:
+            return True
+        return (seen.state, seen.epoch) != (now.state, now.epoch)
 
     async def _is_active(self) -> bool:
         return (await self._observe()).state is ResourceState.ACTIVE
@@ -283,7 +285,7 @@ async def clear(host: Host, name: str, epoch: int) -> None:
     await host.runners.stop(name, epoch, StopPlan())
     started = host.units.claims().get(name)
     if started is not None and started.epoch <= epoch:
-        await host.units.stop(started.unit, UNIT_GRACE_S)
+        await host.units.stop(started.unit, None)
         await host.units.disclaim(name)
     domains = host.virtual_machines.domains
     if (machine := domains.claims().get(name)) is not None and machine.epoch <= epoch:

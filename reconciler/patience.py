@@ -6,7 +6,7 @@ long: otherwise a busy server would call healthy resources broken.
 
 import asyncio
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from contextvars import ContextVar
 
 _timer: ContextVar[asyncio.Timeout | None] = ContextVar("timer", default=None)
@@ -21,6 +21,14 @@ async def limited(seconds: float) -> AsyncIterator[None]:
             yield
         finally:
             _timer.reset(token)
+
+
+def extend(seconds: float) -> None:
+    """Give the enclosing `limited` block, if there is one, at least `seconds` from now."""
+    timer = _timer.get()
+    if timer is not None and (until := timer.when()) is not None:
+        with suppress(RuntimeError):  # it has expired, or this task has outlived the block
+            timer.reschedule(max(until, asyncio.get_running_loop().time() + seconds))
 
 
 @asynccontextmanager

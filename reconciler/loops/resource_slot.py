@@ -3,7 +3,7 @@
 import asyncio
 import math
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 
 from reconciler.decide.records import ResourceStatus
@@ -16,7 +16,7 @@ from reconciler.ports.driver import (
     ResourceError,
     ResourceState,
 )
-from specs.resource import Resource
+from specs.resource import DriftRule, Resource
 
 RETRY_PAUSE_S = 0.2
 OBSERVE_EVERY_S = 10.0
@@ -53,11 +53,26 @@ class ResourceSlot:
         self._output = ""
         self._last_known = ResourceState.UNKNOWN
         self._drift: Drift | None = None
+        self._observed_rule: DriftRule | None = None
 
     async def observe(self) -> Observation:
         observation = await self.driver.observe()
         self._note(observation.state, observation.reason)
+        if observation.state is not ResourceState.UNKNOWN:
+            self._follow_rule(observation.drift_rule)
         return observation
+
+    @property
+    def _rule(self) -> DriftRule:
+        return self._observed_rule or self.resource.spec.drift_rule
+
+    def _follow_rule(self, rule: DriftRule | None) -> None:
+        """Reschedule the repair when the cause of a deviation changes, as when an upgrade ends."""
+        is_new, self._observed_rule = rule != self._observed_rule, rule
+        if is_new and rule is not None and self._drift is not None:
+            clock = self._state.clock
+            until, until_wall = clock.now() + rule.pause_s, clock.wall() + rule.pause_s
+            self._drift = replace(self._drift, until=until, until_wall=until_wall)
 
     async def activate(self, permit: Permit, retries: int) -> None:
         """Start the resource, with retries.
@@ -131,7 +146,7 @@ class ResourceSlot:
         if found is ResourceState.FAILED:
             return True
         if self._drift is None:
-            return self.resource.spec.drift_rule.pause_s <= 0
+            return self._rule.pause_s <= 0
         return self.left_s <= 0
 
     @property
@@ -176,7 +191,7 @@ class ResourceSlot:
     @property
     def is_worked_on(self) -> bool:
         """Whether somebody is believed to work on the resource, so that monitors must not judge."""
-        return self.is_left and self.resource.spec.drift_rule.is_work
+        return self.is_left and self._rule.is_work
 
     @property
     def left(self) -> str:
@@ -184,7 +199,7 @@ class ResourceSlot:
         if self._drift is None or not self.is_left:
             return ""
         reason = f": {self.reason}" if self.reason else ""
-        rule = self.resource.spec.drift_rule.setting
+        rule = self._rule.setting
         if self._drift.until < math.inf:
             rule += f", it starts again at {clock_time(self._drift.until_wall)}"
         return f"{self.name} is {self.state.value}{reason} ({rule})"
@@ -197,7 +212,7 @@ class ResourceSlot:
         """Report drift once for each state that is found."""
         if self._drift is not None and self._drift.found is observation.state:
             return
-        now, pause_s = self._state.clock.now(), self.resource.spec.drift_rule.pause_s
+        now, pause_s = self._state.clock.now(), self._rule.pause_s
         until_wall = self._state.clock.wall() + pause_s
         self._drift = Drift(observation.state, now, now + pause_s, until_wall)
         self._emit(

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Protocol, runtime_checkable
 
-from specs.resource import Resource
+from specs.resource import DriftRule, Resource
 
 
 class PermitExpired(Exception):
@@ -43,12 +43,16 @@ class ResourceState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Observation:
-    """The state of one resource on this server. `epoch` is the one it was started at, if known."""
+    """The state of one resource on this server. `epoch` is the one it was started at, if known.
+
+    `drift_rule` replaces that of the spec, for a deviation that is known not to be a person's.
+    """
 
     state: ResourceState
     reason: str = ""
     epoch: int | None = None
     details: dict[str, str] = field(default_factory=dict)
+    drift_rule: DriftRule | None = None
 
 
 class ResourceError(Exception):

@@ -6,7 +6,7 @@ takes a permit.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Protocol
 
@@ -21,13 +21,46 @@ class UnitState(StrEnum):
     INACTIVE = "inactive"
 
 
+class Upgrade(StrEnum):
+    """The state of the package upgrade that stopped a unit. NONE means that none did."""
+
+    NONE = "none"
+    RUNNING = "running"
+    FINISHED = "finished"
+
+
+@dataclass(frozen=True, slots=True)
+class UnitTimeouts:
+    """Timeouts that replace the units' own. None keeps the unit's."""
+
+    start_s: float | None = None
+    stop_s: float | None = None
+
+
+OWN_TIMEOUTS = UnitTimeouts()
+DEFAULT_STOP_S = 90.0
+"""systemd's default for `TimeoutStopSec=`."""
+
+
 @dataclass(frozen=True, slots=True)
 class UnitClaim:
-    """A unit that a resource started. `cgroup` is the directory of its processes, if known."""
+    """A unit that a resource started. `cgroup` is the directory of its processes, if known.
+
+    `members` maps its members and triggers to their cgroups ("" for none). The service is up only
+    while all of the `watched` ones are. `stop_s` is their timeout, for a stop without D-Bus.
+    """
 
     unit: str
     epoch: int
     cgroup: str = ""
+    members: Mapping[str, str] = field(default_factory=dict)
+    watched: tuple[str, ...] = ()
+    stop_s: float = DEFAULT_STOP_S
+
+    @property
+    def cgroups(self) -> tuple[str, ...]:
+        """Everything that a freeze or the dead-man must reach."""
+        return tuple(place for place in (self.cgroup, *self.members.values()) if place)
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,7 +69,8 @@ class UnitView:
 
     `doing` is the job that systemd works on, such as "stop". For an inactive unit, `by_hand` means
     that somebody asked systemd to stop it, and `ended` tells how it ended otherwise, such as
-    "exited with code 1". `left` counts processes that it left behind.
+    "exited with code 1". `left` counts processes that it left behind. If `member` is set, the
+    view is that of this member of an umbrella unit.
     """
 
     state: UnitState
@@ -44,6 +78,14 @@ class UnitView:
     by_hand: bool = False
     ended: str = ""
     left: int = 0
+    member: str = ""
+    upgrade: Upgrade = Upgrade.NONE
+
+    @property
+    def has_failed(self) -> bool:
+        """Whether the unit is down although nobody asked for that."""
+        is_meant = self.by_hand or self.upgrade is not Upgrade.NONE
+        return self.state is UnitState.INACTIVE and not is_meant
 
 
 class Obstacle(StrEnum):
@@ -71,6 +113,37 @@ class UnitObstacle:
     unit: str
 
 
+class Gap(StrEnum):
+    """Why the cluster cannot watch, stop, freeze or kill all of a service."""
+
+    CONTAINER = "container"
+    MACHINE = "machine"
+    KERNEL = "kernel"
+    SESSION = "session"
+    NOT_A_MEMBER = "not-a-member"
+    EMPTY = "empty"
+    UNWATCHED = "unwatched"
+    ENABLED = "enabled"
+    UPHELD = "upheld"
+
+
+@dataclass(frozen=True, slots=True)
+class UnitGap:
+    """A gap in one unit. `other` is the program or unit that causes it."""
+
+    code: Gap
+    unit: str
+    other: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class UnitReview:
+    """What the files of a service's units say: its gaps, and the users that it runs as."""
+
+    gaps: tuple[UnitGap, ...] = ()
+    users: tuple[str, ...] = ()
+
+
 class Units(Protocol):
     """The units of this server. A `unit` is a full name, such as "nginx.service"."""
 
@@ -83,7 +156,22 @@ class Units(Protocol):
         ...
 
     async def look(self, unit: str) -> UnitView:
-        """Return the state of the unit, whoever started it. Change nothing."""
+        """Return the state of the unit, whoever started it. Change nothing.
+
+        A claimed umbrella unit is active only while its watched members are.
+        """
+        ...
+
+    async def active_parts(self, unit: str) -> tuple[str, ...]:
+        """Return which of the unit, its members and their triggers are not completely down."""
+        ...
+
+    async def review(self, unit: str) -> UnitReview:
+        """Review a unit that systemd can load. Change nothing."""
+        ...
+
+    async def track(self, resource: str, timeouts: UnitTimeouts) -> None:
+        """Update the claim of a running service with its current members and these timeouts."""
         ...
 
     def is_absent(self, unit: str) -> bool:
@@ -91,7 +179,12 @@ class Units(Protocol):
         ...
 
     async def start(
-        self, unit: str, resource: str, variables: Mapping[str, str], permit: Permit
+        self,
+        unit: str,
+        resource: str,
+        variables: Mapping[str, str],
+        permit: Permit,
+        timeouts: UnitTimeouts = OWN_TIMEOUTS,
     ) -> None:
         """Claim the unit for a resource, start it, and return once it is active.
 
@@ -100,10 +193,11 @@ class Units(Protocol):
         """
         ...
 
-    async def stop(self, unit: str, grace_s: float) -> None:
-        """Stop the unit, and return when it is inactive and none of its processes is left.
+    async def stop(self, unit: str, grace_s: float | None) -> tuple[str, ...]:
+        """Stop the unit, its members and their triggers, until none of their processes is left.
 
-        After `grace_s` seconds everything that is left gets SIGKILL.
+        After `grace_s` seconds (None: the units' own timeout) everything gets SIGKILL, unless
+        systemd has extended the timeout. Return the units that had to be killed.
         """
         ...
 

@@ -27,7 +27,15 @@ from reconciler.ports.host import (
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.probes import Sample
 from reconciler.ports.resource_agents import AgentCall, Heard
-from reconciler.ports.units import UnitClaim, UnitObstacle, UnitState, UnitView
+from reconciler.ports.units import (
+    OWN_TIMEOUTS,
+    UnitClaim,
+    UnitObstacle,
+    UnitReview,
+    UnitState,
+    UnitTimeouts,
+    UnitView,
+)
 from tests.resources.memory_disks import (
     Changes,
     MemoryConsents,
@@ -280,6 +288,8 @@ class MemoryUnits:
         self.running: dict[str, Mapping[str, str]] = {}
         self.ends: dict[str, UnitView] = {}
         self.obstacles: dict[str, UnitObstacle] = {}
+        self.reviews: dict[str, UnitReview] = {}
+        self.timeouts: dict[str, UnitTimeouts] = {}
         self.hangs = False
         self.calls: list[str] = []
         self.changes = Changes()
@@ -291,6 +301,15 @@ class MemoryUnits:
         await asyncio.sleep(3600 if self.hangs else 0)
         return self.obstacles.get(unit)
 
+    async def review(self, unit: str) -> UnitReview:
+        return self.reviews.get(unit, UnitReview())
+
+    async def active_parts(self, unit: str) -> tuple[str, ...]:
+        return () if (await self.look(unit)).state is UnitState.INACTIVE else (unit,)
+
+    async def track(self, resource: str, timeouts: UnitTimeouts) -> None:
+        self.timeouts[resource] = timeouts
+
     def is_absent(self, unit: str) -> bool:
         return unit not in self.running and unit not in self.ends
 
@@ -301,9 +320,15 @@ class MemoryUnits:
         return self.ends.get(unit, UnitView(UnitState.INACTIVE))
 
     async def start(
-        self, unit: str, resource: str, variables: Mapping[str, str], permit: Permit
+        self,
+        unit: str,
+        resource: str,
+        variables: Mapping[str, str],
+        permit: Permit,
+        timeouts: UnitTimeouts = OWN_TIMEOUTS,
     ) -> None:
         permit.check()
+        self.timeouts[resource] = timeouts
         self.claimed[resource] = UnitClaim(unit, permit.epoch, f"/cgroup/{unit}")
         await asyncio.sleep(3600 if self.hangs else 0)
         if permit.is_valid():
@@ -322,12 +347,13 @@ class MemoryUnits:
         self.ends[unit] = view
         self.changes.tell()
 
-    async def stop(self, unit: str, grace_s: float) -> None:
+    async def stop(self, unit: str, grace_s: float | None) -> tuple[str, ...]:
         await asyncio.sleep(3600 if self.hangs else 0)
         if self.running.pop(unit, None) is not None:
             self.calls.append(f"stop {unit}")
             self.changes.tell()
         self.ends.pop(unit, None)
+        return ()
 
     async def disclaim(self, resource: str) -> None:
         self.claimed.pop(resource, None)

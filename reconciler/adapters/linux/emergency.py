@@ -39,8 +39,7 @@ async def kill_list(
             main = kill_process(record.main.pid, record.main.start)
             entries.append({**main, **terms, "freeze": False})
     for resource, claim in host.units.claims().items():
-        if claim.cgroup:
-            entries.append({**kill_cgroup(claim.cgroup), **terms_of(resource)})
+        entries += [{**kill_cgroup(place), **terms_of(resource)} for place in claim.cgroups]
     domains = host.virtual_machines.domains
     for resource, machine in domains.claims().items():
         if (pid := domains.pid(machine.domain)) and (start := start_of(pid)):

@@ -29,6 +29,12 @@ EVENTS: tuple[EventType, ...] = (
     ),
     info("resource_stopped", "group resource epoch duration_ms", "It was seen stopped."),
     warning(
+        "resource_killed",
+        "group resource reason",
+        "The resource did not stop gracefully, so its processes were killed.",
+        "Expect a crash recovery at its next start. If it needs more time, raise `stopTimeout`.",
+    ),
+    warning(
         "resource_start_failed",
         "group resource epoch reason output",
         "One try to start it failed; `activationRetries` says how many more follow.",
