@@ -17,6 +17,7 @@ from reconciler.decide.records import (
     Phase,
     Requester,
 )
+from reconciler.decide.records.maintenance import CLUSTER, ProcedureState, ProcedureStep
 from reconciler.decide.snapshot import Snapshot, Specs
 from reconciler.loops.act import wait_for
 from reconciler.loops.asking import ask
@@ -386,6 +387,13 @@ class MonitorRun:
             await self._state.clock.sleep(0.01)
         return True
 
+    def _is_awaited(self) -> bool:
+        """Return whether an update may be waiting for a fresh result."""
+        stored = self._state.cache.maps["procedures"].get(CLUSTER)
+        if stored is None or stored.record.state is not ProcedureState.RUNNING:
+            return False
+        return stored.record.step in (ProcedureStep.CHECK, ProcedureStep.DRAIN)
+
     def _publish(self, new: MonitorStatus) -> None:
         """Publish the status. If only its times differ, it is stored less often."""
         self.status = new
@@ -393,7 +401,8 @@ class MonitorRun:
         times = {"probed_wall": new.probed_wall, "took_ms": new.took_ms, "output": new.output}
         if shown is not None and shown.model_copy(update={**times, "reason": new.reason}) == new:
             quiet = new.state is MonitorState.HEALTHY or shown.reason == new.reason
-            if quiet and abs(new.probed_wall - shown.probed_wall) < RETELL_S:
+            gap_s = LOOK_EVERY_S if self._is_awaited() else RETELL_S
+            if quiet and abs(new.probed_wall - shown.probed_wall) < gap_s:
                 return
         self._state.monitors[self.name] = new
         self._state.wake()

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from reconciler.decide.mirrors.eligibility import missing_copies
 from reconciler.decide.mirrors.hybrid import followed
-from reconciler.decide.ownership.placement import Placing, candidates
+from reconciler.decide.ownership.departures import drain_targets, followers_on
 from reconciler.decide.ownership.readiness import lacking
 from reconciler.decide.ownership.relations import online_on
 from reconciler.decide.records import MonitorState, Wanted
@@ -87,10 +87,9 @@ def leading_groups(snapshot: Snapshot, server: str) -> list[str]:
 
 def destinations(snapshot: Snapshot, group: str, server: str) -> set[str]:
     """Return the servers that are ready to take the group when this one is drained."""
-    verdict = snapshot.verdicts.get(group)
-    placing = Placing(previous=server, failures=verdict.record.failures if verdict else ())
-    fit = {found.server for found in candidates(snapshot, group, placing) if found.eligible}
-    return fit - {server, *lacking(snapshot, group)}
+    party = (group, *followers_on(snapshot, group, server))
+    unready = {other for name in party for other in lacking(snapshot, name)}
+    return set(drain_targets(snapshot, group, server)) - unready
 
 
 def _wanted(snapshot: Snapshot, groups: Iterable[str]) -> Iterator[str]:

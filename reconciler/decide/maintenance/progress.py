@@ -56,7 +56,11 @@ class Progress:
             who=procedure.who,
         )
         fresh = {"step_wall": self.snapshot.wall, "reason": "", "begun": (), "result": None}
-        return self._write(event, step=step, **fresh, **changes)
+        return self._write(event, step=step, passed_wall=0.0, retreat={}, **fresh, **changes)
+
+    def note(self, **changes: Any) -> list[Write]:
+        """Change fields within the present step."""
+        return self._write(**changes)
 
     def wait(self, reason: str, limit_s: float | None = None) -> list[Write]:
         """Say what the step waits for, and halt when it has lasted too long."""

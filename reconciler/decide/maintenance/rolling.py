@@ -6,7 +6,8 @@ Only an update has a COMMAND, and without a reboot it goes from there to VERIFY.
 takes the next step, so the procedure outlives the terminal and the server that it was typed on.
 
 Invariants: the next server is not touched before the last one is back and well. A server that was
-changed and is not seen well stays drained.
+changed and is not seen well stays drained. An update changes no server before the groups that have
+left it have passed their monitors.
 """
 
 from collections.abc import Iterator
@@ -14,7 +15,9 @@ from itertools import chain
 
 from reconciler.decide.actions import Write
 from reconciler.decide.maintenance import doubts
+from reconciler.decide.maintenance.probation import failed_monitors, pending_monitors
 from reconciler.decide.maintenance.progress import Progress
+from reconciler.decide.maintenance.retreat import plan_retreat
 from reconciler.decide.maintenance.way_back import ways_back
 from reconciler.decide.mirrors.hybrid import followed
 from reconciler.decide.ownership.waits import runs
@@ -29,6 +32,7 @@ from reconciler.decide.servers.drain import groups_on, is_leaving
 from reconciler.decide.servers.membership import Standing, standing
 from reconciler.decide.servers.pause import pause_of, pause_on
 from reconciler.decide.snapshot import Snapshot
+from reconciler.decide.wall_time import is_recent
 
 MEMBERS_FRESH_S = 1.5
 BEGIN_S = 30.0
@@ -44,7 +48,7 @@ def plan_rolling(progress: Progress) -> list[Write]:
         freed = progress.undrain(procedure.server) if procedure.step in UNTOUCHED else []
         return [*freed, *progress.end(ProcedureState.CANCELLED)]
     if procedure.state is ProcedureState.HALTED:
-        return []
+        return plan_retreat(progress)
     if first := progress.before_any_step():
         return first
     if (pause := pause_of(snapshot)) is not None:
@@ -98,7 +102,8 @@ def doubts_before(snapshot: Snapshot, procedure: Procedure, server: str | None) 
 def _check(progress: Progress) -> list[Write]:
     procedure, snapshot = progress.procedure, progress.snapshot
     server = next_server(snapshot, procedure)
-    if doubt := next(doubts_before(snapshot, procedure, server), ""):
+    unproven = pending_monitors(snapshot, _on_probation(progress))
+    if doubt := next(chain(doubts_before(snapshot, procedure, server), unproven), ""):
         return progress.wait(doubt)
     if server is None:
         homes = procedure.homes if procedure.move_back else {}
@@ -114,15 +119,26 @@ def _drain(progress: Progress) -> list[Write]:
     server = procedure.server
     if problem := next(_drain_problems(progress), ""):
         return _halt_and_begin_anew(progress, problem)
+    if failure := next(_failures(progress), ""):
+        return _halt_and_begin_anew(progress, failure, retreat=True)
     here, ending = groups_on(snapshot, server), is_leaving(snapshot, server)
-    moved = set(snapshot.cordons[server].record.groups) & set(procedure.homes) - set(here)
+    moved = set(snapshot.cordons[server].record.groups) - set(here)
+    if procedure.kind is not ProcedureKind.UPDATE:
+        moved &= set(procedure.homes)  # A reboot may be meant to repair a group that is not online.
     waits = chain(
         (f"group {g} is still on {server}" for g in here if ending or not _stays(snapshot, g)),
         doubts.about_groups(snapshot, (g for g in moved if not ending or runs(snapshot, g))),
+        pending_monitors(snapshot, _on_probation(progress)),
     )
     if reason := next(waits, ""):
-        is_late = progress.waited_s >= procedure.step_timeout_s
-        return _halt_and_begin_anew(progress, reason) if is_late else progress.wait(reason)
+        if progress.waited_s >= procedure.step_timeout_s:
+            return _halt_and_begin_anew(progress, reason, retreat=True)
+        return progress.note(passed_wall=0.0) if procedure.passed_wall else progress.wait(reason)
+    if moved and procedure.kind is ProcedureKind.UPDATE:
+        if not procedure.passed_wall:
+            return progress.note(passed_wall=snapshot.wall, reason="the moved groups are settling")
+        if is_recent(procedure.passed_wall, procedure.settle_s, snapshot.wall):
+            return []
     if not ending:
         return progress.guarded(progress.drain(server, ending=True))
     if doubt := next(doubts.about_quorum(snapshot, server), ""):
@@ -139,14 +155,30 @@ def _drain_problems(progress: Progress) -> Iterator[str]:
         yield f"{server} has started again meanwhile"
     if (pause := pause_on(snapshot, server)) is not None:
         yield pause_words(pause)
-    for group in snapshot.cordons[server].record.groups:
+    for group in groups_on(snapshot, server):
+        if _stays(snapshot, group) and not (procedure.stop_groups or followed(snapshot, group)):
+            yield f"no other server can run group {group}"
+
+
+def _failures(progress: Progress) -> Iterator[str]:
+    """Yield how groups have failed since the drain began."""
+    procedure, snapshot = progress.procedure, progress.snapshot
+    for group in snapshot.cordons[procedure.server].record.groups:
         verdict = snapshot.verdicts.get(group)
         for failure in verdict.record.failures if verdict else ():
             if failure.at_wall >= procedure.step_wall:
                 yield f"group {group} failed on {failure.server}: {failure.reason}"
-    for group in groups_on(snapshot, server):
-        if _stays(snapshot, group) and not (procedure.stop_groups or followed(snapshot, group)):
-            yield f"no other server can run group {group}"
+    yield from failed_monitors(snapshot, _on_probation(progress))
+
+
+def _on_probation(progress: Progress) -> set[str]:
+    """Return the groups that an update has just moved, and those on servers that it has changed."""
+    procedure, snapshot = progress.procedure, progress.snapshot
+    if procedure.kind is not ProcedureKind.UPDATE:
+        return set()
+    cordon = snapshot.cordons.get(procedure.server)
+    moved = set(cordon.record.groups if cordon else ()) - set(groups_on(snapshot, procedure.server))
+    return moved.union(*(groups_on(snapshot, server) for server in procedure.done))
 
 
 def _stays(snapshot: Snapshot, group: str) -> bool:
@@ -154,10 +186,20 @@ def _stays(snapshot: Snapshot, group: str) -> bool:
     return verdict is not None and verdict.record.stranded
 
 
-def _halt_and_begin_anew(progress: Progress, reason: str) -> list[Write]:
-    """Halt, and let the server take groups again: it may be the only one that can run them."""
-    halted = progress.halt(reason, step=ProcedureStep.CHECK, server="", boots={}, result=None)
-    return [*progress.undrain(progress.procedure.server), *halted]
+def _halt_and_begin_anew(progress: Progress, reason: str, *, retreat: bool = False) -> list[Write]:
+    """Halt, and let the server take groups again: it may be the only one that can run them. With
+    `retreat`, an update also takes back the groups that it has moved from there."""
+    procedure, snapshot = progress.procedure, progress.snapshot
+    server, back = procedure.server, {}
+    if retreat and procedure.kind is ProcedureKind.UPDATE:
+        cordon = snapshot.cordons[server].record
+        own = cordon.groups if cordon.procedure == procedure.id else ()
+        back = {group: server for group in own if not followed(snapshot, group)}
+    if back:
+        reason = f"{reason}; {server} was not updated and gets its groups back"
+    anew = {"server": "", "boots": {}, "result": None, "step_wall": snapshot.wall}
+    halted = progress.halt(reason, step=ProcedureStep.CHECK, retreat=back, **anew)
+    return [*progress.undrain(server), *halted]
 
 
 def _command(progress: Progress) -> list[Write]:

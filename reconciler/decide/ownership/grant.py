@@ -16,6 +16,7 @@ from reconciler.decide.ownership.case import (
     verdict_of,
     waiting,
 )
+from reconciler.decide.ownership.departures import about_to_stop
 from reconciler.decide.ownership.placement import availability, candidates, choose
 from reconciler.decide.ownership.question import ask
 from reconciler.decide.ownership.relations import ruled_out
@@ -281,7 +282,8 @@ def _not_yet(case: GroupCase, cause: Cause, choice: _Choice) -> GroupPlan | None
         return _wait_for_next_try(case, cause, choice)
     if case.operation is not None and case.operation.preempt:
         return None
-    wait = wait_to_start(case.snapshot, case.name, case.waits_since_wall)
+    stopping = about_to_stop(case.snapshot, case.record)
+    wait = wait_to_start(case.snapshot, case.name, case.waits_since_wall, stopping)
     if wait is None:
         return None
     phase = Phase.BLOCKED if wait.refused else Phase.OFFLINE

@@ -16,7 +16,13 @@ from reconciler.decide.memo import memoized
 from reconciler.decide.mirrors.eligibility import missing_copies
 from reconciler.decide.mirrors.hybrid import held_back
 from reconciler.decide.ownership.readiness import lacking
-from reconciler.decide.ownership.relations import Places, drawbacks, places_of, ruled_out
+from reconciler.decide.ownership.relations import (
+    Places,
+    drawbacks,
+    left_behind,
+    places_of,
+    ruled_out,
+)
 from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.records import Candidate, Failure, MonitorState
 from reconciler.decide.servers.agent_hold import hold_of
@@ -148,6 +154,10 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
     listed = snapshot.specs.servers_of(group)
     uncopied = missing_copies(snapshot, group, listed)
     unready = lacking(snapshot, group)
+    # A drain was begun because the followers can come along, so their needs count as well.
+    is_drained = cordon_of(snapshot, placing.previous or "") is not None
+    followers = snapshot.specs.relations.followers.get(group, ()) if is_drained else ()
+    unready_to_follow = {server for other in followers for server in lacking(snapshot, other)}
     for place, server in enumerate(listed):
         away = home is not None and server_group_of(snapshot, spec, server) != home
         faulty = sick.get(server)
@@ -170,7 +180,9 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
         rank = (
             int(obstacle is not None),
             last if placing.again else 0.0,
+            int(is_drained and left_behind(snapshot, group, server, places) is not None),
             int(server in unready),
+            int(server in unready_to_follow),
             int(illness is not None),
             int(faulty is not None),
             int(away and spec.failover.across_server_groups == "prefer-same"),

@@ -9,6 +9,7 @@ from dataclasses import replace
 from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.mirrors.hybrid import misplaced
+from reconciler.decide.ownership import departures
 from reconciler.decide.ownership.case import (
     GroupCase,
     GroupPlan,
@@ -21,9 +22,9 @@ from reconciler.decide.ownership.evacuation import evacuation
 from reconciler.decide.ownership.grant import first_start, park, start_unowned, take_over
 from reconciler.decide.ownership.migration import target_of
 from reconciler.decide.ownership.placement import candidates, choose
-from reconciler.decide.ownership.relations import misplaced_beside
+from reconciler.decide.ownership.relations import incompatible, misplaced_beside
 from reconciler.decide.ownership.retry import next_try
-from reconciler.decide.ownership.waits import wait_to_leave, wait_to_start
+from reconciler.decide.ownership.waits import wait_to_leave, wait_to_restart
 from reconciler.decide.ownership.withheld import why_withheld
 from reconciler.decide.records import (
     DELETED,
@@ -37,6 +38,7 @@ from reconciler.decide.records import (
     Verdict,
     Wanted,
 )
+from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind
 from reconciler.decide.servers.drain import cordon_of, is_leaving
 from reconciler.decide.servers.expiry import STOP, expires_at, grown_terms
 from reconciler.decide.servers.membership import (
@@ -148,12 +150,16 @@ def _hand_over(
     snapshot, since = case.snapshot, case.waits_since_wall
     if case.operation is not None and case.operation.preempt:
         return _ask_release(case, record, cause)
-    must = must or is_leaving(snapshot, record.owner or "")
-    wait = None if must else wait_to_start(snapshot, case.name, since)
+    # A request has waited for the groups that it needs before it was accepted.
+    must = must or is_leaving(snapshot, record.owner or "") or case.operation is not None
+    needed = () if must else departures.needed_elsewhere(snapshot, case.name, record.owner or "")
+    wait = wait_to_restart(snapshot, needed, since)
     if wait is not None:
         return waiting(case, Phase.ONLINE, cause.text, wait)
     if case.places is not None:
-        wait = wait_to_leave(snapshot, case.name, case.places, since)
+        wait = wait_to_leave(
+            snapshot, departures.stops_before(snapshot, case.name, case.places), since
+        )
     if wait is not None:
         return replace(waiting(case, Phase.ONLINE, cause.text, wait), leaves=True)
     return _ask_release(case, record, cause)
@@ -218,29 +224,55 @@ def _without_the_store(case: GroupCase, record: Ownership) -> Verdict:
 
 
 def _leave(case: GroupCase, record: Ownership) -> GroupPlan:
-    """Move the group off a drained server. If no other server can run it, it stays, unless the
-    server is shutting down."""
-    others = candidates(case.snapshot, case.name, case.placing(record.owner))
-    ends = is_leaving(case.snapshot, record.owner or "")
-    leader = case.snapshot.specs.relations.leader.get(case.name, "")
-    if choose(others) is None and case.places is not None and leader in case.places.leaving:
-        text = f"{record.owner} is drained; the group follows group {leader}, which leaves first"
+    """Move the group off a drained server. If no other server can run it together with the groups
+    that must be with it, it stays, unless the server is shutting down."""
+    snapshot, owner = case.snapshot, record.owner or ""
+    ends = is_leaving(snapshot, owner)
+    if not ends and departures.drain_expired(snapshot, owner):
+        return GroupPlan(verdict=quiet(case))  # It would miss the move-back of this decision.
+    cause = Cause.drained(f"{owner} is being {'shut down' if ends else 'drained'}")
+    if _awaited_by(case, owner) is not None:
+        return _hand_over(case, record, cause, must=True)
+    others = tuple(
+        one.model_copy(update={"eligible": False, "reason": split})
+        if one.eligible and (split := departures.splits(snapshot, case.name, one.server))
+        else one
+        for one in candidates(snapshot, case.name, case.placing(owner))
+    )
+    targets = [one.server for one in others if one.eligible]
+    if not targets and (leader := _leaves_first(case, owner)):
+        text = f"{owner} is drained; the group follows group {leader}, which leaves first"
         return GroupPlan(verdict=verdict_of(case, Phase.ONLINE, (text,), others))
-    if choose(others) is None and not ends:
+    if not ends and not set(targets) - _taken_by_rivals(case):
         text = Cause.drained("no other server can run the group").text
-        verdict = verdict_of(case, Phase.ONLINE, (text,), others, stranded=True)
-        return GroupPlan(verdict=verdict)
-    why = "shut down" if ends else "drained"
-    return _hand_over(case, record, Cause.drained(f"{record.owner} is being {why}"))
+        return GroupPlan(verdict=verdict_of(case, Phase.ONLINE, (text,), others, stranded=True))
+    return _hand_over(case, record, cause)
+
+
+def _leaves_first(case: GroupCase, owner: str) -> str | None:
+    """Return the leader of this group if it still runs, but is going to leave its server."""
+    leader, places = case.snapshot.specs.relations.leader.get(case.name, ""), case.places
+    if places is None:
+        return None
+    is_due = places.on.get(leader) == owner and departures.departs(case.snapshot, leader, owner)
+    return leader if is_due or leader in places.leaving else None
+
+
+def _taken_by_rivals(case: GroupCase) -> set[str | None]:
+    """Return the servers that incompatible groups are moving to, as when two servers drain."""
+    snapshot, leaving = case.snapshot, case.places.leaving if case.places else ()
+    party = (case.name, *departures.followers_on(snapshot, case.name, case.owner or ""))
+    rivals = (rival for name in party for rival in incompatible(snapshot, name))
+    leaders = map(snapshot.specs.relations.bundle_of, rivals)
+    moving = (name for name in leaders if name in leaving or departures.in_transit(snapshot, name))
+    return {departures.heads_for(snapshot, name) for name in moving}
 
 
 def _awaited_by(case: GroupCase, owner: str) -> str | None:
-    """Return the leader of this group if it leaves their server once its followers have stopped."""
-    relations, places = case.snapshot.specs.relations, case.places
-    leader = relations.leader.get(case.name, "")
-    if places is None or leader not in places.leaving or leader not in relations.waited_for:
-        return None
-    return leader if places.on.get(leader) == owner else None
+    """Return the leader of this group if it leaves their server, and this one stops meanwhile."""
+    if case.places and departures.stops_early(case.snapshot, case.name, owner, case.places):
+        return case.snapshot.specs.relations.leader[case.name]
+    return None
 
 
 def _to_its_group(case: GroupCase, record: Ownership) -> GroupPlan | None:
@@ -281,6 +313,15 @@ def _may_run_all(case: GroupCase, record: Ownership) -> str | None:
     return None
 
 
+def _is_updating(snapshot: Snapshot) -> bool:
+    """Return whether an update is open. A failback would then take a group to an updated server
+    without the update's checks, or back to one where it has just failed them."""
+    stored = snapshot.procedures.get(CLUSTER)
+    return (
+        stored is not None and stored.record.is_open and stored.record.kind is ProcedureKind.UPDATE
+    )
+
+
 def _owned_by_healthy(case: GroupCase, record: Ownership) -> GroupPlan:
     snapshot, owner = case.snapshot, record.owner or ""
     session = session_of(snapshot, owner)
@@ -311,7 +352,7 @@ def _owned_by_healthy(case: GroupCase, record: Ownership) -> GroupPlan:
     if (health := evacuation(case, record)) is not None:
         return _hand_over(case, record, health) if isinstance(health, Cause) else health
     listed = snapshot.specs.servers_of(case.name)
-    if case.spec.failback != "auto" and owner in listed:
+    if owner in listed and (case.spec.failback != "auto" or _is_updating(snapshot)):
         return GroupPlan(verdict=quiet(case))
     others = candidates(snapshot, case.name, case.placing(owner))
     if owner not in listed and choose(others) is not None:

@@ -4,7 +4,7 @@ Relations choose places, nothing else: no proof and no permit asks for them. A g
 stopped for one only if a server that fits can have it.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from reconciler.decide.mirrors.eligibility import missing_copies
@@ -80,21 +80,34 @@ def ruled_out(snapshot: Snapshot, group: str, server: str, places: Places) -> st
     return None
 
 
-def left_behind(snapshot: Snapshot, group: str, server: str, places: Places) -> str | None:
-    """Explain which group must be with this one and could not follow it to the server."""
+def left_behind(
+    snapshot: Snapshot, group: str, server: str, places: Places, among: Sequence[str] = ()
+) -> str | None:
+    """Explain which group must be with this one and could not follow it to the server. `among`
+    limits the followers that count."""
     relations = snapshot.specs.relations
-    for other in relations.followers.get(group, ()):
+    for other in among or relations.followers.get(group, ()):
         if not _is_wanted(snapshot, other):
             continue
         if server not in snapshot.specs.servers_of(other):
             return f"group {other} must be with it and may not run there"
-        for rival, required in relations.apart.get(other, {}).items():
-            if required and places.on.get(rival) == server:
+        for rival in incompatible(snapshot, other):
+            if places.on.get(rival) == server:
                 return f"group {other} must be with it, but apart from group {rival}"
         lacking = missing_copies(snapshot, other, (server,)).get(server)
         if lacking is not None:
             return f"group {other} must be with it and cannot run there: {lacking}"
     return None
+
+
+def incompatible(snapshot: Snapshot, group: str) -> list[str]:
+    """Return the groups that must not share a server with this one, by `apart` or `exclusion`."""
+    specs = snapshot.specs
+    found = [other for other, required in specs.relations.apart.get(group, {}).items() if required]
+    if specs.groups[group].spec.exclusion == "require":
+        exclusive = (name for name, one in specs.groups.items() if one.spec.exclusion == "require")
+        found += sorted(name for name in exclusive if name != group)
+    return found
 
 
 def drawbacks(snapshot: Snapshot, group: str, server: str, places: Places) -> tuple[str, ...]:

@@ -3,11 +3,10 @@
 Invariant: a wait says since when it lasts and what follows. No permit depends on one.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 
-from reconciler.decide.ownership.relations import Places, online_on
-from reconciler.decide.servers.drain import cordon_of
+from reconciler.decide.ownership.relations import online_on
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import clock_time
@@ -50,9 +49,14 @@ _STOP = _Words("to stop", "stops all the same", "keeps running, and the request 
 _LEAVE = _Words("to stop", "leaves all the same", "goes on waiting")
 
 
-def wait_to_start(snapshot: Snapshot, group: str, since_wall: float) -> Wait | None:
-    """Return what the group waits for before it starts; None if it may start."""
-    return _wait(snapshot, _missing(snapshot, group), since_wall, _START)
+def wait_to_start(
+    snapshot: Snapshot, group: str, since_wall: float, stopping: Collection[str] = ()
+) -> Wait | None:
+    """Return what the group waits for before it starts; None if it may start. Groups that are
+    `stopping` do not count as online."""
+    missing, entries = _missing(snapshot, group), snapshot.specs.groups[group].spec.after
+    needed = (entry for entry in entries if entry in missing or entry.group in stopping)
+    return _wait(snapshot, needed, since_wall, _START)
 
 
 def started_without(snapshot: Snapshot, group: str) -> str:
@@ -73,23 +77,18 @@ def wait_to_stop(snapshot: Snapshot, group: str, since_wall: float) -> Wait | No
     return _wait(snapshot, running, since_wall, _STOP)
 
 
-def wait_to_leave(snapshot: Snapshot, group: str, places: Places, since_wall: float) -> Wait | None:
-    """Return what the group waits for before it leaves its server for another one. Only groups
-    count that leave the same server, too: drained ones, and those that must be together."""
-    owner, relations = places.on.get(group), snapshot.specs.relations
-    if owner is None:
-        return None
-    drained = cordon_of(snapshot, owner) is not None
+def wait_to_restart(
+    snapshot: Snapshot, entries: Iterable[AfterSpec], since_wall: float
+) -> Wait | None:
+    """Return the wait of a running group for those that it would need on another server."""
+    return _wait(snapshot, entries, since_wall, _START)
 
-    def leaves(other: str) -> bool:
-        verdict = snapshot.verdicts.get(other)
-        is_stuck = verdict is not None and verdict.record.stranded
-        together = relations.bundle_of(other) == relations.bundle_of(group)
-        return places.on.get(other) == owner and (together or (drained and not is_stuck))
 
-    entries = snapshot.specs.groups[group].spec.stop_after
-    leaving = [entry for entry in entries if leaves(entry.group)]
-    return _wait(snapshot, leaving, since_wall, _LEAVE)
+def wait_to_leave(
+    snapshot: Snapshot, entries: Iterable[StopAfterSpec], since_wall: float
+) -> Wait | None:
+    """Return the wait of a running group for those that leave its server before it."""
+    return _wait(snapshot, entries, since_wall, _LEAVE)
 
 
 def runs(snapshot: Snapshot, group: str) -> bool:

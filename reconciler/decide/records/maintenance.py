@@ -123,6 +123,9 @@ class Procedure(Record):
     `homes` maps each group to the server that ran it at the beginning. `reason` tells what the
     step waits for, or why the procedure has halted or failed. `generation` is that of the store: a
     procedure out of a backup does not go on by itself.
+
+    `passed_wall` is since when the moved groups have passed their monitors. `retreat` maps the
+    groups that a halted update still takes back to the last good server.
     """
 
     id: str
@@ -148,6 +151,8 @@ class Procedure(Record):
     boots: dict[str, str] = Field(default_factory=dict)
     begun: tuple[str, ...] = ()
     attempt: int = 0
+    passed_wall: float = 0.0
+    retreat: dict[str, str] = Field(default_factory=dict)
     result: CommandResult | None = None
 
     @property

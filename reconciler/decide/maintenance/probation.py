@@ -1,0 +1,70 @@
+"""Judges by their monitors whether groups work on the servers that an update has moved them to.
+
+Only a probe counts that was made after the group came online there. No result is not a pass.
+"""
+
+from collections.abc import Collection, Iterator
+
+from reconciler.decide.ownership.relations import online_on
+from reconciler.decide.records import MonitorState, MonitorStatus
+from reconciler.decide.servers.pause import pause_of
+from reconciler.decide.snapshot import Snapshot
+from specs.monitor import MonitorSpec
+
+
+def failed_monitors(snapshot: Snapshot, groups: Collection[str]) -> Iterator[str]:
+    """Yield a sentence for each monitor of these groups that has used up its retries."""
+    for group, monitor, server, status in _results(snapshot, groups):
+        if status and status.state in (MonitorState.FAULTY, MonitorState.PARKED):
+            yield f"monitor {monitor} of group {group} failed on {server}: {status.reason}"
+
+
+def pending_monitors(snapshot: Snapshot, groups: Collection[str]) -> Iterator[str]:
+    """Yield a sentence for each monitor of these groups that has not passed."""
+    for group, monitor, server, status in _results(snapshot, groups):
+        if status is None or status.state is not MonitorState.HEALTHY:
+            yield f"monitor {monitor} of group {group} has not passed on {server} yet"
+
+
+def _results(
+    snapshot: Snapshot, groups: Collection[str]
+) -> Iterator[tuple[str, str, str, MonitorStatus | None]]:
+    """Yield (group, monitor, probing server, result); the result is None if it is too old."""
+    for name, monitor in sorted(snapshot.specs.monitors.items()):
+        spec = monitor.spec
+        if pause_of(snapshot, f"monitor/{name}"):
+            continue
+        named = {_running_group(snapshot, text) for text in (spec.target, spec.companion or "")}
+        for group in sorted(one for one in named if one in groups):
+            owner = online_on(snapshot, group) or ""
+            since = snapshot.group_status[owner, group].since_wall
+            for server in _probing_servers(snapshot, spec, owner):
+                status = snapshot.monitor_status.get((server, name))
+                yield (
+                    group,
+                    name,
+                    server,
+                    status if status and status.probed_wall >= since else None,
+                )
+
+
+def _probing_servers(snapshot: Snapshot, spec: MonitorSpec, owner: str) -> list[str]:
+    allowed = spec.servers or tuple(snapshot.specs.servers)
+    if spec.companion is None:
+        return [owner] if owner in allowed else list(allowed)
+    server = online_on(snapshot, _running_group(snapshot, spec.companion))
+    return [server] if server is not None and server in allowed else []
+
+
+def _running_group(snapshot: Snapshot, target: str) -> str:
+    """Return the group of `group/NAME` or `resource/NAME`, or "" unless that is meant to run."""
+    kind, _, name = target.partition("/")
+    resource = snapshot.specs.resources.get(name) if kind == "resource" else None
+    group = resource.spec.group if resource else name
+    owner = online_on(snapshot, group)
+    if owner is None:
+        return ""
+    # A resource also rests if one that it depends on was stopped.
+    has_stops = bool(snapshot.ownerships[group].record.stopped_resources)
+    states = {one.name: one.state for one in snapshot.group_status[owner, group].resources}
+    return "" if resource and has_stops and states.get(name) != "active" else group
