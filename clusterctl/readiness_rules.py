@@ -136,6 +136,12 @@ def _as_report(
     )
 
 
+def _as_written(resource: Resource) -> dict[str, object]:
+    """Return the resource without unset fields, which an older agent might not know."""
+    unset = type(resource.spec).model_fields.keys() - resource.spec.model_fields_set - {"type"}
+    return resource.model_dump(mode="json", by_alias=True, exclude={"spec": unset})
+
+
 async def _ask(
     connection: Connection, resources: Sequence[Resource], records: StoredRecords
 ) -> Survey:
@@ -144,7 +150,7 @@ async def _ask(
     Agents that never report their readiness are not asked.
     """
     store, keys = connection.store, connection.keys
-    dumped = {r.metadata.name: r.model_dump(mode="json", by_alias=True) for r in resources}
+    dumped = {r.metadata.name: _as_written(r) for r in resources}
     value, waiting = Inquiry(resources=dumped).to_bytes(), sorted(reports(records))
     answers: dict[str, Mapping[str, Sequence[Lack]]] = {}
     findings: dict[str, Mapping[str, Findings]] = {}

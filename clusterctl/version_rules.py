@@ -1,50 +1,103 @@
 """Refuses kinds, types and fields that a running agent cannot read.
 
 Such an agent refuses the whole revision and keeps its previous specs, so it would start a group
-without what was added. Agents whose session names no features know at most what is listed here.
+without what was added. Agents publish what they read. For the two releases that did not,
+`admission/released/` has the result of `specs.vocabulary.vocabulary_of` on their code.
 """
 
+import json
 import shlex
+from contextlib import suppress
+from functools import cache
+from pathlib import Path
+
+from pydantic.alias_generators import to_camel
 
 from clusterctl.changes import Proposal
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.views.maintenance import older_agents
 from clusterctl.views.stored import StoredRecords
+from reconciler.decide.records import Session
+from reconciler.decide.records.maintenance import FEATURE
+from reconciler.vocabulary import vocabulary_id
+from specs.catalogue import TypeCatalogue
 from specs.cluster import NEWER_FIELDS
-from specs.spec_set import ObjectRef, SpecSet
-from specs.yaml_text import newer_form
-
-_OLDER_KINDS = frozenset({"Cluster", "Server", "ServerGroup", "Group", "Resource", "Monitor"})
-_OLDER_TYPES = frozenset(
-    {"application", "floating-ip", "hybrid-disk", "mirror-disk", "ocf", "script", "shared-disk"}
-    | {"address", "custom", "disk", "disk-tur", "http", "hybrid", "mirror", "mirror-connect"}
-    | {"ping", "process", "service", "virtual-machine"}
-)
-_NEWER_FIELDS = {
-    "virtual-machine": {"domain"},
-    "http": {"on_result", "grace_period", "addresses", "need", "user", "password", "login_retry"}
-    | {"expiry_warning", "headers", "body", "token", "expect_headers", "reject_body"},
-}
+from specs.spec_set import LoadedObject, ObjectRef, SpecSet
+from specs.vocabulary import Vocabulary, needs_of, understands
+from specs.yaml_text import Text, newer_form, parse
 
 
-def refuse_beside_older_agents(proposal: Proposal, records: StoredRecords) -> None:
+def refuse_beside_older_agents(
+    proposal: Proposal, records: StoredRecords, types: TypeCatalogue
+) -> None:
     """Raise `Failure` (5) for the first changed object that some agent could not read."""
-    sessions, oldest = sorted(records.sessions.items()), older_agents(records)
-    behind = [name for name, one in sessions if not set(NEWER_FIELDS) <= set(one.features)]
-    # Types in use may be somebody's own, which are installed on the older servers, too.
-    known = _OLDER_TYPES.union(
-        (one.spec.type for one in proposal.old.resources.values()),
-        (one.spec.type for one in proposal.old.monitors.values()),
-    )
-    for ref in map(ObjectRef.parse, proposal.texts):
-        older = behind if ref.kind == "Cluster" else oldest
-        if older and (what := _newer_part(proposal.new, ref, known)):
-            item = proposal.new.objects[ref]
-            text = f"the agent of {', '.join(older)} is too old for {what}; upgrade it first"
-            where = f"{item.source}:{item.line}"
-            raise Failure(f"refused: {where}: {text}", ExitCode.REFUSED, "clusterctl agent status")
+    others = [
+        one for _, one in sorted(records.sessions.items()) if one.vocabulary != vocabulary_id()
+    ]
+    published = {one.server: _published(one, records) for one in others}
+    known = {one.server: published[one.server] or _assumed(one) for one in others}
+    foreign = _foreign_types(proposal.old) if others else set()
+    for name in proposal.texts if others else ():
+        item = proposal.new.objects[ObjectRef.parse(name)]
+        spec = parse(Text(item.text, 1), stored=True).data.get("spec") or {}
+        for topic, term in needs_of(item.ref.kind, spec, types):
+            asked = (one for one in others if published[one.server] or topic not in foreign)
+            if unable := [one for one in asked if not understands(known[one.server], topic, term)]:
+                is_sure = any(published[one.server] or not one.vocabulary for one in unable)
+                raise _refusal(item, unable, _in_words(topic, term), is_sure=is_sure)
     _refuse_newer_forms(proposal, records)
+
+
+def _published(session: Session, records: StoredRecords) -> Vocabulary | None:
+    record = records.server_vocabulary.get(session.server)
+    with suppress(ValueError):
+        if record is not None and record.id == session.vocabulary:
+            return record.terms()
+    return None
+
+
+def _assumed(session: Session) -> Vocabulary:
+    """Return the least that an agent reads. Both releases report 0.1.0; their features differ."""
+    if FEATURE not in session.features:
+        return _released("0.1.0")
+    terms = _released("0.2.0")
+    missing = {to_camel(name) for name in NEWER_FIELDS if name not in session.features}
+    return {**terms, "Cluster": terms["Cluster"] - missing}
+
+
+@cache
+def _released(version: str) -> dict[str, set[str]]:
+    text = (Path(__file__).parent / f"admission/released/{version}.json").read_bytes()
+    return {topic: set(terms) for topic, terms in json.loads(text).items()}
+
+
+def _foreign_types(specs: SpecSet) -> set[str]:
+    """Return the types in use that no release had. Somebody has installed them on the servers."""
+    fencings = (server.spec.fencing for server in specs.servers.values())
+    return {
+        *(f"resource/{one.spec.type}" for one in specs.resources.values()),
+        *(f"monitor/{one.spec.type}" for one in specs.monitors.values()),
+        *(f"fence/{level.get('type')}" for one in fencings if one for level in one.levels),
+    } - _released("0.2.0").keys()
+
+
+def _in_words(topic: str, term: str) -> str:
+    path, _, value = term.partition("=")
+    if value:
+        return f"{path.rpartition('.')[2]}: {value}"
+    if path:
+        return f"field {path}"
+    return f"type {topic.partition('/')[2]}" if "/" in topic else f"kind {topic}"
+
+
+def _refusal(item: LoadedObject, unable: list[Session], what: str, *, is_sure: bool) -> Failure:
+    names = ", ".join(session.server for session in unable)
+    text = f"the agent of {names} is too old for {what}; upgrade it first"
+    if not is_sure:
+        text = f"the agent of {names} has not reported yet whether it reads {what}; try again soon"
+    where = f"{item.source}:{item.line}"
+    return Failure(f"refused: {where}: {text}", ExitCode.REFUSED, "clusterctl agent status")
 
 
 def _refuse_newer_forms(proposal: Proposal, records: StoredRecords) -> None:
@@ -60,23 +113,3 @@ def _refuse_newer_forms(proposal: Proposal, records: StoredRecords) -> None:
                 ExitCode.REFUSED,
                 f"clusterctl convert --in-place {shlex.quote(item.source)}",
             )
-
-
-def _newer_part(specs: SpecSet, ref: ObjectRef, known_types: frozenset[str]) -> str:
-    """Name what older agents do not know of this object, or return ""."""
-    if ref.kind not in _OLDER_KINDS:
-        return f"kind {ref.kind}"
-    if ref.kind == "Cluster" and specs.cluster is not None:
-        whole = specs.cluster.spec
-        used = whole.model_fields_set & set(NEWER_FIELDS)
-        return f"field {type(whole).model_fields[min(used)].alias}" if used else ""
-    if ref.kind == "Group":
-        return "mode: ask" if specs.groups[ref.name].spec.failover.mode == "ask" else ""
-    if ref.kind not in ("Resource", "Monitor"):
-        return ""
-    is_resource = ref.kind == "Resource"
-    spec = specs.resources[ref.name].spec if is_resource else specs.monitors[ref.name].spec
-    if spec.type not in known_types:
-        return f"type {spec.type}"
-    used = spec.model_fields_set & _NEWER_FIELDS.get(spec.type, set())
-    return f"field {type(spec).model_fields[min(used)].alias}" if used else ""

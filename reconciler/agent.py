@@ -37,6 +37,7 @@ from reconciler.adapters.linux.probes import LinuxProbes
 from reconciler.adapters.linux.runners import LinuxRunners
 from reconciler.adapters.linux.shutdown import shut_down
 from reconciler.adapters.linux.system_disk import LossyLog, SystemDisk
+from reconciler.adapters.linux.vocabulary import describe_vocabulary
 from reconciler.adapters.peers.pulse_peers import PulsePeers
 from reconciler.adapters.power import RegisteredPower
 from reconciler.adapters.ticks import until_tick
@@ -65,6 +66,7 @@ from reconciler.loops.readiness import StartChecks
 from reconciler.loops.sidecars import Sidecars
 from reconciler.loops.specs import RepositorySpecs
 from reconciler.loops.state import AgentState
+from reconciler.loops.vocabulary import publish_vocabulary
 from reconciler.plugin import MonitorType, Place, Registry, ResourceType, Site
 from reconciler.ports.driver import Driver
 from reconciler.ports.inventory import StartCheck
@@ -72,6 +74,7 @@ from reconciler.ports.probes import ProbeUnavailable, Sample
 from reconciler.ports.store import StoreError, Unavailable
 from reconciler.repository import RepositoryError, SpecRepository
 from reconciler.spec_revisions import load_stored
+from reconciler.vocabulary import vocabulary_id
 from specs.building import build_models
 from specs.document import Model
 from specs.errors import SpecErrors
@@ -138,6 +141,7 @@ class Agent:
             rng=random.SystemRandom(),
         )
         self.state.next_look = lambda period_s: until_tick(self.clock.now(), period_s)
+        self.state.vocabulary_id = vocabulary_id()
         self.posts = Posts(self.state)
         directories = (config.state_directory, config.run_directory)
         self.system_disk = SystemDisk(directories, self.clock, self.events)
@@ -180,6 +184,7 @@ class Agent:
                 tasks.create_task(self._end_when_replaced())
                 tasks.create_task(Sidecars(self.state, self.config, self.events, VERSION).run())
                 tasks.create_task(self._facts().run())
+                tasks.create_task(publish_vocabulary(self.state, describe_vocabulary))
                 tasks.create_task(self.decisions.run())
                 tasks.create_task(self.system_disk.run(self.state.on_update))
                 reader = partial(answers, self.config, network=self.host.network)

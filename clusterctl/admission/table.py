@@ -41,7 +41,7 @@ CLUSTER_RULES: tuple[Rule[ClusterCheck], ...] = (
     Rule("ocf-agents", lambda c: check_agents(c.connection, c.proposal, c.records)),
     Rule("readiness", lambda c: check_readiness(c.proposal, c.records, c.survey)),
     Rule("server-findings", check_findings),
-    Rule("versions", lambda c: refuse_beside_older_agents(c.proposal, c.records)),
+    Rule("versions", lambda c: refuse_beside_older_agents(c.proposal, c.records, c.types)),
     Rule("removals", refuse_removals),
     Rule("stays-down", check_stays_down),
 )

@@ -41,6 +41,7 @@ from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, Lack, ReadinessWarning, ServerReadiness
 from reconciler.decide.records.sync import SyncControl, Syncer, SyncStatus
 from reconciler.decide.records.table import OF_SERVERS, ON_SERVERS, RUN
+from reconciler.decide.records.vocabulary import PublishedVocabulary
 
 _R = TypeVar("_R", bound=Record)
 _T = TypeVar("_T")
@@ -86,6 +87,7 @@ class StoredRecords:
     answers: Mapping[str, Answer] = field(default_factory=dict)
     server_status: Mapping[str, ServerStatus] = field(default_factory=dict)
     server_facts: Mapping[str, ServerFacts] = field(default_factory=dict)
+    server_vocabulary: Mapping[str, PublishedVocabulary] = field(default_factory=dict)
     server_readiness: Mapping[str, ServerReadiness] = field(default_factory=dict)
     group_status: Mapping[tuple[str, str], GroupStatus] = field(default_factory=dict)
     listener_status: Mapping[tuple[str, str], ListenerStatus] = field(default_factory=dict)

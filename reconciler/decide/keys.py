@@ -155,6 +155,9 @@ class Keys:
     def server_status(self, server: str) -> str:
         return f"{self.root}status/{server}/server"
 
+    def server_vocabulary(self, server: str) -> str:
+        return f"{self.root}status/{server}/vocabulary"
+
     def server_facts(self, server: str) -> str:
         return f"{self.root}status/{server}/facts"
 

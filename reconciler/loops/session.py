@@ -90,6 +90,7 @@ class SessionLoop:
             schema=OLDEST_SCHEMA,
             reads_schema=SCHEMA,
             features=(maintenance.FEATURE, preparations.FEATURE, *NEWER_FIELDS),
+            vocabulary=state.vocabulary_id,
             nonce=incarnation,
             server=state.me,
             boot_id=state.boot_id,

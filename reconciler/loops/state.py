@@ -86,6 +86,7 @@ class AgentState:
         self.store_loss: dict[str, str] = {}  # policy of each group that was started here
         self.dropped: dict[str, int] = dict(local_state.dropped_epochs())
         self.known_store = local_state.known_store()
+        self.vocabulary_id = ""  # identifies the kinds, types and fields that this agent reads
         self.cluster_keys: tuple[str, ...] = ()  # ids of the keys that the pulse uses
         self.machine_actions = local_state.machine_actions()
         self.act_on_machine: ActOnMachine = _nobody_acts

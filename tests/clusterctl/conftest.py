@@ -43,6 +43,7 @@ from reconciler.ports.power import (
     always,
 )
 from reconciler.ports.store import Delete, Put, Store, Transaction
+from reconciler.vocabulary import vocabulary_id
 from specs.scalars import impact
 
 WALL = 1_800_000_000.0
@@ -307,7 +308,11 @@ class FakeCluster:
             self.put(
                 KEYS.session(name),
                 Session(
-                    server=name, boot_id=f"boot-{name}", incarnation=f"i{number}", lease=number
+                    server=name,
+                    boot_id=f"boot-{name}",
+                    incarnation=f"i{number}",
+                    lease=number,
+                    vocabulary=vocabulary_id(),
                 ),
             )
             self.put(

@@ -26,6 +26,7 @@ class Session(Record):
     dead_man_s: float = 0.0
     reads_schema: int = 1
     features: tuple[str, ...] = ()  # what this agent obeys, and older ones pass over
+    vocabulary: str = ""  # the id of its `PublishedVocabulary`; agents before 0.3.0 have none
 
 
 class StoreLife(Record):

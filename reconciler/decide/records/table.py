@@ -27,6 +27,7 @@ from reconciler.decide.records.servers import (
     StoreLife,
 )
 from reconciler.decide.records.status import GroupStatus, MonitorStatus, ServerFacts, ServerStatus
+from reconciler.decide.records.vocabulary import PublishedVocabulary
 
 RUN: Mapping[str, type[Record]] = {
     "sessions": Session,
@@ -65,6 +66,7 @@ OF_SERVERS: Mapping[str, type[Record]] = {
     "server": ServerStatus,
     "facts": ServerFacts,
     "readiness": ServerReadiness,
+    "vocabulary": PublishedVocabulary,
 }
 """status/<server>/<area>"""
 

@@ -1,0 +1,22 @@
+"""Runs `reconciler.vocabulary`."""
+
+import os
+import sys
+from pathlib import Path
+
+from reconciler.adapters.linux.command import run
+from reconciler.ports.host import HostError
+
+TIMEOUT_S = 300.0
+"""The program runs at the lowest priority."""
+
+
+async def describe_vocabulary() -> bytes:
+    """Return the `PublishedVocabulary` of the installed files. Raises `HostError`."""
+    command = (sys.executable, "-P", "-m", "reconciler.vocabulary")
+    environment = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[3])}
+    code, output = await run(command, TIMEOUT_S, environment, limit=1 << 20)
+    last = output.rpartition("\n")[2]  # A type may print something when it is imported.
+    if code:
+        raise HostError(f"the installed types could not be listed: {last[:200]}")
+    return last.encode()

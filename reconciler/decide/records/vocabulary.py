@@ -1,0 +1,35 @@
+"""Records which kinds, types and fields an agent reads. Only admission asks for this record."""
+
+import base64
+import zlib
+from typing import Self
+
+from pydantic import TypeAdapter
+
+from reconciler.decide.records.base import Record
+
+_MAX_BYTES = 8 << 20
+
+
+class PublishedVocabulary(Record):
+    """status/<server>/vocabulary: the terms of `specs.vocabulary`, as compressed JSON.
+
+    It describes only an agent whose session has the same `id`, so it does not outlive an upgrade or
+    a downgrade. It is compressed because every reader of the status receives it.
+    """
+
+    id: str
+    packed: str
+
+    @classmethod
+    def of(cls, vocabulary_id: str, terms: dict[str, list[str]]) -> Self:
+        text = TypeAdapter(dict[str, list[str]]).dump_json(terms)
+        return cls(id=vocabulary_id, packed=base64.b64encode(zlib.compress(text, 9)).decode())
+
+    def terms(self) -> dict[str, set[str]]:
+        """Return the terms by topic. Raises `ValueError` if the record is damaged."""
+        try:
+            text = zlib.decompressobj().decompress(base64.b64decode(self.packed), _MAX_BYTES)
+        except zlib.error as error:
+            raise ValueError(str(error)) from None
+        return TypeAdapter(dict[str, set[str]]).validate_json(text)

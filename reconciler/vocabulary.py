@@ -1,0 +1,32 @@
+"""Tells which kinds, types and fields this installation reads.
+
+The agent runs this as a program, so that it does not have to import the types that it never uses.
+"""
+
+import hashlib
+import importlib.util
+import os
+import sys
+from functools import cache
+from pathlib import Path
+
+from reconciler.decide.records.vocabulary import PublishedVocabulary
+from reconciler.plugin import PACKAGES, installed
+from specs.vocabulary import vocabulary_of
+
+
+@cache
+def vocabulary_id() -> str:
+    """Return a digest of the files that define the models. Equal files read the same specs."""
+    files = [Path(__file__).with_name(name) for name in ("__init__.py", "plugin.py")]
+    for package in ("specs", *PACKAGES.values()):
+        found = importlib.util.find_spec(package)
+        for folder in (found and found.submodule_search_locations) or ():
+            files += sorted(Path(folder).glob("*.py"))
+    return hashlib.sha256(b"\0".join(path.read_bytes() for path in files)).hexdigest()[:16]
+
+
+if __name__ == "__main__":
+    os.nice(19)
+    record = PublishedVocabulary.of(vocabulary_id(), vocabulary_of(installed()))
+    sys.stdout.buffer.write(b"\n" + record.to_bytes())
