@@ -2,18 +2,35 @@
 
 import asyncio
 import math
-from typing import Annotated, ClassVar, Literal, Self
+from contextlib import suppress
+from typing import Annotated, Any, ClassVar, Literal, Self
 
-from pydantic import BeforeValidator, model_validator
+from pydantic import (
+    BeforeValidator,
+    Field,
+    SerializerFunctionWrapHandler,
+    model_serializer,
+    model_validator,
+)
 
-from reconciler.decide.records.readiness import Lack, LackCode
+from reconciler.decide.records.readiness import Lack, LackCode, ReadinessWarning
 from reconciler.plugin import Place, ResourceType, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import HostError
 from reconciler.ports.inventory import Need, StartCheck
-from reconciler.ports.units import Obstacle, UnitClaim, UnitObstacle, UnitState, UnitView
+from reconciler.ports.units import (
+    Obstacle,
+    UnitClaim,
+    UnitObstacle,
+    UnitState,
+    UnitTimeouts,
+    UnitView,
+    Upgrade,
+)
+from reconciler.resources._unit_advice import gap_warning, refusal
 from specs.declaration import live_field, resource_field
 from specs.resource import DriftRule, Use
+from specs.scalars import Duration
 from specs.unit import unit_name
 
 PAUSE_S = 600.0
@@ -32,28 +49,48 @@ UNIT_DIRECTORIES = (
 ABSENT_S = 2.0
 """How long a stop waits for systemd if the service does not run. A failed stop costs the server."""
 
-GRACE_SHARE = 0.6
-"""The part of `stopTimeout` in which a unit may end by itself. The rest is for killing it."""
+UPGRADE_S = 600.0
+"""How long a package manager may keep a service stopped. It may be waiting at a prompt."""
+
+ANSWER_S = 30.0
+"""The timeout of a start or stop until systemd has answered. From then on the unit's applies."""
+
+STRAY_GRACE_S = 20.0
+"""A second instance may be writing, so it does not get the unit's own stop timeout."""
+
+_UPGRADE_RULES = {
+    Upgrade.RUNNING: DriftRule(UPGRADE_S, "unless the upgrade ends earlier", is_work=True),
+    Upgrade.FINISHED: DriftRule(0.0, "the upgrade has ended"),
+}
+_TIMEOUTS = ("start_timeout", "stop_timeout", "startTimeout", "stopTimeout")
 
 
 class Service(ResourceType):
     """A service that systemd manages, such as `nginx.service` or `app@blue.service`.
 
-    The service must not start at boot, because it would run where its group does not. So do
-    `systemctl disable nginx` on every server first. The cluster starts it through systemd and
-    restarts it itself: while the service belongs to the cluster, `Restart=` in its unit has no
-    effect. A service that already runs when the cluster starts it is restarted.
+    Run `systemctl disable nginx` on every server first, or the service would also run where its
+    group does not. An enabled unit is refused at the very first start; later it is a warning. The
+    cluster starts the service through systemd and restarts it itself: while the service belongs to
+    the cluster, `Restart=` in its unit has no effect. A service that already runs when the cluster
+    starts it is restarted.
+
+    The service includes the units that are `PartOf=` it or bound to it, and the sockets, timers and
+    paths that would start them. All are stopped, frozen and killed together. An umbrella unit such
+    as `postgresql.service` is up only while its members are. `apply` warns of workloads that run
+    outside these units, such as Docker containers.
 
     The service has started when systemd reports its unit as active, so `Type=notify` or a port in
-    a monitor tells most. It has stopped when none of its processes is left. After 60 % of
-    `stopTimeout` they are killed.
+    a monitor tells most. It has stopped when none of its processes is left. Both timeouts are the
+    unit's own by default, and `EXTEND_TIMEOUT_USEC` extends them. What outlasts the stop timeout is
+    killed, with the event `resource_killed`.
 
     The service finds `CLUSTER_GROUP`, `CLUSTER_RESOURCE`, `CLUSTER_SERVER` and `CLUSTER_EPOCH` in
     its environment. The epoch grows with each start in the cluster.
 
     A `systemctl restart` by hand changes nothing for the cluster. After a `systemctl stop` the
     service is left alone as `byHand` says, and so are the group's monitors. `systemctl start` ends
-    that.
+    that. A unit that failed is restarted at once, and one that a package upgrade stopped is started
+    when the package manager has finished.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -81,6 +118,23 @@ class Service(ResourceType):
         "again. A service that ended by itself is restarted at once.",
         default="pause",
     )
+    start_timeout: Annotated[Duration, Field(ge=0.1, le=86400)] | None = live_field(  # type: ignore[assignment]
+        "Time that one start may take, unless the service reports progress to systemd.",
+        default=None,
+        example="5m",
+        default_text="the unit's TimeoutStartSec; 1h if it has none",
+    )
+    stop_timeout: Annotated[Duration, Field(ge=0.1, le=86400)] | None = live_field(  # type: ignore[assignment]
+        "Time after which a stopping service is killed, unless it reports progress to systemd.",
+        default=None,
+        example="2m",
+        default_text="the unit's TimeoutStopSec; 1h if it has none",
+    )
+
+    @model_serializer(mode="wrap")
+    def _without_unset_timeouts(self, dump: SerializerFunctionWrapHandler) -> Any:
+        """Leave out null, which agents of 0.2.0 cannot read in these fields."""
+        return {k: v for k, v in dump(self).items() if v is not None or k not in _TIMEOUTS}
 
     @model_validator(mode="after")
     def _one_rule(self) -> Self:
@@ -100,13 +154,25 @@ class Service(ResourceType):
     def system_unit(self) -> str:
         return self.unit
 
+    @property
+    def _timeouts(self) -> UnitTimeouts:
+        return UnitTimeouts(self.start_timeout, self.stop_timeout)
+
+    async def start_limit(self, place: Place) -> float:  # noqa: ARG002 - `Units` extends it
+        return self.start_timeout or ANSWER_S
+
+    async def stop_limit(self, place: Place) -> float:  # noqa: ARG002 - `Units` extends it
+        return self.stop_timeout or ANSWER_S
+
     async def observe(self, place: Place) -> Observation:
         claim = place.host.units.claims().get(place.name)
         unit = claim.unit if claim else self.unit
         if claim is None and place.host.units.is_absent(unit):
             return Observation(ResourceState.INACTIVE, details={"unit": unit})
-        state, reason = self._judge(unit, claim, await place.host.units.look(unit))
-        return Observation(state, reason, claim.epoch if claim else None, {"unit": unit})
+        view = await place.host.units.look(unit)
+        state, reason = self._judge(view.member or unit, claim, view)
+        epoch = claim.epoch if claim else None
+        return Observation(state, reason, epoch, {"unit": unit}, _UPGRADE_RULES.get(view.upgrade))
 
     def _judge(
         self, unit: str, claim: UnitClaim | None, view: UnitView
@@ -123,6 +189,8 @@ class Service(ResourceType):
             case UnitState.BUSY:
                 # Somebody restarts it, or it ends: what becomes of it is seen in a moment.
                 return ResourceState.UNKNOWN, f"systemd is busy with {unit} ({view.doing or 'end'})"
+            case _ if view.upgrade is not Upgrade.NONE:
+                return ResourceState.INACTIVE, f"a package upgrade stopped {unit}"
             case _ if view.by_hand:
                 return ResourceState.INACTIVE, f"somebody stopped {unit}"
             case _:
@@ -131,35 +199,8 @@ class Service(ResourceType):
     async def prepare(self, place: Place) -> None:
         if place.name in place.host.units.claims():
             return  # it has run here, and must come back quickly
-        if refusal := await self._refused(place):
-            raise ResourceError(refusal, retry=False)
-
-    def _refusal(self, found: UnitObstacle, server: str) -> str:
-        """Return why the cluster cannot manage the unit, with the command that helps."""
-        unit, other = self.unit, found.unit
-        match found.code:
-            case Obstacle.NO_SYSTEMD:
-                return f"{server} does not run systemd; see clusterctl explain resource/application"
-            case Obstacle.MISSING:
-                meant = f"; did you mean {other!r}?" if other else ""
-                return f"there is no {unit} on {server}{meant}: systemctl list-unit-files"
-            case Obstacle.MASKED:
-                return f"{unit} is masked: systemctl unmask {unit}"
-            case Obstacle.BROKEN:
-                return f"systemd cannot read {unit}: systemd-analyze verify {unit}"
-            case Obstacle.ALIAS:
-                return f"{unit} is another name of {other}: write unit: {other}"
-            case Obstacle.SYSV:
-                text = f"{unit} is a SysV script, and systemd cannot tell whether it runs"
-                return f"{text}; see clusterctl explain resource/script"
-            case Obstacle.AT_BOOT if other == unit:
-                return f"{unit} starts at boot, also without the cluster: systemctl disable {unit}"
-            case Obstacle.AT_BOOT:
-                text = f"{unit} is started by {other}, also without the cluster"
-                return f"{text}: systemctl disable --now {other}"
-            case Obstacle.ENDS:
-                text = f"{unit} ends after its work (Type=oneshot), so it cannot be watched"
-                return f"{text}; set RemainAfterExit=yes: systemctl edit {unit}"
+        if reason := await self._refused(place):
+            raise ResourceError(reason, retry=False)
 
     async def activate(self, place: Place, permit: Permit) -> None:
         units = place.host.units
@@ -172,13 +213,27 @@ class Service(ResourceType):
             return
         permit.check()
         if claim is not None and claim.unit != self.unit:
-            await units.stop(claim.unit, self.stop_timeout * GRACE_SHARE)
+            await self._stop(place, claim.unit, self.stop_timeout)
             await units.disclaim(place.name)
-        is_down = view.state is UnitState.INACTIVE and not view.left
         is_coming = ours and view.doing == "start"  # an earlier agent began this very start
-        if not is_down and not is_coming:
-            await units.stop(self.unit, self.stop_timeout * GRACE_SHARE)
-        await units.start(self.unit, place.name, self._variables(place, permit.epoch), permit)
+        if not is_coming:
+            await self._stop(place, self.unit, self.stop_timeout)  # a member may run without it
+        variables = self._variables(place, permit.epoch)
+        await units.start(self.unit, place.name, variables, permit, self._timeouts)
+
+    async def keep(self, place: Place, permit: Permit) -> None:  # noqa: ARG002 - it starts nothing
+        """Follow new members and changed timeouts, also of a service that was adopted."""
+        while True:
+            with suppress(HostError):  # `observe` reports a systemd that does not answer
+                await place.host.units.track(place.name, self._timeouts)
+            await place.clock.sleep(LOOK_EVERY_S)
+
+    async def _stop(self, place: Place, unit: str, grace_s: float | None) -> None:
+        if killed := await place.host.units.stop(unit, grace_s):
+            reason = f"processes of {', '.join(killed)} outlasted its stop; see stopTimeout"
+            place.events.emit(
+                "resource_killed", group=place.group, resource=place.name, reason=reason
+            )
 
     async def deactivate(self, place: Place, epoch: int) -> None:
         units = place.host.units
@@ -187,7 +242,7 @@ class Service(ResourceType):
             return
         if claim is None and not await self._may_stop(place):
             return
-        await units.stop(claim.unit if claim else self.unit, self.stop_timeout * GRACE_SHARE)
+        await self._stop(place, claim.unit if claim else self.unit, self.stop_timeout)
         await units.disclaim(place.name)
 
     async def _may_stop(self, place: Place) -> bool:
@@ -198,7 +253,8 @@ class Service(ResourceType):
         """
         units = place.host.units
         # systemd may have a start in its queue, so it is asked even if nothing runs.
-        patience_s = min(ABSENT_S, self.stop_timeout / 2) if units.is_absent(self.unit) else None
+        limit_s = await self.stop_limit(place)
+        patience_s = min(ABSENT_S, limit_s / 2) if units.is_absent(self.unit) else None
         try:
             async with asyncio.timeout(patience_s):
                 return not await self._refused(place)
@@ -227,20 +283,29 @@ class Service(ResourceType):
         units, owner = place.host.units, place.circumstances().active_on
         if not owner or place.name in units.claims():
             return
-        if (await units.look(self.unit)).state is UnitState.INACTIVE:
-            return
-        place.events.emit("stray_service_stopped", resource=place.name, unit=self.unit, owner=owner)
-        await units.stop(self.unit, self.stop_timeout * GRACE_SHARE)
+        found = ", ".join(await units.active_parts(self.unit))
+        if not found or not place.circumstances().active_on or place.name in units.claims():
+            return  # the group may have come here while systemd was asked
+        place.events.emit("stray_service_stopped", resource=place.name, unit=found, owner=owner)
+        await self._stop(place, self.unit, min(self.stop_timeout or math.inf, STRAY_GRACE_S))
 
     async def readiness(self, place: Place) -> StartCheck:
-        refusal = await self._refused(place)
-        lacks = (Lack(code=LackCode.OTHER, name=refusal),) if refusal else ()
-        found = await place.look_for(Need(LackCode.UNIT, self.unit, compared=True))
-        return StartCheck(lacks, found.facts, (*found.looked, *UNIT_DIRECTORIES))
+        obstacle = await place.host.units.obstacle(self.unit)
+        files = await place.look_for(Need(LackCode.UNIT, self.unit, compared=True))
+        found = StartCheck((), files.facts, (*files.looked, *UNIT_DIRECTORIES))
+        if obstacle is not None:
+            text = refusal(self.unit, obstacle, place.server)
+            if _blocks(obstacle, place):
+                return found + StartCheck((Lack(code=LackCode.OTHER, name=text),))
+            found += StartCheck(warnings=(ReadinessWarning(code=obstacle.code, text=text),))
+        review = await place.host.units.review(self.unit)
+        users = await place.look_for(*(Need(LackCode.USER, u, compared=True) for u in review.users))
+        warnings = map(gap_warning, review.gaps)
+        return found + users + StartCheck(warnings=tuple(warnings))
 
     async def _refused(self, place: Place) -> str:
         found = await place.host.units.obstacle(self.unit)
-        return self._refusal(found, place.server) if found is not None else ""
+        return refusal(self.unit, found, place.server) if found and _blocks(found, place) else ""
 
     def _variables(self, place: Place, epoch: int) -> dict[str, str]:
         return {
@@ -249,3 +314,8 @@ class Service(ResourceType):
             "CLUSTER_SERVER": place.server,
             "CLUSTER_EPOCH": str(epoch),
         }
+
+
+def _blocks(obstacle: UnitObstacle, place: Place) -> bool:
+    """Return whether the obstacle prevents a start. An enabled unit never prevents a failover."""
+    return obstacle.code is not Obstacle.AT_BOOT or place.elsewhere().is_new

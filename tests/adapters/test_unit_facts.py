@@ -57,6 +57,9 @@ def test_a_job_counts_more_than_the_state(active: str, job: str, state: UnitStat
         ({"ExecMainExitTimestampMonotonic": 0}, False),  # no main process: not known
         ({"ExecMainExitTimestampMonotonic": 0, "RemainAfterExit": True}, True),
         ({"ActiveExitTimestampMonotonic": 0}, False),  # it was never active
+        ({"ExecMainExitTimestampMonotonic": 250, "Result": "watchdog"}, False),
+        ({"ExecMainExitTimestampMonotonic": 250, "Result": "oom-kill"}, False),
+        ({"RemainAfterExit": True, "Result": "start-limit-hit"}, False),
     ],
 )
 def test_a_stop_is_told_from_a_death(changes: dict[str, int], asked: bool) -> None:

@@ -2,11 +2,13 @@
 
 import asyncio
 import math
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from reconciler.decide.local.circumstances import Circumstances
+from reconciler.decide.local.elsewhere import Elsewhere
 from reconciler.ports.driver import ResourceError, ResourceState
 from reconciler.ports.units import Obstacle, UnitClaim, UnitObstacle, UnitState, UnitView
 from reconciler.resources.service import PAUSE_S, Service
@@ -204,3 +206,25 @@ async def test_a_server_that_could_not_start_it_says_so_before() -> None:
     driver = driver_of(RESOURCE, host)
     (lack,) = (await driver.spec.readiness(driver.place)).lacks
     assert "systemctl disable nginx.service" in lack.name
+
+
+async def test_an_enabled_unit_warns_and_takes_over_once_the_resource_has_run() -> None:
+    host = MemoryHost()
+    host.units.obstacles[UNIT] = UnitObstacle(Obstacle.AT_BOOT, UNIT)
+    driver = driver_of(RESOURCE, host)
+    driver.place = replace(driver.place, elsewhere=lambda: Elsewhere(is_new=False))
+    found = await driver.spec.readiness(driver.place)
+    assert found.lacks == ()
+    assert "systemctl disable nginx.service" in found.warnings[0].text
+    await driver.activate(permit())
+    await driver.close()
+    assert UNIT in host.units.running
+
+
+def test_unset_timeouts_are_left_out_for_older_agents() -> None:
+    dumped = RESOURCE.model_dump(mode="json", by_alias=True)["spec"]
+    assert {"startTimeout", "stopTimeout"}.isdisjoint(dumped)
+    assert service(stopTimeout="2m").to_json()["stopTimeout"] == "2m"
+    # The digest of a resource is made of this text, so it must not change between releases.
+    text = RESOURCE.spec.model_dump_json(exclude_defaults=True)
+    assert text == '{"group":"front","unit":"nginx.service"}'

@@ -47,12 +47,19 @@ def was_asked_to_stop(facts: Mapping[str, Any]) -> bool:
 
     Then the unit began to stop before its main process ended, and not after it. A unit that stays
     active without processes can only end this way. Of a unit without a main process this is not
-    known, so it counts as one that ended by itself.
+    known, so it counts as one that ended by itself. So does every unit that failed: systemd
+    also begins the stop after a missed watchdog or an OOM kill.
     """
     stopped_at = facts["ActiveExitTimestampMonotonic"]
-    if not stopped_at:
+    if not stopped_at or facts["Result"] != "success":
         return False
     return bool(facts["RemainAfterExit"] or facts["ExecMainExitTimestampMonotonic"] > stopped_at)
+
+
+def was_killed(facts: Mapping[str, Any]) -> bool:
+    """Return whether systemd ran out of time and ended the unit by force."""
+    by_signal = (facts.get("ExecMainCode"), facts.get("ExecMainStatus"))
+    return facts.get("Result") == "timeout" or by_signal == (_KILLED, signal.SIGKILL)
 
 
 def ended_with(need: Mapping[str, Any], facts: Mapping[str, Any]) -> bool:

@@ -10,7 +10,8 @@ from typing import Any
 
 from dbus_fast import Variant
 
-from reconciler.adapters.linux.units import KILL_S, LinuxUnits
+from reconciler.adapters.linux.unit_stop import KILL_S
+from reconciler.adapters.linux.units import LinuxUnits
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import HostError, RunnerState, RunnerView, StopPlan, Workload
 from reconciler.ports.units import UnitClaim

@@ -1,35 +1,26 @@
 """The services that systemd manages on this server (`ports.units.Units`).
 
-A unit of a resource gets a drop-in below /run. With it systemd does not restart the unit by itself,
-and the unit finds the cluster's variables. The claim beside it tells the next agent of this boot
-which resource started the unit, and at which epoch. It is written first and removed last.
+A service is a set of units (`unit_set`), which a resource holds by a claim (`unit_claims`).
 """
 
 import asyncio
 import os
-from collections import OrderedDict
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from dbus_fast import Variant
 
-from reconciler.adapters.linux.atomic_file import json_files, read_json, write_json
+from reconciler import patience
 from reconciler.adapters.linux.command import failed, run
-from reconciler.adapters.linux.systemd_bus import (
-    ANSWER_TIMEOUT_S,
-    MANAGER,
-    SYSTEMD,
-    Refused,
-    SystemdBus,
-    Unreachable,
-)
+from reconciler.adapters.linux.package_manager import PackageStops
+from reconciler.adapters.linux.systemd_bus import ANSWER_TIMEOUT_S, Refused, Unreachable
+from reconciler.adapters.linux.unit_claims import UnitClaims
 from reconciler.adapters.linux.unit_facts import (
     ENDS,
     cgroup_below,
-    closest_service,
     ended,
     ended_with,
     last_words,
@@ -38,36 +29,31 @@ from reconciler.adapters.linux.unit_facts import (
     state_of,
     was_asked_to_stop,
 )
-from reconciler.files import replace_file
+from reconciler.adapters.linux.unit_jobs import LOOK_EVERY_S, MARGIN_S, UnitJobs, finishes
+from reconciler.adapters.linux.unit_obstacles import UNIT_DIRECTORY, find_obstacle
+from reconciler.adapters.linux.unit_review import review
+from reconciler.adapters.linux.unit_set import UnitSet, has_job, read_set, read_unit
+from reconciler.adapters.linux.unit_stop import UnitStop, processes_in
 from reconciler.ports.driver import Permit, PermitExpired
 from reconciler.ports.host import HostError
-from reconciler.ports.units import Obstacle, UnitClaim, UnitObstacle, UnitState, UnitView
+from reconciler.ports.units import (
+    OWN_TIMEOUTS,
+    Obstacle,
+    UnitClaim,
+    UnitObstacle,
+    UnitReview,
+    UnitState,
+    UnitTimeouts,
+    UnitView,
+    Upgrade,
+)
 from reconciler.runner import cgroup
 
-DROP_IN = "zz-clusterctl.conf"
-"""Drop-ins are read in the order of their names, whatever their directory: the last one wins."""
-
-UNIT_DIRECTORY = Path("run/systemd/system")
-UNIT_FILES = (
-    Path("etc/systemd/system"),
-    UNIT_DIRECTORY,
-    Path("usr/local/lib/systemd/system"),
-    Path("usr/lib/systemd/system"),
-)
-"""Where systemd finds units, below the root directory."""
-
 RELOAD_TIMEOUT_S = 60.0
-LOOK_EVERY_S = 1.0
-"""A signal of systemd may be lost with the connection. Then the state is asked for this often."""
-KILL_S = 5.0
 JOURNAL_S = 2.0
 JOURNAL_LOOKS = 4
 JOURNAL_PAUSE_S = 0.1
-KEPT_RESULTS = 100
-MOST_STARTERS = 40
-_NOT_LOADED = 5  # exit code of systemctl
 
-_STARTERS = ("RequiredBy", "WantedBy", "BoundBy", "TriggeredBy")
 _NEEDS = ("Requires", "BindsTo")
 _SHOWN = ("ActiveState", "Job", "ControlGroup", *ENDS)
 
@@ -87,10 +73,11 @@ class LinuxUnits:
 
     def __init__(self, run_directory: Path, places: SystemdPlaces | None = None) -> None:
         self._places = places or SystemdPlaces()
-        self._directory = run_directory / "units"
-        self._bus = SystemdBus(self._places.bus, self._heard, self._wake_all)
-        self._waiters: dict[str, set[asyncio.Future[None]]] = {}
-        self._results: OrderedDict[str, str] = OrderedDict()
+        self._root = self._places.units.parent.parent.parent
+        self._claims = UnitClaims(run_directory / "units", self._places.units)
+        self._jobs = UnitJobs(self._places.bus)
+        self._bus = self._jobs.bus
+        self._packages = PackageStops(self._root)
         self._reloading = asyncio.Lock()
         self._held: dict[str, int] = {}  # the connection on which systemd was told to
 
@@ -105,53 +92,40 @@ class LinuxUnits:
     # -- claims ----------------------------------------------------------------------------------
 
     def claims(self) -> Mapping[str, UnitClaim]:
-        found = {}
-        for path in json_files(self._directory):
-            content = read_json(path)
-            try:
-                known = content or {}
-                found[path.stem] = UnitClaim(
-                    str(known["unit"]), int(known["epoch"]), str(known.get("cgroup", ""))
-                )
-            except (KeyError, TypeError, ValueError):
-                text = f"{path} cannot be read: which unit runs for {path.stem} is not known"
-                raise HostError(text) from None
-        return found
-
-    def _claim(self, resource: str, claim: UnitClaim, variables: Mapping[str, str]) -> None:
-        """Note what is started, before its start."""
-        known = {"unit": claim.unit, "epoch": claim.epoch, "cgroup": claim.cgroup}
-        try:
-            write_json(self._directory / f"{resource}.json", known)
-            replace_file(self.variables(resource), _environment_file(variables))
-        except OSError as error:
-            raise _not_noted(error) from error
-
-    def _take_over(self, resource: str, unit: str) -> None:
-        """Write the drop-in. One that is there already is not touched: systemd would ask people to
-        have the units read again."""
-        drop_in = self._drop_in(unit)
-        text = _drop_in_text(resource, self.variables(resource))
-        try:
-            if not drop_in.exists() or drop_in.read_text() != text:
-                drop_in.parent.mkdir(parents=True, exist_ok=True)
-                replace_file(drop_in, text, mode=0o644)
-        except OSError as error:
-            raise _not_noted(error) from error
+        return self._claims.all()
 
     async def disclaim(self, resource: str) -> None:
+        claim = self._claims.drop(resource)
+        for unit in (claim.unit, *claim.members) if claim else ():
+            self._packages.forget(unit)
+            if self._is_held(unit) and self._claims.of_unit(unit) is None:
+                del self._held[unit]
+                await self._forget_unit(unit)
+
+    async def track(self, resource: str, timeouts: UnitTimeouts) -> None:
         claim = self.claims().get(resource)
-        try:
-            if claim is not None:
-                # Its directory stays: systemd looks for units everywhere when one comes or goes.
-                self._drop_in(claim.unit).unlink(missing_ok=True)
-            self.variables(resource).unlink(missing_ok=True)
-            (self._directory / f"{resource}.json").unlink(missing_ok=True)
-        except OSError as error:
-            raise HostError(f"the claim cannot be forgotten: {error.strerror}") from error
-        if claim is not None and self._is_held(claim.unit):
-            del self._held[claim.unit]
-            await self._forget_unit(claim.unit)
+        if claim is None:
+            return
+        units = await self._set(claim.unit)
+        if self.claims().get(resource) != claim:
+            return  # it was stopped or started meanwhile
+        workers = units.started_workers
+        # A claim of an earlier release names no members, and all of them may have died unseen.
+        seen = [name for name in workers if units.is_active(name)] or [
+            name for name in workers if units.facts[name]["ActiveState"] == "failed"
+        ]
+        new = self._claim_for(units, claim.epoch, {*claim.watched, *seen} - units.foreign)
+        if new != claim:
+            self._claims.put(resource, new)
+            self._jobs.wake(claim.unit)
+        changed = self._claims.take_over(resource, claim.unit, timeouts)
+        if self._claims.take_over_members(resource, units, timeouts) or changed:
+            await self._apply_drop_ins(resource, units, timeouts)
+
+    def _claim_for(self, units: UnitSet, epoch: int, watched: Collection[str]) -> UnitClaim:
+        places = {name: self._cgroup(units.cgroup(name)) for name in units.facts}
+        own, stop_s = places.pop(units.root), units.timeout("Stop")
+        return UnitClaim(units.root, epoch, own, places, tuple(sorted(watched)), stop_s)
 
     async def _forget_unit(self, unit: str) -> None:
         """Let systemd forget a stopped unit, and how it ended."""
@@ -161,20 +135,53 @@ class LinuxUnits:
 
     def variables(self, resource: str) -> Path:
         """Return the file with the variables of what the resource starts."""
-        return self._directory / f"{resource}.env"
-
-    def _drop_in(self, unit: str) -> Path:
-        return self._places.units / f"{unit}.d" / DROP_IN
+        return self._claims.variables(resource)
 
     # -- looking ---------------------------------------------------------------------------------
 
     async def look(self, unit: str) -> UnitView:
         if not self.has_systemd:
             return UnitView(UnitState.INACTIVE)  # without systemd no unit can run
+        view = await self._look_at_one(unit)
+        if view.state is not UnitState.ACTIVE:
+            return view
+        found = [
+            replace(await self._look_at_one(name, is_member=True), member=name)
+            for name in self._watched(unit)
+        ]
+        down = [one for one in found if one.state is not UnitState.ACTIVE]
+        return min(down, key=lambda one: not one.has_failed, default=view)
+
+    async def _look_at_one(self, unit: str, *, is_member: bool = False) -> UnitView:
         try:
-            return await self._look(unit)
+            return await self._look(unit, is_member)
         except Unreachable:
             return await self._look_by_command(unit)
+
+    def _watched(self, unit: str) -> list[str]:
+        claim = self._claims.of_unit(unit)
+        if claim is None or not claim.watched:
+            return []
+        return sorted(set(claim.watched) - self._claims.foreign(unit))
+
+    async def _set(self, unit: str) -> UnitSet:
+        return await read_set(self._bus, unit, self._claims.foreign(unit))
+
+    async def active_parts(self, unit: str) -> tuple[str, ...]:
+        if not self.has_systemd:
+            return ()
+        try:
+            units = await self._set(unit)
+        except Unreachable:
+            view = await self._look_by_command(unit)
+            if view.state is UnitState.INACTIVE and not view.left:
+                raise  # nothing is known of its members
+            return (unit,)
+        return tuple(
+            name
+            for name in units.facts
+            if name in units.running or processes_in(self._cgroup(units.cgroup(name)))
+        )
 
     def is_absent(self, unit: str) -> bool:
         # systemd keeps this link from a unit's start to its end, also for one without processes.
@@ -188,24 +195,45 @@ class LinuxUnits:
             folders[:] = [name for name in folders if name.endswith(".slice")]
         return True
 
-    async def _look(self, unit: str) -> UnitView:
+    async def _look(self, unit: str, is_member: bool) -> UnitView:
         ((found,),) = await self._bus.call("ListUnitsByNames", "as", [unit])
-        _, _, _, active, _, _, path, _, job, _ = found
+        _, _, _, active, _, _, _, _, job, _ = found
         state = state_of(active, job)
+        if state is UnitState.ACTIVE:
+            self._packages.forget(unit)
+        if (active, job) == ("deactivating", "stop") and self._is_held(unit):
+            # A package script that stops the unit is certain to be running only now.
+            await self._upgrade(unit, await self._bus.get(path_of(unit), "Unit"))
         if state is not UnitState.INACTIVE:
             return UnitView(state, doing=job)
+        facts = await self.facts(unit)
+        if facts.get("ActiveState", active) != active:
+            return UnitView(UnitState.BUSY, doing="start")  # between the two questions
+        if is_member and active != "failed" and facts["TriggeredBy"]:
+            return UnitView(UnitState.ACTIVE)  # it is idle, and starts on demand
+        view = UnitView(state, left=len(processes_in(self._cgroup(facts["ControlGroup"]))))
         # Of a unit that nobody holds, systemd knows no end.
         is_known = self._is_held(unit) or active == "failed"
-        facts = await self._facts(path, "Service", *(["Unit"] if is_known else []))
-        left = len(_members(self._cgroup(facts["ControlGroup"])))
-        if not is_known:
-            return UnitView(state, left=left)
-        if was_asked_to_stop(facts):
-            missing = await self._missing_need(facts)
-            if missing:
-                return UnitView(state, ended=f"was stopped with {missing}", left=left)
-            return UnitView(state, by_hand=True, left=left)
-        return UnitView(state, ended=ended(facts), left=left)
+        return await self._with_cause(view, unit, facts) if is_known else view
+
+    async def _with_cause(self, view: UnitView, unit: str, facts: Mapping[str, Any]) -> UnitView:
+        """Add why a unit is inactive. Nobody asked for it unless a job brought it down."""
+        down_at = facts.get("InactiveEnterTimestampMonotonic", 0)
+        had_job = self._jobs.finished_since(unit, down_at)
+        # A program may exit with an error when it is stopped, but that job was no failed start.
+        was_up = facts["ActiveExitTimestampMonotonic"] >= facts.get(
+            "InactiveExitTimestampMonotonic", 0
+        )
+        if had_job and was_up and (upgrade := await self._upgrade(unit, facts)) is not Upgrade.NONE:
+            return replace(view, upgrade=upgrade, ended="was stopped by a package upgrade")
+        if not (had_job and was_asked_to_stop(facts)):
+            return replace(view, ended=ended(facts))
+        if missing := await self._missing_need(facts):
+            return replace(view, ended=f"was stopped with {missing}")
+        return replace(view, by_hand=True)
+
+    async def _upgrade(self, unit: str, facts: Mapping[str, Any]) -> Upgrade:
+        return await self._packages.upgrade(unit, facts.get("ActiveExitTimestamp", 0) / 1e6)
 
     async def _look_by_command(self, unit: str) -> UnitView:
         """Ask `systemctl`, which reaches systemd without D-Bus."""
@@ -217,7 +245,7 @@ class LinuxUnits:
         state = state_of(str(facts["ActiveState"]), "restart" if facts.get("Job") else "")
         if state is not UnitState.INACTIVE:
             return UnitView(state)
-        left = len(_members(self._cgroup(str(facts["ControlGroup"]))))
+        left = len(processes_in(self._cgroup(str(facts["ControlGroup"]))))
         if was_asked_to_stop(facts):
             return UnitView(state, by_hand=True, left=left)
         return UnitView(state, ended=ended(facts), left=left)
@@ -239,18 +267,21 @@ class LinuxUnits:
         return ""
 
     async def changed(self, unit: str) -> None:
-        waiter = self._waiter(unit)
-        try:
-            await self._bus.listen(*_rules(unit))
-            if any(claim.unit == unit for claim in self.claims().values()):
-                await self._hold(unit)
-            await waiter
-        finally:
-            self._forget(unit, waiter)
+        names = [unit, *self._watched(unit)]
+        with self._jobs.waiter(names) as waiter:
+            await self._jobs.listen(names)
+            for name in names if self._claims.of_unit(unit) else ():
+                await self._hold(name)
+            while not waiter.done():
+                # The end of a package upgrade sends no signal.
+                is_upgraded = self._packages.was_running(names)
+                await asyncio.wait({waiter}, timeout=LOOK_EVERY_S)
+                if is_upgraded:
+                    return
 
     async def facts(self, unit: str) -> dict[str, Any]:
         """Return everything that systemd knows of a service."""
-        return await self._facts(path_of(unit), "Unit", "Service")
+        return await read_unit(self._bus, unit)
 
     async def signal(self, unit: str, number: int, whom: str = "main") -> None:
         """Send a signal to the unit's main process, or to all of its processes."""
@@ -273,7 +304,7 @@ class LinuxUnits:
         properties = [list(one) for one in (*given, *((n, Variant("s", v)) for n, v in kept))]
         try:
             async with asyncio.timeout(limit_s):
-                await self._job("StartTransientUnit", beside, "replace", properties, [])
+                await self._jobs.run("StartTransientUnit", beside, "replace", properties, [])
             facts = await self.facts(beside)
             return int(facts["ExecMainStatus"]) if facts["ExecMainCode"] else None
         except TimeoutError:
@@ -281,11 +312,6 @@ class LinuxUnits:
         finally:
             await self.stop(beside, 0.0)
             await self._forget_unit(beside)
-
-    async def _facts(self, path: str, *interfaces: str) -> dict[str, Any]:
-        """Return the properties of a unit's interfaces, asked for at the same time."""
-        found = await asyncio.gather(*(self._bus.get(path, name) for name in interfaces))
-        return {name: value for facts in found for name, value in facts.items()}
 
     async def _hold(self, unit: str) -> None:
         """Let systemd remember how the unit ends. It forgets a stopped unit that nobody holds."""
@@ -310,74 +336,80 @@ class LinuxUnits:
         with suppress(Refused):  # it is missing or masked
             await self._bus.call("RefUnit", "s", unit)
         try:
-            return await self._obstacle(unit, await self._facts(path_of(unit), "Unit", "Service"))
+            return await find_obstacle(self._bus, self._root, unit)
         finally:
             with suppress(HostError):
                 await self._bus.call("UnrefUnit", "s", unit)
 
-    async def _obstacle(self, unit: str, facts: Mapping[str, Any]) -> UnitObstacle | None:
-        if facts["LoadState"] == "not-found":
-            names = await asyncio.to_thread(self._services)
-            return UnitObstacle(Obstacle.MISSING, closest_service(unit, names))
-        if facts["LoadState"] == "masked":
-            return UnitObstacle(Obstacle.MASKED, unit)
-        if facts["LoadState"] != "loaded":
-            return UnitObstacle(Obstacle.BROKEN, unit)
-        if facts["Id"] != unit:
-            return UnitObstacle(Obstacle.ALIAS, facts["Id"])
-        if "/init.d/" in facts["SourcePath"]:
-            return UnitObstacle(Obstacle.SYSV, unit)
-        if starter := await self._starter_at_boot(unit, facts):
-            return UnitObstacle(Obstacle.AT_BOOT, starter)
-        if facts["Type"] == "oneshot" and not facts["RemainAfterExit"]:
-            return UnitObstacle(Obstacle.ENDS, unit)
-        return None
-
-    def _services(self) -> set[str]:
-        """Return the names of the services that have a file.
-
-        systemd is not asked for them: it reads all of its units for that, and answers nobody
-        meanwhile. On a busy server this takes so long that services cannot be stopped.
-        """
-        root = self._places.units.parents[len(UNIT_DIRECTORY.parts) - 1]
-        return {path.name for below in UNIT_FILES for path in (root / below).glob("*.service")}
-
-    async def _starter_at_boot(self, unit: str, facts: Mapping[str, Any]) -> str:
-        """Return the unit that starts this one at boot, maybe itself, or ""."""
-        seen, waiting = {unit}, [unit]
-        while waiting and len(seen) <= MOST_STARTERS:
-            name = waiting.pop(0)
-            found = facts if name == unit else await self._bus.get(path_of(name), "Unit")
-            if str(found["UnitFileState"]).startswith("enabled"):
-                return name
-            if name.endswith(".target") and found["ActiveState"] == "active":
-                return name
-            starters = sorted({starter for kind in _STARTERS for starter in found[kind]} - seen)
-            seen.update(starters)
-            waiting += starters
-        return ""
+    async def review(self, unit: str) -> UnitReview:
+        return review(await self._set(unit))
 
     # -- starting --------------------------------------------------------------------------------
 
     async def start(
-        self, unit: str, resource: str, variables: Mapping[str, str], permit: Permit
+        self,
+        unit: str,
+        resource: str,
+        variables: Mapping[str, str],
+        permit: Permit,
+        timeouts: UnitTimeouts = OWN_TIMEOUTS,
     ) -> None:
         permit.check()
-        self._claim(resource, UnitClaim(unit, permit.epoch), variables)
-        self._take_over(resource, unit)
+        # The cgroups of a start that an earlier agent began must stay on the kill list.
+        earlier = self._claims.of_unit(unit) or UnitClaim(unit, 0)
+        self._claims.put(resource, replace(earlier, epoch=permit.epoch), variables)
+        self._claims.take_over(resource, unit, timeouts)
+        await self._hold(unit)  # a unit that was not loaded is read with its drop-in now
+        units = await self._set(unit)
+        self._claims.take_over_members(resource, units, timeouts)
+        units = await self._apply_drop_ins(resource, units, timeouts)
+        self._claims.put(resource, self._claim_for(units, permit.epoch, units.started_workers))
+        limit_s = timeouts.start_s or units.timeout("Start")
+        starting = asyncio.ensure_future(self._start_set(units, resource, permit))
         try:
-            below = await self._make_known(resource, unit)
-            claim = UnitClaim(unit, permit.epoch, self._cgroup(below))
-            self._claim(resource, claim, variables)
-            result = await self._job("StartUnit", unit, check=permit.check)
+            in_time = await finishes(starting, lambda: self._set(unit), "Start", limit_s)
+            culprit, result = starting.result() if in_time else (unit, "timeout")
         except PermitExpired:
-            await self.disclaim(resource)
+            await self._abort(resource, unit)
             raise
+        finally:
+            starting.cancel()
+            await asyncio.wait({starting})
         await self._end_if_late(resource, unit, permit)
         if result != "done":
-            reason = await self._why_not_started(unit, result)
-            output = await self.last_output(unit)
-            raise HostError(f"{unit} {reason}{last_words(output)}", output)
+            reason = await self._why_not_started(culprit, result, limit_s)
+            output = await self.last_output(culprit)
+            raise HostError(f"{culprit} {reason}{last_words(output)}", output)
+
+    async def _start_set(self, units: UnitSet, resource: str, permit: Permit) -> tuple[str, str]:
+        """Start the units, and return the one that decided the outcome with its job's result."""
+        root = units.root
+        # Enabled triggers were stopped while this server was a standby. A socket must come first.
+        enabled = [n for n in units.triggers if units.facts[n]["UnitFileState"] == "enabled"]
+        sockets = [name for name in enabled if name.endswith(".socket")]
+        await self._jobs.listen(units.facts)
+        for name in (*sockets, root, *(name for name in enabled if name not in sockets)):
+            result = await self._jobs.run("StartUnit", name, check=permit.check)
+            if name == root and result != "done":
+                return root, result
+        while units.is_umbrella:
+            with self._jobs.waiter(units.facts) as waiter:
+                units = await self._set(root)
+                if not any(has_job(units.facts[name]) for name in units.workers):
+                    break
+                await asyncio.wait({waiter}, timeout=LOOK_EVERY_S)
+        for name in units.started_workers:
+            if units.facts[name]["ActiveState"] == "failed":
+                return name, "failed"
+            result = self._jobs.last_result(name)
+            if not units.is_active(name) and result not in ("done", "skipped"):
+                return name, result
+        if units.workers:
+            watched = [name for name in units.workers if units.is_active(name)]
+            self._claims.put(resource, self._claim_for(units, permit.epoch, watched))
+            for name in watched:
+                await self._hold(name)
+        return root, "done"
 
     async def start_transient(
         self,
@@ -390,10 +422,10 @@ class LinuxUnits:
         """Claim and start a unit that exists for this run only. Return the job's result."""
         permit.check()
         place = self._cgroup(cgroup_below("system.slice", unit))
-        self._claim(resource, UnitClaim(unit, permit.epoch, place), variables)
+        self._claims.put(resource, UnitClaim(unit, permit.epoch, place), variables)
         given = [list(one) for one in (*properties, ("AddRef", Variant("b", True)))]
         try:
-            result = await self._job(
+            result = await self._jobs.run(
                 "StartTransientUnit", unit, "replace", given, [], check=permit.check
             )
         except PermitExpired:
@@ -405,9 +437,12 @@ class LinuxUnits:
 
     async def _end_if_late(self, resource: str, unit: str, permit: Permit) -> None:
         if not permit.is_valid():
-            await self.stop(unit, 0.0)
-            await self.disclaim(resource)
+            await self._abort(resource, unit)
             permit.check()
+
+    async def _abort(self, resource: str, unit: str) -> None:
+        await self.stop(unit, 0.0)
+        await self.disclaim(resource)
 
     async def last_output(self, unit: str) -> str:
         """Return the end of what the unit wrote to the journal since its last start, or ""."""
@@ -426,29 +461,24 @@ class LinuxUnits:
             return ""
         return "" if code else output
 
-    async def _make_known(self, resource: str, unit: str) -> str:
-        """Let systemd read the drop-in, unless it has. Return the cgroup that the unit will have.
-
-        A unit that was not loaded is read with it now. Otherwise systemd reads all units again.
-        """
-        await self._hold(unit)
-        facts = await self._bus.get(path_of(unit), "Service")
-        if not self._is_known(facts, resource):
+    async def _apply_drop_ins(
+        self, resource: str, units: UnitSet, timeouts: UnitTimeouts
+    ) -> UnitSet:
+        """Let systemd read all units again, unless it knows the drop-ins. Return the new set."""
+        if self._claims.unapplied(resource, units, timeouts):
+            patience.extend(RELOAD_TIMEOUT_S + MARGIN_S)
             async with self._reloading:
-                facts = await self._bus.get(path_of(unit), "Service")
-                if not self._is_known(facts, resource):  # no other start had them read meanwhile
+                units = await self._set(units.root)
+                if self._claims.unapplied(resource, units, timeouts):  # no other start reloaded
                     await self._bus.call("Reload", timeout_s=RELOAD_TIMEOUT_S)
-                    facts = await self._bus.get(path_of(unit), "Service")
-        if not self._is_known(facts, resource):
-            raise HostError(f"systemd does not apply {self._drop_in(unit)}")
-        return cgroup_below(facts["Slice"], unit)
+                    units = await self._set(units.root)
+        if units.root in self._claims.unapplied(resource, units, timeouts):
+            raise HostError(f"systemd does not apply {self._claims.drop_in(units.root)}")
+        return units
 
-    def _is_known(self, facts: Mapping[str, Any], resource: str) -> bool:
-        """Return whether systemd leaves restarts to the cluster, and knows the variables."""
-        files = [name for name, _ in facts["EnvironmentFiles"]]
-        return facts["Restart"] == "no" and str(self.variables(resource)) in files
-
-    async def _why_not_started(self, unit: str, result: str) -> str:
+    async def _why_not_started(self, unit: str, result: str, limit_s: float) -> str:
+        if result == "failed" and (await self.facts(unit))["Result"] == "timeout":
+            result = "timeout"
         match result:
             case "dependency":
                 return "was not started: a unit that it needs failed"
@@ -457,183 +487,20 @@ class LinuxUnits:
             case "skipped" | "assert":
                 return "was not started: a condition in its file does not hold"
             case "timeout":
-                return "was not ready within its own TimeoutStartSec"
+                return f"took longer than {limit_s:g} s to start; startTimeout gives it more time"
         view = await self.look(unit)
         return view.ended or f"was not started: {result}"
 
     # -- stopping --------------------------------------------------------------------------------
 
-    async def stop(self, unit: str, grace_s: float) -> None:
+    async def stop(self, unit: str, grace_s: float | None) -> tuple[str, ...]:
+        if not self.has_systemd:
+            return ()
+        stop = UnitStop(self._bus, self._jobs, lambda: self._set(unit), self._cgroup)
         try:
-            await self._stop(unit, grace_s)
+            await stop.run(grace_s)
         except Unreachable:
             # Without D-Bus, too, a stop must work: one that fails costs the server.
-            await self._stop_by_command(unit, grace_s)
-
-    async def _stop_by_command(self, unit: str, grace_s: float) -> None:
-        """Let `systemctl` stop the unit."""
-        try:
-            code, output = await self._systemctl(max(grace_s, 1.0), "stop", "--", unit)
-        except HostError:
-            await self._systemctl(KILL_S, "kill", "--signal=KILL", "--", unit)
-            code, output = await self._systemctl(KILL_S, "stop", "--", unit)
-        if code not in (0, _NOT_LOADED):
-            raise failed(f"{unit} cannot be stopped", output)
-        for claim in self.claims().values():
-            if claim.unit == unit:
-                await _end_all_in(claim.cgroup, unit)
-
-    async def _stop(self, unit: str, grace_s: float) -> None:
-        view = await self.look(unit)
-        if view.state is not UnitState.INACTIVE:
-            # During a shutdown the unit waits for us to give its group away: do not wait for that.
-            mode = "ignore-dependencies" if view.doing == "stop" else "replace"
-            result = await self._stop_or_kill(unit, grace_s, mode)
-            if result != "done":
-                raise HostError(f"systemd could not stop {unit}: {result}")
-            view = await self.look(unit)
-        if view.state is not UnitState.INACTIVE:
-            raise HostError(f"{unit} was started again while it was stopped")
-        if view.left:
-            # As with `KillMode=process`: it may still write.
-            facts = await self._bus.get(path_of(unit), "Service")
-            await _end_all_in(self._cgroup(facts["ControlGroup"]), unit)
-
-    async def _stop_or_kill(self, unit: str, grace_s: float, mode: str) -> str:
-        stopping = asyncio.ensure_future(self._job("StopUnit", unit, mode))
-        try:
-            done, _ = await asyncio.wait({stopping}, timeout=grace_s)
-            if not done:
-                with suppress(Refused):  # it ended meanwhile
-                    await self._bus.call("KillUnit", "ssi", unit, "all", 9)
-                done, _ = await asyncio.wait({stopping}, timeout=KILL_S)
-            if not done:
-                raise HostError(f"{unit} does not end, although it was killed")
-            return stopping.result()
-        finally:
-            stopping.cancel()
-            await asyncio.wait({stopping})
-
-    # -- jobs ------------------------------------------------------------------------------------
-
-    async def _job(
-        self,
-        member: str,
-        unit: str,
-        mode: str = "replace",
-        *more: object,
-        check: Callable[[], None] | None = None,
-    ) -> str:
-        """Ask systemd to start or stop the unit. Return the result once it is done, as "done"."""
-        await self._bus.listen(*_rules(unit))
-        signature = "ssa(sv)a(sa(sv))" if more else "ss"
-        (job,) = await self._bus.call(member, signature, unit, mode, *more, check=check)
-        while job not in self._results:
-            waiter = self._waiter(unit)
-            try:
-                told, _ = await asyncio.wait({waiter}, timeout=LOOK_EVERY_S)
-            finally:
-                self._forget(unit, waiter)
-            if not told and not await self._is_queued(unit, job):
-                return self._results.pop(job, "done")  # its signal was lost: the state will tell
-        return self._results.pop(job)
-
-    async def _is_queued(self, unit: str, job: str) -> bool:
-        """Return whether systemd still works on the job, or cannot be asked."""
-        try:
-            ((found,),) = await self._bus.call("ListUnitsByNames", "as", [unit])
-        except HostError:
-            await asyncio.sleep(LOOK_EVERY_S / 10)
-            return True
-        return bool(found[9] == job)
-
-    # -- signals ---------------------------------------------------------------------------------
-
-    def _heard(self, path: str, member: str, content: list[Any]) -> None:
-        if member == "JobRemoved":
-            _, job, unit, result = content
-            self._results[job] = result
-            while len(self._results) > KEPT_RESULTS:
-                self._results.popitem(last=False)
-            self._wake(unit)
-        elif member == "PropertiesChanged":
-            for unit in [unit for unit in self._waiters if path_of(unit) == path]:
-                self._wake(unit)
-
-    def _waiter(self, unit: str) -> "asyncio.Future[None]":
-        waiter: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._waiters.setdefault(unit, set()).add(waiter)
-        return waiter
-
-    def _forget(self, unit: str, waiter: "asyncio.Future[None]") -> None:
-        waiters = self._waiters.get(unit, set())
-        waiters.discard(waiter)
-        if not waiters:
-            self._waiters.pop(unit, None)
-
-    def _wake(self, unit: str) -> None:
-        for waiter in self._waiters.get(unit, ()):
-            if not waiter.done():
-                waiter.set_result(None)
-
-    def _wake_all(self) -> None:
-        """Let everybody look again: signals may have been lost."""
-        for unit in tuple(self._waiters):
-            self._wake(unit)
-
-
-def _members(place: str) -> set[int]:
-    """Return the processes in a cgroup. Raises `HostError`."""
-    try:
-        return cgroup.members(place)
-    except OSError as error:
-        raise HostError(f"the processes in {place} cannot be seen: {error.strerror}") from error
-
-
-async def _end_all_in(place: str, unit: str) -> None:
-    """Kill what is left in the cgroup of a unit. Return when nothing is."""
-    end = asyncio.get_running_loop().time() + KILL_S
-    while pids := _members(place):
-        if not cgroup.kill(place):
-            for pid in pids:
-                with suppress(ProcessLookupError):
-                    os.kill(pid, 9)
-        if asyncio.get_running_loop().time() > end:
-            named = ", ".join(map(str, sorted(pids)))
-            raise HostError(f"processes of {unit} do not end: {named}")
-        await asyncio.sleep(0.01)
-
-
-def _rules(unit: str) -> tuple[str, str]:
-    """Return what D-Bus is asked to pass on of a unit: its changes, and the ends of its jobs."""
-    sender = f"type='signal',sender='{SYSTEMD}'"
-    return (
-        f"{sender},path='{path_of(unit)}',member='PropertiesChanged'",
-        f"{sender},path='{MANAGER}',member='JobRemoved',arg2='{unit}'",
-    )
-
-
-def _not_noted(error: OSError) -> HostError:
-    return HostError(f"what is started cannot be noted: {error.strerror} ({error.filename})")
-
-
-def _drop_in_text(resource: str, variables: Path) -> str:
-    return (
-        f"# The cluster manages this unit, as resource {resource}. This file goes when it stops.\n"
-        "[Unit]\n"
-        "StartLimitIntervalSec=0\n"
-        # At a shutdown it runs until its group was given away.
-        "Before=clusterctl-drain.service\n"
-        "[Service]\n"
-        "Restart=no\n"
-        f"EnvironmentFile=-{variables}\n"
-    )
-
-
-def _environment_file(variables: Mapping[str, str]) -> str:
-    """Return the variables as systemd reads them: in quotes, with a backslash before these."""
-    quoted = (
-        (name, value.replace("\\", "\\\\").replace('"', '\\"').replace("$", "\\$"))
-        for name, value in sorted(variables.items())
-    )
-    return "".join(f'{name}="{value}"\n' for name, value in quoted)
+            claim = self._claims.of_unit(unit) or UnitClaim(unit, 0)
+            await stop.run_by_command(self._systemctl, claim, self._claims.foreign(unit), grace_s)
+        return tuple(sorted(stop.killed))

@@ -1,0 +1,90 @@
+"""Tells whether a package manager stopped a service, and whether it is still running.
+
+Package scripts stop a service with `systemctl`, as an administrator does. They do not start a
+disabled unit again, and the cluster's units are disabled, so the cluster has to.
+"""
+
+import asyncio
+import fcntl
+import os
+import struct
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+
+from reconciler.ports.units import Upgrade
+
+_LOCKS = ("var/lib/dpkg/lock-frontend", "var/lib/dpkg/lock", "var/lib/rpm/.rpm.lock")
+_DATABASES = ("var/lib/dpkg/status", "var/lib/rpm/rpmdb.sqlite")
+_FLOCK = struct.Struct("hhqqi4x")
+
+
+class PackageStops:
+    """Remembers for the last stop of each unit whether a package manager was running then.
+
+    It is decided once: an administrator who stops a service and installs packages afterwards
+    expects it to stay stopped.
+    """
+
+    def __init__(self, root: Path) -> None:
+        self._root = root
+        self._stops: dict[str, tuple[float, Upgrade]] = {}
+
+    async def upgrade(self, unit: str, stopped_wall: float) -> Upgrade:
+        """Return the state of the upgrade that stopped the unit at that time."""
+        at, found = self._stops.get(unit, (None, Upgrade.NONE))
+        if at == stopped_wall and found is not Upgrade.RUNNING:
+            return found
+        if await asyncio.to_thread(self._is_running):
+            found = Upgrade.RUNNING
+        elif at == stopped_wall or self._changed_since(stopped_wall):
+            found = Upgrade.FINISHED
+        else:
+            found = Upgrade.NONE
+        self._stops[unit] = (stopped_wall, found)
+        return found
+
+    def was_running(self, units: Iterable[str]) -> bool:
+        """Return whether the last answer for any of these units was that its upgrade runs."""
+        return any(self._stops[u][1] is Upgrade.RUNNING for u in units if u in self._stops)
+
+    def forget(self, unit: str) -> None:
+        """Forget the last stop of a unit that is active again."""
+        self._stops.pop(unit, None)
+
+    def _is_running(self) -> bool:
+        if any(_is_locked(self._root / lock) for lock in _LOCKS):
+            return True
+        return any(map(_is_package_script, (self._root / "proc").glob("[0-9]*")))
+
+    def _changed_since(self, wall: float) -> bool:
+        for database in _DATABASES:
+            with suppress(OSError):
+                if (self._root / database).stat().st_mtime >= wall > 0:
+                    return True
+        return False
+
+
+def _is_locked(path: Path) -> bool:
+    """Test the lock without taking it, which would make the package manager fail."""
+    try:
+        with path.open("rb") as file:
+            asked = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
+            return bool(_FLOCK.unpack(fcntl.fcntl(file, fcntl.F_GETLK, asked))[0] != fcntl.F_UNLCK)
+    except OSError:
+        return False
+
+
+def _is_package_script(process: Path) -> bool:
+    """Recognize `dpkg-reconfigure` and the scripts that it runs, which hold no lock of dpkg."""
+    try:
+        words = (process / "cmdline").read_bytes().split(b"\0")[:3]
+        name = (process / "comm").read_bytes().rstrip(b"\n")
+        # A script's process is named after it, unlike a pager that shows the script.
+        scripts = [word for word in words if word.rpartition(b"/")[2].startswith(name)]
+        return process.stat().st_uid == os.geteuid() and any(
+            word.startswith(b"/var/lib/dpkg/info/") or word.endswith(b"/dpkg-reconfigure")
+            for word in scripts
+        )
+    except OSError:
+        return False

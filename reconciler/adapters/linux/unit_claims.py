@@ -1,0 +1,170 @@
+"""The files below /run with which a resource holds units of systemd.
+
+With the drop-in, systemd does not restart a unit by itself, and the unit finds the cluster's
+variables. The claim tells the next agent of this boot which resource started the unit, and at which
+epoch. It is written first and removed last.
+"""
+
+from collections.abc import Mapping
+from dataclasses import asdict
+from pathlib import Path
+
+from reconciler.adapters.linux.atomic_file import json_files, read_json, write_json
+from reconciler.adapters.linux.unit_set import Facts, UnitSet
+from reconciler.files import replace_file
+from reconciler.ports.host import HostError
+from reconciler.ports.units import DEFAULT_STOP_S, UnitClaim, UnitTimeouts
+
+DROP_IN = "zz-clusterctl.conf"
+"""Drop-ins are read in the order of their names, whatever their directory: the last one wins."""
+MEMBER_DROP_IN = "zy-clusterctl-{resource}.conf"
+DRAIN = "clusterctl-drain.service"
+_TIMEOUT_VARIABLE = "CLUSTER_TIMEOUT_"
+
+
+class UnitClaims:
+    """The claims in `directory`, and the drop-ins in `units`. Every method raises `HostError`."""
+
+    def __init__(self, directory: Path, units: Path) -> None:
+        self._directory, self._units = directory, units
+
+    def all(self) -> dict[str, UnitClaim]:
+        found = {}
+        for path in json_files(self._directory):
+            known = read_json(path) or {}
+            try:
+                found[path.stem] = UnitClaim(
+                    str(known["unit"]),
+                    int(known["epoch"]),
+                    str(known.get("cgroup", "")),
+                    dict(known.get("members", {})),
+                    tuple(known.get("watched", ())),
+                    float(known.get("stop_s", DEFAULT_STOP_S)),
+                )
+            except (KeyError, TypeError, ValueError):
+                text = f"{path} cannot be read: which unit runs for {path.stem} is not known"
+                raise HostError(text) from None
+        return found
+
+    def of_unit(self, unit: str) -> UnitClaim | None:
+        return next((claim for claim in self.all().values() if claim.unit == unit), None)
+
+    def foreign(self, unit: str) -> set[str]:
+        """Return the units that belong to other resources than the one of `unit`."""
+        claims = {claim.unit: claim for claim in self.all().values()}
+        own = claims.pop(unit, UnitClaim(unit, 0))
+        members = {name for claim in claims.values() for name in claim.members}
+        return set(claims) | (members - set(own.members))
+
+    def put(
+        self, resource: str, claim: UnitClaim, variables: Mapping[str, str] | None = None
+    ) -> None:
+        try:
+            write_json(self._directory / f"{resource}.json", asdict(claim))
+            if variables is not None:
+                replace_file(self.variables(resource), _environment_file(variables))
+        except OSError as error:
+            raise _not_noted(error) from error
+
+    def drop(self, resource: str) -> UnitClaim | None:
+        """Remove all files of a resource, and return its claim."""
+        claim = self.all().get(resource)
+        try:
+            # The directories stay: systemd looks for units everywhere when one comes or goes.
+            for path in self._units.glob(f"*.d/{MEMBER_DROP_IN.format(resource=resource)}"):
+                path.unlink(missing_ok=True)
+            if claim is not None:
+                self.drop_in(claim.unit).unlink(missing_ok=True)
+            self.variables(resource).unlink(missing_ok=True)
+            (self._directory / f"{resource}.json").unlink(missing_ok=True)
+        except OSError as error:
+            raise HostError(f"the claim cannot be forgotten: {error.strerror}") from error
+        return claim
+
+    def variables(self, resource: str) -> Path:
+        return self._directory / f"{resource}.env"
+
+    def drop_in(self, unit: str) -> Path:
+        return self._units / f"{unit}.d" / DROP_IN
+
+    def take_over(self, resource: str, unit: str, timeouts: UnitTimeouts) -> bool:
+        """Write the drop-in of the named unit. Return whether it has changed."""
+        return _write(self.drop_in(unit), self._text(resource, timeouts))
+
+    def take_over_members(self, resource: str, units: UnitSet, timeouts: UnitTimeouts) -> bool:
+        """Write the drop-ins of the members. Return whether any has changed.
+
+        A member that the cluster does not restart keeps its own `Restart=`.
+        """
+        changed = False
+        for name in _member_services(units):
+            is_worker = name in units.started_workers
+            text = self._text(resource, timeouts) if is_worker else f"[Unit]\nBefore={DRAIN}\n"
+            path = self.drop_in(name).with_name(MEMBER_DROP_IN.format(resource=resource))
+            changed |= _write(path, text)
+        return changed
+
+    def unapplied(self, resource: str, units: UnitSet, timeouts: UnitTimeouts) -> list[str]:
+        """Return the units whose current drop-in systemd has not read."""
+        managed = (units.root, *units.started_workers)
+        found = [n for n in managed if not self._is_applied(resource, units.facts[n], timeouts)]
+        return found + [n for n in _member_services(units) if DRAIN not in units.facts[n]["Before"]]
+
+    def _is_applied(self, resource: str, facts: Facts, timeouts: UnitTimeouts) -> bool:
+        files = [name for name, _ in facts["EnvironmentFiles"]]
+        marks = {one for one in facts["Environment"] if one.startswith(_TIMEOUT_VARIABLE)}
+        is_ours = facts["Restart"] == "no" and str(self.variables(resource)) in files
+        return is_ours and marks == set(_timeout_settings(timeouts).values())
+
+    def _text(self, resource: str, timeouts: UnitTimeouts) -> str:
+        settings = _timeout_settings(timeouts).items()
+        return (
+            f"# The cluster manages this unit, as resource {resource}. "
+            "This file goes when it stops.\n"
+            "[Unit]\n"
+            "StartLimitIntervalSec=0\n"
+            # At a shutdown it runs until its group was given away.
+            f"Before={DRAIN}\n"
+            "[Service]\n"
+            "Restart=no\n"
+            f"EnvironmentFile=-{self.variables(resource)}\n"
+        ) + "".join(f"{setting}\nEnvironment={mark}\n" for setting, mark in settings)
+
+
+def _timeout_settings(timeouts: UnitTimeouts) -> dict[str, str]:
+    """Map each setting to a variable, which tells an outdated drop-in from the unit's own value."""
+    return {
+        f"Timeout{action}Sec={seconds:.3f}": f"{_TIMEOUT_VARIABLE}{action.upper()}={seconds:g}"
+        for action, seconds in (("Start", timeouts.start_s), ("Stop", timeouts.stop_s))
+        if seconds is not None
+    }
+
+
+def _member_services(units: UnitSet) -> list[str]:
+    """Return the members that get a drop-in. Each transient unit would cost a reload."""
+    return [n for n in units.members if n.endswith(".service") and not units.facts[n]["Transient"]]
+
+
+def _write(path: Path, text: str) -> bool:
+    """Leave an equal file untouched: systemd would ask people to have the units read again."""
+    try:
+        if path.exists() and path.read_text() == text:
+            return False
+        path.parent.mkdir(parents=True, exist_ok=True)
+        replace_file(path, text, mode=0o644)
+    except OSError as error:
+        raise _not_noted(error) from error
+    return True
+
+
+def _not_noted(error: OSError) -> HostError:
+    return HostError(f"what is started cannot be noted: {error.strerror} ({error.filename})")
+
+
+def _environment_file(variables: Mapping[str, str]) -> str:
+    """Return the variables as systemd reads them: in quotes, with a backslash before these."""
+    quoted = (
+        (name, value.replace("\\", "\\\\").replace('"', '\\"').replace("$", "\\$"))
+        for name, value in sorted(variables.items())
+    )
+    return "".join(f'{name}="{value}"\n' for name, value in quoted)
