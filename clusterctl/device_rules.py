@@ -6,7 +6,7 @@ may be offline.
 """
 
 import posixpath
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 
 from clusterctl.changes import Proposal
 from clusterctl.consent_rules import check_consent
@@ -24,9 +24,11 @@ from specs.spec_set import LoadedObject, ObjectRef, SpecSet
 from specs.timing_rules import check_watchdog, timing_sums
 
 
-def check_devices(proposal: Proposal, records: StoredRecords) -> tuple[SpecProblem, ...]:
+def check_devices(
+    proposal: Proposal, records: StoredRecords, with_data: Container[str] = ()
+) -> tuple[SpecProblem, ...]:
     """Return the warnings about changed objects, in order of file and line. Raises `SpecErrors`
-    with all errors, if there are any."""
+    with all errors, if there are any. The mirrors `with_data` need no consent to format."""
     specs, found = proposal.new, list[SpecProblem]()
     facts, sides = records.server_facts, records.mirror_status
     for name, resource in specs.resources.items():
@@ -34,7 +36,8 @@ def check_devices(proposal: Proposal, records: StoredRecords) -> tuple[SpecProbl
         if not proposal.affects(name) or group not in specs.groups or not resource.spec.uses():
             continue
         is_new = ref not in proposal.old.objects
-        found += check_consent(specs, specs.objects[ref], resource, is_new, records)
+        if name not in with_data:
+            found += check_consent(specs, specs.objects[ref], resource, is_new, records)
         for server in specs.eligible_servers(group):
             said = facts.get(server)
             storage = said.storage if said is not None else None

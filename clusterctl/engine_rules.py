@@ -4,6 +4,7 @@ not serve it. Called for each plan, and by the recipes."""
 from collections.abc import Mapping
 
 from clusterctl.changes import Proposal
+from reconciler.decide.mirrors.identity import disks_of, shares_disk
 from reconciler.decide.records import MirrorRecord
 from specs.errors import Severity, SpecErrors, SpecProblem
 from specs.spec_set import ObjectRef, SpecSet
@@ -11,7 +12,9 @@ from specs.spec_set import ObjectRef, SpecSet
 
 def engine_of(name: str, specs: SpecSet, mirrors: Mapping[str, MirrorRecord]) -> str | None:
     """Return the engine of a mirror that the cluster has or had; None if that is not known."""
-    # The record outlives the resource. In every release, the ids of DRBD are in upper case there,
+    if name in mirrors and mirrors[name].engine:
+        return mirrors[name].engine
+    # Records up to 0.2.0 do not name the engine. The ids of DRBD are in upper case there,
     # and ours in lower case. One id in 2000 has only digits.
     generation = mirrors[name].generation if name in mirrors else ""
     if generation.isupper():
@@ -25,6 +28,13 @@ def _written(name: str, specs: SpecSet) -> str | None:
     return mirror.engine if mirror else None
 
 
+def _uses(specs: SpecSet, record: MirrorRecord) -> bool:
+    """Return whether the mirror of the record's name may still have one of the record's disks."""
+    resource = specs.resources[record.resource]
+    disks = disks_of(resource, specs.eligible_servers(resource.spec.group))
+    return record.disks is None or shares_disk(record, disks)
+
+
 def check_engines(
     proposal: Proposal, mirrors: Mapping[str, MirrorRecord]
 ) -> tuple[SpecProblem, ...]:
@@ -34,7 +44,13 @@ def check_engines(
     for name in sorted(mirrors):
         ref = ObjectRef("Resource", name)
         was, now = engine_of(name, proposal.old, mirrors), _written(name, proposal.new)
-        if str(ref) in proposal.texts and was and now and was != now:
+        if (
+            str(ref) in proposal.texts
+            and was
+            and now
+            and was != now
+            and _uses(proposal.new, mirrors[name])
+        ):
             text = (
                 f"mirror {name} was built with another engine: write engine: {was}, or make a new "
                 "mirror with another name and disk"

@@ -27,6 +27,7 @@ from reconciler.adapters.etcd import EtcdStore, TlsFiles
 from reconciler.adapters.journal import Journal
 from reconciler.adapters.linux.diagnostics import answers
 from reconciler.adapters.linux.emergency import AddressProber
+from reconciler.adapters.linux.existing_data import DataInspector
 from reconciler.adapters.linux.gauges import LinuxGauges
 from reconciler.adapters.linux.host import LinuxHost
 from reconciler.adapters.linux.local_state import FileLocalState
@@ -156,6 +157,7 @@ class Agent:
                 self._check_start,
                 self.host.inventory.stamps,
                 disk_problems=lambda: self.system_disk.problems,
+                existing_data=DataInspector(config.server),
             ),
             store_failover=self.store.failover,
             power=RegisteredPower(self.registry, self.clock),

@@ -123,6 +123,8 @@ CODES: dict[str, str] = {
     "E0317": "an address or interface that cannot work",
     "E0318": "a fence device that would end another server",
     "E0319": "a mirror that was built with another engine",
+    "E0330": "a change after which a mirror's data could not be served",
+    "E0331": "existing data that cannot be mirrored as specified",
     "E0401": "timings that contradict each other",
     "E0402": "no network carries heartbeats",
     "E0403": "a heartbeat path that cannot work",
@@ -160,6 +162,8 @@ CODES: dict[str, str] = {
     "W0629": "a server did not say whether something is missing there",
     "W0645": "a server can start the resource, but cannot control all of it",
     "W0646": "a user has different numeric IDs on servers that share files",
+    "W0640": "what a mirror does to the data that is on its disks",
+    "W0641": "a mount that will hide existing files",
     "W0660": "data that should follow a group are on none of its disks",
 }
 """The meaning of each code, which never changes. Codes with `W` are warnings."""

@@ -3,6 +3,8 @@
 A new rule also gets a bad spec in `tests/configure/test_admission.py`.
 """
 
+from clusterctl.admission.existing_data import check_existing_data, with_data
+from clusterctl.admission.mirror_lineage import check_lineage
 from clusterctl.admission.removals import refuse_removals
 from clusterctl.admission.rule import ClusterCheck, Entrance, Rule, SpecCheck
 from clusterctl.admission.server_findings import check_findings
@@ -36,7 +38,9 @@ SPEC_RULES: tuple[Rule[SpecCheck], ...] = (
 
 CLUSTER_RULES: tuple[Rule[ClusterCheck], ...] = (
     Rule("engines", lambda c: check_engines(c.proposal, c.records.mirrors)),
-    Rule("devices", lambda c: check_devices(c.proposal, c.records)),
+    Rule("devices", lambda c: check_devices(c.proposal, c.records, with_data(c))),
+    Rule("mirror-lineage", check_lineage),
+    Rule("existing-data", check_existing_data),
     Rule("fences", lambda c: check_fences(c.proposal, c.records, c.types)),
     Rule("ocf-agents", lambda c: check_agents(c.connection, c.proposal, c.records)),
     Rule("readiness", lambda c: check_readiness(c.proposal, c.records, c.survey)),

@@ -10,7 +10,14 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
 
 from reconciler.decide.local.user_ids import mismatches, moves_files, user_ids, working_on
-from reconciler.decide.records.readiness import Findings, Inquiry, Lack, LackCode, ServerReadiness
+from reconciler.decide.records.readiness import (
+    ExistingData,
+    Findings,
+    Inquiry,
+    Lack,
+    LackCode,
+    ServerReadiness,
+)
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.act import wait_for
 from reconciler.loops.state import AgentState
@@ -45,6 +52,7 @@ class StartChecks:
     check: Callable[[Resource, tuple[str, ...]], Awaitable[StartCheck]]
     stamps: Callable[[Iterable[str]], Awaitable[Mapping[str, str]]]
     disk_problems: Callable[[], tuple[str, ...]] = tuple
+    existing_data: Callable[[Resource], Awaitable[ExistingData | None]] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,6 +62,14 @@ class _Known:
     resource: Resource
     found: StartCheck
     until: float
+
+
+@dataclass(frozen=True, slots=True)
+class _Answer:
+    """The answer to one inquiry, by resource."""
+
+    checks: Mapping[str, StartCheck]
+    existing: Mapping[str, ExistingData]
 
 
 class ReadinessLoop:
@@ -76,7 +92,7 @@ class ReadinessLoop:
         state.on_update, self._is_outdated = self._check_anew, False
         self._known: dict[str, _Known] = {}
         self._stamps: dict[str, str] = {}
-        self._answers: dict[str, dict[str, StartCheck]] = {}
+        self._answers: dict[str, _Answer] = {}
         self._worked_on: dict[str, str] = {}  # the last server on which each resource was active
         self._awaits_start = False
         self._failing: dict[str, str] = {}
@@ -169,7 +185,7 @@ class ReadinessLoop:
             if name not in self._answers:
                 self._answers[name] = await self._checks_for(stored.record, specs)
 
-    async def _checks_for(self, inquiry: Inquiry, specs: Specs | None) -> dict[str, StartCheck]:
+    async def _checks_for(self, inquiry: Inquiry, specs: Specs | None) -> _Answer:
         resources = []
         for dumped in inquiry.resources.values():
             try:
@@ -178,12 +194,21 @@ class ReadinessLoop:
                 continue  # a type that is not installed here: nothing is known
         applied = specs.resources.values() if specs is not None else ()
         mounted = mount_points((*applied, *resources))
-        found = await self._ask_all(resources, mounted, applied=False)
-        return {
+        found, existing = await asyncio.gather(
+            self._ask_all(resources, mounted, applied=False), self._existing_data(resources)
+        )
+        checks = {
             resource.metadata.name: check
             for resource, check in zip(resources, found, strict=True)
             if check is not None
         }
+        return _Answer(checks, existing)
+
+    async def _existing_data(self, resources: list[Resource]) -> dict[str, ExistingData]:
+        if self._checks.existing_data is None:
+            return {}
+        found = await asyncio.gather(*map(self._checks.existing_data, resources))
+        return {r.metadata.name: one for r, one in zip(resources, found, strict=True) if one}
 
     # -- both ----------------------------------------------------------------------------------
 
@@ -230,10 +255,10 @@ class ReadinessLoop:
             running=tuple(name for name, one in known.items() if one.found.runs),
             warnings={n: one.found.warnings for n, one in known.items() if one.found.warnings},
             answers={
-                inquiry: {name: check.lacks for name, check in checks.items()}
-                for inquiry, checks in self._answers.items()
+                inquiry: {name: check.lacks for name, check in answer.checks.items()}
+                for inquiry, answer in self._answers.items()
             },
-            findings={inquiry: _findings(checks) for inquiry, checks in self._answers.items()},
+            findings={inquiry: _findings(answer) for inquiry, answer in self._answers.items()},
             disk_problems=self._checks.disk_problems(),
         )
         if new == state.readiness:
@@ -285,11 +310,14 @@ def mount_points(resources: Iterable[Resource]) -> tuple[str, ...]:
     )
 
 
-def _findings(checks: Mapping[str, StartCheck]) -> dict[str, Findings]:
+def _findings(answer: _Answer) -> dict[str, Findings]:
+    checks = {**dict.fromkeys(answer.existing, StartCheck()), **answer.checks}
     return {
-        name: Findings(warnings=check.warnings, facts=user_ids(check.facts))
+        name: Findings(
+            warnings=check.warnings, facts=user_ids(check.facts), existing=answer.existing.get(name)
+        )
         for name, check in checks.items()
-        if check.warnings or user_ids(check.facts)
+        if check.warnings or user_ids(check.facts) or name in answer.existing
     }
 
 

@@ -21,15 +21,16 @@ _EXT_64BIT = 0x80
 class Superblock:
     """A file system of `size` bytes.
 
-    `written_kib` never decreases during its life, and `written_at` is the wall-clock time of the
-    last superblock update. Both are 0 if the file system does not keep them.
+    `sequence` grows with use and never decreases: the lifetime writes of ext4, the log position of
+    xfs, the transaction number of btrfs. `written_at` is the wall-clock time of the last superblock
+    update. Both are 0 if the file system does not keep them.
     """
 
     kind: str
     uuid: str
     size: int
     label: str = ""
-    written_kib: int = 0
+    sequence: int = 0
     written_at: int = 0
 
     def __str__(self) -> str:
@@ -44,7 +45,8 @@ def superblock(disk: BlockFile, offset: int = 0) -> Superblock | None:
     head = disk.read(offset, 4096)
     if head.startswith(b"XFSB"):
         block, count = struct.unpack_from(">IQ", head, 4)
-        return Superblock("xfs", _uuid(head, 32), block * count, _label(head[108:120]))
+        position = int.from_bytes(head[240:248], "big", signed=True)
+        return Superblock("xfs", _uuid(head, 32), block * count, _label(head[108:120]), position)
     ext = head[1024:]
     if ext[56:58] == b"\x53\xef" and _number(ext, 24) <= 6:
         high = _number(ext, 336) if _number(ext, 96) & _EXT_64BIT else 0
@@ -53,7 +55,8 @@ def superblock(disk: BlockFile, offset: int = 0) -> Superblock | None:
         return Superblock("ext4", _uuid(ext, 104), size, label, written, _number(ext, 48))
     btrfs = disk.read(offset + (64 << 10), 4096)
     if btrfs[64:72] == b"_BHRfS_M":
-        return Superblock("btrfs", _uuid(btrfs, 32), _number(btrfs, 112, 8), _label(btrfs[299:555]))
+        label, transaction = _label(btrfs[299:555]), _number(btrfs, 72, 8)
+        return Superblock("btrfs", _uuid(btrfs, 32), _number(btrfs, 112, 8), label, transaction)
     return None
 
 

@@ -114,6 +114,8 @@ class ServingSide:
     async def observe(self, place: Place) -> Observation:
         view = await place.host.mirrors.view(place.name)
         mounted = await self.systems.mounted(place)
+        if not mounted and self._serves_another(place, view):
+            return Observation(ResourceState.INACTIVE)
         if view is None or not view.serves:
             if not mounted:
                 return Observation(ResourceState.INACTIVE)
@@ -138,6 +140,10 @@ class ServingSide:
         this epoch yet.
         """
         view = await place.host.mirrors.view(place.name)
+        while self._serves_another(place, view):
+            permit.check()
+            await place.clock.sleep(RETRY_S)
+            view = await place.host.mirrors.view(place.name)
         if view is not None and view.serves and view.epoch > permit.epoch:
             raise ResourceError(f"it serves at the newer epoch {view.epoch} already", retry=False)
         if view is None or not view.serves or view.over or view.epoch != permit.epoch:
@@ -156,6 +162,15 @@ class ServingSide:
         except PermitExpired:
             await self.end(place)
             raise
+
+    def _serves_another(self, place: Place, view: EngineView | None) -> bool:
+        """Return whether the mirror that had this name before has not stopped yet."""
+        if view is None or not view.serves or view.disk is None:
+            return False
+        try:
+            return view.disk != self.plan(place).data
+        except ResourceError:
+            return False  # this server was removed from the group, and still has to stop
 
     async def _promote(self, place: Place, permit: Permit) -> None:
         mirrors, side = place.host.mirrors, self.plan(place).server

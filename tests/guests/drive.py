@@ -164,6 +164,12 @@ class Drive:
         task = asyncio.create_task(driver.spec.follow(driver.place))
         self._tasks[order["name"]] = task
 
+    async def do_unfollow(self, order: dict[str, Any]) -> None:
+        driver, task = self._drivers[order["name"]], self._tasks.pop(order["name"])
+        task.cancel()
+        await asyncio.wait({task})
+        await driver.spec.unfollow(driver.place)
+
     async def do_observe(self, order: dict[str, Any]) -> Any:
         found = await self._drivers[order["name"]].observe()
         return {"state": found.state.value, "reason": found.reason, "epoch": found.epoch}

@@ -24,6 +24,7 @@ from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import EngineView, MirrorPlan
 
 DISK_TIMEOUT_S = 20.0
+POLL_S = 0.2
 WANTED_FOR_S = 6.0
 """A mirror that is in the specs asks for its engine more often than this."""
 
@@ -81,7 +82,7 @@ class BoundMirrors(LinuxMirrorEngines):
         if not binding.held:
             await super().ensure(_bound(plan, binding))
             if view is None or not binding.identity.medium:
-                binding = await self._io(name, bindings.refresh, binding) or binding
+                binding = await self._io(name, _after_copy, binding) or binding
             if view is None or name not in self._sides:
                 view = await super().view(name)
         fresh = view is None or view.header.fresh or bool(binding.held)
@@ -96,7 +97,7 @@ class BoundMirrors(LinuxMirrorEngines):
         """Return the binding of the running engine, or end that engine if it has another disk."""
         binding = await self._running(plan.name)
         if binding is not None and binding.data == plan.data and not binding.held:
-            binding = await self._io(plan.name, bindings.refresh, binding)
+            binding = await self._refreshed(plan.name, binding, view)
             # DRBD must not be set up again with new metadata in place of a lost file.
             is_guarded = view.serves or plan.engine != "drbd"
             if binding and (is_guarded or await self._io(plan.name, bindings.is_used, binding)):
@@ -105,6 +106,17 @@ class BoundMirrors(LinuxMirrorEngines):
             raise HostError(f"it still serves another disk than the one that is at {plan.data} now")
         await self._end(plan.name)
         return None
+
+    async def _refreshed(self, name: str, old: Binding, view: EngineView) -> Binding | None:
+        """Return the updated binding, or None if another program has replaced the data."""
+        new = replace(old, generation=_generation(view))
+        if (found := await self._io(name, bindings.refresh, new)) is not None:
+            return found
+        # Ask again, because a copy may have begun while the disk was read.
+        now = await super().view(name)
+        if now is None or (not now.serves and _generation(now) == old.generation != ""):
+            return None
+        return await self._io(name, _after_copy, new)
 
     async def _running(self, name: str) -> Binding | None:
         if name in self._sides:
@@ -122,15 +134,19 @@ class BoundMirrors(LinuxMirrorEngines):
 
     async def _free_disk(self, plan: MirrorPlan) -> None:
         """End an engine that still has this disk under the mirror's former name."""
+        deadline = time.monotonic() + WANTED_FOR_S
         for other, data in await self._io(plan.name, self._same_disk, plan):
-            if (view := await super().view(other)) is None:
-                continue
-            wanted, until = self._wanted.get(other, ("", 0.0))
-            is_wanted = wanted == data and time.monotonic() < until
-            is_busy = self._locks[other].locked() or self._started_with(other).get("data") != data
-            if view.serves or is_wanted or is_busy:
-                raise HostError(f"{plan.data} is still in use by mirror {other}")
-            await self.quit(other)
+            while (view := await super().view(other)) is not None:
+                wanted, until = self._wanted.get(other, ("", 0.0))
+                is_wanted = wanted == data and time.monotonic() < until
+                if self._started_with(other).get("data") != data:
+                    break
+                if not (view.serves or is_wanted or self._locks[other].locked()):
+                    await self.quit(other)
+                elif time.monotonic() < deadline:
+                    await asyncio.sleep(POLL_S)
+                else:
+                    raise HostError(f"{plan.data} is still in use by mirror {other}")
 
     def _same_disk(self, plan: MirrorPlan) -> list[tuple[str, str]]:
         medium = medium_of(plan.data)
@@ -218,6 +234,17 @@ class BoundMirrors(LinuxMirrorEngines):
             raise HostError(f"the disk of mirror {name} does not answer") from None
         except OSError as error:
             raise HostError(f"{error.filename or 'its disk'}: {error.strerror}") from error
+
+
+def _generation(view: EngineView) -> str:
+    """Return the generation of a side's data, or "" while a copy may be replacing it."""
+    header = view.header
+    is_target = not header.consistent or (header.fresh and view.details.get("connected"))
+    return "" if is_target else header.current
+
+
+def _after_copy(binding: Binding) -> Binding | None:
+    return bindings.refresh(binding, copied=True)
 
 
 def _bound(plan: MirrorPlan, binding: Binding) -> MirrorPlan:

@@ -25,16 +25,16 @@ _statx = getattr(ctypes.CDLL(None), "statx", None)
 class Identity:
     """`medium` identifies the file or device across boots; "" if it does not exist.
 
-    `uuid` and `written_kib` are those of its first file system, see `content.Superblock`.
+    `uuid` and `sequence` are those of its first file system, see `content.Superblock`.
     """
 
     medium: str = ""
     uuid: str = ""
-    written_kib: int = 0
+    sequence: int = 0
 
     def continues(self, earlier: "Identity") -> bool:
         """Return whether this is the same disk, neither reformatted nor reset to an older state."""
-        same_data = self.uuid == earlier.uuid and self.written_kib >= earlier.written_kib
+        same_data = self.uuid == earlier.uuid and self.sequence >= earlier.sequence
         return self.medium == earlier.medium and (same_data or not earlier.uuid)
 
 
@@ -55,7 +55,7 @@ def identify(path: str) -> Identity:
         return Identity()
     with reading(path) as disk:
         found = content.superblock(disk)
-    return Identity(medium, found.uuid, found.written_kib) if found else Identity(medium)
+    return Identity(medium, found.uuid, found.sequence) if found else Identity(medium)
 
 
 def medium_of(path: str) -> str:

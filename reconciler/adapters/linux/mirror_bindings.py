@@ -35,6 +35,8 @@ _HEAD = 8192
 class Binding:
     """The disk that `metadata` describes, last used as `data` by the mirror `name`.
 
+    `generation` is that of the complete data when `identity` was read; "" during a copy.
+
     `retired` means that the disk has got other metadata since. The last two fields are for DRBD,
     whose metadata has no place for them: `held` is a generation id for existing data that DRBD must
     not see yet, and `discard` is an operator's consent to overwrite that data.
@@ -44,6 +46,7 @@ class Binding:
     data: str
     name: str
     identity: Identity
+    generation: str = ""
     retired: bool = False
     held: str = ""
     discard: bool = False
@@ -73,7 +76,7 @@ def bind(plan: MirrorPlan) -> Binding:
     if plan.engine == "drbd" and not is_used(binding) and holds(plan.data):
         binding = replace(binding, held=f"{secrets.randbits(60) << 4:016X}")
     if binding.held:
-        _refuse_unfit(plan)
+        refuse_unfit(plan)
     save(binding)
     if plan.engine == "own" and _is_written(binding.metadata):
         _rename(binding.metadata, plan.name)
@@ -88,10 +91,13 @@ def of_running(name: str, data: str, metadata: str) -> Binding:
     return _load(_file_of(metadata)) or Binding(metadata, data, name, Identity())
 
 
-def refresh(binding: Binding) -> Binding | None:
-    """Record what the running engine has done to its disk. Return None if the disk was replaced."""
-    identity = identify(binding.data)
-    if binding.identity.medium not in ("", identity.medium):
+def refresh(binding: Binding, *, copied: bool = False) -> Binding | None:
+    """Record what the running engine has done to its disk. Return None if the disk was replaced.
+
+    `copied` means that the engine itself may have replaced the data since the last call.
+    """
+    identity, earlier = identify(binding.data), binding.identity
+    if earlier.medium and not identity.continues(Identity(earlier.medium) if copied else earlier):
         return None
     new = replace(binding, identity=identity)
     if new != _load(_file_of(new.metadata)) and is_used(new):
@@ -103,7 +109,7 @@ def refresh(binding: Binding) -> Binding | None:
 
 def seal(binding: Binding) -> None:
     """Record the state of a disk whose engine has ended, to notice later changes by others."""
-    if refresh(binding) is not None:
+    if refresh(binding, copied=not binding.generation) is not None:
         replace_file(binding.seal, disk_identity.fingerprint(binding.data), durable=True)
 
 
@@ -150,7 +156,7 @@ def _describes(binding: Binding, plan: MirrorPlan, identity: Identity) -> bool:
 
 def _new(plan: MirrorPlan) -> Binding:
     identity = identify(plan.data)
-    _refuse_unfit(plan)
+    refuse_unfit(plan)
     if not is_made(plan.metadata) and _is_written(plan.metadata):
         raise HostError(
             f"{plan.metadata} has the metadata of other data than {plan.data} holds: bring that "
@@ -166,7 +172,7 @@ def _new(plan: MirrorPlan) -> Binding:
     return next(new for new in offered if new.metadata not in taken and not is_used(new))
 
 
-def _refuse_unfit(plan: MirrorPlan) -> None:
+def refuse_unfit(plan: MirrorPlan) -> None:
     """Refuse existing data that is in use, or that the mirror would cover only in part."""
     if not holds(plan.data):
         return

@@ -66,6 +66,22 @@ class ReadinessWarning(BaseModel):
     needs_action: bool = True
 
 
+class ExistingData(BaseModel):
+    """The data that a resource would meet on one server.
+
+    `hidden` has some entries of each mount point that is not empty. The rest is about a mirror's
+    disk: `content` describes its data ("" if blank, None if unknown), `mirror` is the name under
+    which it was last mirrored, and `refusal` says why it cannot be mirrored.
+    """
+
+    model_config = ConfigDict(frozen=True, extra="ignore")
+
+    hidden: dict[str, tuple[str, ...]] = Field(default_factory=dict)
+    content: str | None = None
+    mirror: str = ""
+    refusal: str = ""
+
+
 class Findings(BaseModel):
     """The warnings and facts for a resource that is not applied yet."""
 
@@ -73,6 +89,7 @@ class Findings(BaseModel):
 
     warnings: tuple[ReadinessWarning, ...] = ()
     facts: dict[str, str] = Field(default_factory=dict)
+    existing: ExistingData | None = None
 
 
 class ServerReadiness(Record):

@@ -1,0 +1,163 @@
+"""Metadata stays with its disk, whatever happens to names and paths."""
+
+import os
+import subprocess
+from collections.abc import Callable
+from contextlib import closing
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import AsyncMock
+
+import pytest
+
+from reconciler.adapters.linux import loop_device
+from reconciler.adapters.linux import mirror_bindings as bindings
+from reconciler.adapters.linux.bound_mirrors import BoundMirrors
+from reconciler.adapters.linux.drbd import LinuxDrbd
+from reconciler.adapters.linux.mirrors import LinuxMirrors
+from reconciler.mirror import resting
+from reconciler.mirror.blockfile import OsBlockFile
+from reconciler.mirror.header import Header
+from reconciler.mirror.metadata import Metadata
+from reconciler.ports.host import HostError
+from reconciler.ports.mirrors import EngineView, MirrorPlan
+
+SIZE = 16 << 20
+WRITTEN_KIB_AT = 1024 + 376
+
+
+@pytest.fixture(autouse=True)
+def state_directory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(bindings, "STATE_DIRECTORY", str(tmp_path))
+
+
+def plan(folder: Path, name: str = "a", disk: str = "one") -> MirrorPlan:
+    data, metadata = str(folder / disk), str(folder / f"{name}.mirror")
+    return MirrorPlan(name, "n1", "n2", data, metadata, SIZE, 7788, (), ())
+
+
+def mkfs(path: Path) -> None:
+    subprocess.run(["mkfs.ext4", "-qF", path, "16M"], check=True, capture_output=True)
+
+
+def poke(path: Path, offset: int, data: bytes) -> None:
+    with path.open("r+b") as file:
+        os.pwrite(file.fileno(), data, offset)
+
+
+def write_metadata(path: str, name: str) -> None:
+    with closing(OsBlockFile.open(path, 0)) as file:
+        Metadata.format(file, Header(name, SIZE, f"generation-of-{name}", fresh=False))
+
+
+def built(wanted: MirrorPlan) -> bindings.Binding:
+    mkfs(Path(wanted.data))
+    binding = bindings.bind(wanted)
+    write_metadata(binding.metadata, wanted.name)
+    return binding
+
+
+def test_swapped_names_keep_the_metadata_of_their_disks(tmp_path: Path) -> None:
+    bindings.seal(built(plan(tmp_path, "a", "one")))
+    built(plan(tmp_path, "b", "two"))
+    for name, disk, former in (("a", "two", "b"), ("b", "one", "a")):
+        header, _ = resting.look(bindings.bind(plan(tmp_path, name, disk)).metadata)
+        assert (header.resource, header.current) == (name, f"generation-of-{former}")
+
+
+def replace_by_copy(path: Path) -> None:
+    path.write_bytes(path.rename(path.with_suffix(".old")).read_bytes())
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        replace_by_copy,
+        mkfs,
+        lambda path: path.write_bytes(bytes(SIZE)),
+        lambda path: poke(path, WRITTEN_KIB_AT, bytes(8)),
+    ],
+    ids=["copy", "reformatted", "erased", "older snapshot"],
+)
+def test_other_data_under_the_same_path_inherits_nothing(
+    tmp_path: Path, change: Callable[[Path], object]
+) -> None:
+    binding = built(plan(tmp_path))
+    poke(tmp_path / "one", WRITTEN_KIB_AT, b"\xff\xff")
+    bindings.refresh(binding)
+    change(tmp_path / "one")
+    assert not Path(bindings.bind(plan(tmp_path)).metadata).exists()
+
+
+def test_a_disk_that_returns_finds_its_metadata(tmp_path: Path) -> None:
+    first = built(plan(tmp_path))
+    assert built(plan(tmp_path, disk="two")).metadata != first.metadata
+    assert bindings.bind(plan(tmp_path)).metadata == first.metadata
+
+
+def test_writes_while_the_mirror_was_deleted_end_the_lineage(tmp_path: Path) -> None:
+    bindings.seal(built(plan(tmp_path)))
+    poke(tmp_path / "one", 8192, b"by hand")
+    assert bindings.find(plan(tmp_path)) is None
+
+
+def test_metadata_of_an_older_version_is_adopted_except_for_a_blank_disk(tmp_path: Path) -> None:
+    wanted = plan(tmp_path)
+    write_metadata(wanted.metadata, "a")
+    (tmp_path / "one").touch()
+    assert bindings.find(wanted) is None
+    mkfs(tmp_path / "one")
+    assert bindings.bind(wanted).metadata == wanted.metadata
+
+
+def test_existing_data_must_fit(tmp_path: Path) -> None:
+    mkfs(tmp_path / "one")
+    with pytest.raises(HostError, match=f"takes {SIZE} bytes"):
+        bindings.bind(replace(plan(tmp_path), size=SIZE // 2))
+
+
+@pytest.mark.integration
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_an_image_that_is_still_in_use_is_refused(tmp_path: Path) -> None:
+    mkfs(tmp_path / "one")
+    device, held = loop_device.attach(str(tmp_path / "one"))
+    try:
+        with pytest.raises(HostError, match=f"in use through {device}"):
+            bindings.bind(plan(tmp_path))
+    finally:
+        os.close(held)
+
+
+async def test_drbd_gets_existing_data_only_with_consent_for_that_data(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(LinuxDrbd, "ensure", started := AsyncMock())
+    mirrors, wanted = BoundMirrors(tmp_path, None, "boot"), replace(plan(tmp_path), engine="drbd")
+    mkfs(tmp_path / "one")
+    await mirrors.ensure(wanted)
+    with pytest.raises(HostError, match="not chosen as the source"):
+        await mirrors.prepare("a", "")
+    assert started.await_count == 0
+    await mirrors.ask("a", {"do": "discard", "confirm": "a"})
+    assert started.await_count == 1
+    mkfs(tmp_path / "one")
+    await mirrors.ensure(wanted)
+    assert started.await_count == 1
+
+
+@pytest.mark.parametrize("by_copy", [False, True])
+async def test_only_a_copy_may_replace_the_data_under_a_running_engine(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, by_copy: bool
+) -> None:
+    header = Header("a", SIZE, "g1", fresh=False)
+    view = AsyncMock(side_effect=lambda _: EngineView(False, 0, "", False, "", header, "boot"))
+    monkeypatch.setattr(LinuxMirrors, "view", view)
+    monkeypatch.setattr(LinuxMirrors, "ensure", started := AsyncMock())
+    monkeypatch.setattr(LinuxMirrors, "quit", AsyncMock())
+    mirrors, binding = BoundMirrors(tmp_path, None, "boot"), built(plan(tmp_path))
+    for _ in range(2):
+        await mirrors.ensure(plan(tmp_path))
+    mkfs(tmp_path / "one")
+    header = replace(header, consistent=not by_copy)
+    await mirrors.ensure(plan(tmp_path))
+    assert (started.call_args.args[0].metadata == binding.metadata) is by_copy
