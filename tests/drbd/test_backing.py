@@ -42,3 +42,15 @@ async def test_no_device_is_made_of_memory(tmp_path: Path, monkeypatch: pytest.M
     with pytest.raises(HostError, match="dev/disk is not there"):
         await DrbdSide("data", tmp_path)._up(plan(tmp_path, str(missing)), None, (8, 4), "")
     assert not missing.exists()
+
+
+async def test_no_metadata_is_made_over_a_format_that_begins_with_zeros(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    iso = bytes(32768) + b"\1CD001\1"
+    (tmp_path / "data.mirror.drbd").write_bytes(iso.ljust(2 << 20, b"\0"))
+    (tmp_path / "key").write_text('{"keys": ["a"]}')
+    monkeypatch.setattr(drbd_side, "CONFIGURATION", tmp_path)
+    monkeypatch.setattr(drbd_side, "_backing", lambda path, _: drbd_side._Backing(path, -1))
+    with pytest.raises(HostError, match="holds iso9660"):
+        await DrbdSide("data", tmp_path)._up(plan(tmp_path), tmp_path / "key", (8, 4), "")

@@ -182,6 +182,27 @@ def test_a_refused_start_costs_the_owner_nothing(cluster: Cluster) -> None:
     cluster.write("n1", "first")
 
 
+def test_the_sides_meet_again_after_a_key_rotation(cluster: Cluster) -> None:
+    """The secondary is set up again with the last key, as after a reboot. The primary is not."""
+
+    def secret(guest: Guest) -> str:
+        return guest.shell("drbdsetup show data | grep shared-secret")
+
+    def rotate_to(key: str) -> None:
+        for guest in cluster.guests.values():
+            old = secret(guest)
+            guest.shell(f"""echo '{{"keys": ["{key}"]}}' >/run/key; mv /run/key /run/cluster-key""")
+            guest.until("has the new secret", lambda one, old=old: secret(one) != old)  # type: ignore[misc]
+
+    before = len(cluster.store.history)
+    rotate_to("ab" * 32)
+    assert len(cluster.store.history) == before, "the replication was interrupted"
+    cluster.guests["n2"].shell("drbdadm disconnect --force data; drbdadm down data")
+    cluster.guests["n1"].until("alone", lambda _: len(cluster.store.history) > before)
+    cluster.until_record("n1", "n2")
+    rotate_to("0123456789abcdef" * 4)  # the key that a guest boots with
+
+
 def test_after_a_power_loss_the_other_side_has_everything(cluster: Cluster) -> None:
     cluster.crash("n1")
     cluster.own("n2", 6)

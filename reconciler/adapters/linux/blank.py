@@ -50,12 +50,22 @@ async def is_blank(device: str) -> bool:
 async def content(device: str) -> Content:
     """Return what is on the device. Raises `HostError` if it cannot be read."""
     trace = await _traced(device)
+    return Content(await _signature(device), trace)
+
+
+async def signatures(device: str) -> list[str]:
+    """Return what `blkid` clearly recognizes on the device. Raises `HostError`."""
+    found = await _signature(device)
+    return [] if found == _UNCLEAR else found.split()
+
+
+async def _signature(device: str) -> str:
     code, output = await run(
         ["blkid", "-p", "-s", "TYPE", "-s", "PTTYPE", "-o", "value", device], LOOK_TIMEOUT_S
     )
     if code not in (0, _NOTHING_FOUND):
-        return Content(_UNCLEAR, trace)
-    return Content(" ".join(output.split()) or _UNCLEAR if code == 0 else "", trace)
+        return _UNCLEAR
+    return " ".join(output.split()) or _UNCLEAR if code == 0 else ""
 
 
 async def explained(error: HostError, device: str, kind: str) -> HostError:

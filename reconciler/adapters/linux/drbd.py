@@ -66,8 +66,16 @@ class LinuxDrbd:
             if not state.serves:
                 side.alone.unlink(missing_ok=True)
             side.end_isolation()
+            problem = None
+            try:
+                await side.renew_secret(plan, self._cluster_key, state)
+            except HostError as error:
+                problem = error
             if state.connection == "StandAlone" and side.may_connect(serves=state.serves):
                 await side.admin("connect")
+            # A takeover calls this too, and must not fail because of an old secret.
+            if problem is not None and state.serves:
+                raise problem
 
     async def adopt(self, plan: MirrorPlan, generation: str) -> None:
         """Start DRBD on existing data, as the source of the first copy."""

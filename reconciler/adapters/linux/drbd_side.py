@@ -9,6 +9,7 @@ import hashlib
 import hmac
 import json
 import os
+import re
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -16,7 +17,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any, TypeVar
 
-from reconciler.adapters.linux import loop_device
+from reconciler.adapters.linux import blank, loop_device
 from reconciler.adapters.linux.atomic_file import is_there, read_json, write_json
 from reconciler.adapters.linux.command import failed, run
 from reconciler.drbd import resource_file
@@ -30,6 +31,7 @@ from reconciler.drbd.state import (
     parse_progress,
     parse_version,
 )
+from reconciler.files import replace_file
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import MirrorPlan
 
@@ -41,6 +43,8 @@ CONFIGURATION = Path("/etc/drbd.d")
 DEVICES = "/dev/"
 _HEAD = 4096
 _SECRET_DIGITS = 40
+_SECRET = re.compile(r'(?<=shared-secret=)\w+|(?<=shared-secret ")\w+')
+"""In the resource file, and in the command lines that drbdadm quotes when they fail."""
 
 
 class DrbdSide:
@@ -144,7 +148,7 @@ class DrbdSide:
     async def _run(self, *command: str) -> str:
         code, output = await run(command, COMMAND_TIMEOUT_S, limit=OUTPUT_LIMIT)
         if code:
-            raise failed(" ".join(command), output or f"exit code {code}")
+            raise failed(" ".join(command), _SECRET.sub("(secret)", output) or f"exit code {code}")
         return output
 
     async def set_up(self, plan: MirrorPlan, key: Path | None) -> None:
@@ -171,6 +175,27 @@ class DrbdSide:
         self.note(plan=asdict(plan), epoch=0, refusal="")
         self.note_begun(generation)
         await self._up(plan, key, version, generation)
+
+    async def renew_secret(self, plan: MirrorPlan, key: Path | None, state: State) -> None:
+        """Follow a rotation of the cluster's key.
+
+        DRBD compares secrets only when it connects, so this does not interrupt the replication.
+        """
+        try:
+            old = self._file.read_text()
+            new = _SECRET.sub(_secret(key, plan), old)
+            if new != old:
+                self.note(secret_pending=True)
+                replace_file(self._file, new)
+        except FileNotFoundError:
+            return  # every drbdadm command reports that
+        except OSError as error:
+            raise HostError(f"{self._file} cannot get the new key: {error.strerror}") from error
+        if self.notes().get("secret_pending"):
+            # Version 8 has no network options while it stands alone; `connect` reads the file.
+            if state.connection != "StandAlone" or await self._version() >= (9, 0):
+                await self.admin("net-options")
+            self.note(secret_pending=False)
 
     async def begin(self, generation: str, key: Path | None) -> None:
         """Set a new id and mark the data as consistent, before the very first start.
@@ -199,6 +224,9 @@ class DrbdSide:
             with await asyncio.to_thread(_backing, _metadata(plan), size) as meta:
                 self._write(self._wanted(plan, data.node, meta.node, _secret(key, plan), version))
                 if await asyncio.to_thread(_is_blank, meta.node):
+                    # Some formats, such as btrfs and RAID members, begin with zeros.
+                    if found := await blank.signatures(meta.node):
+                        raise HostError(f"{_metadata(plan)} holds {found[0]}: name a blank device")
                     await self.admin("create-md", "--force")
                 if begin:
                     await self._run(*_set_generation(plan, meta.node, version, begin))
@@ -361,7 +389,7 @@ def _secret(key: Path | None, plan: MirrorPlan) -> str:
     """Return the secret that both ends of DRBD share.
 
     It is derived from the oldest valid key of the cluster, which both sides have while keys are
-    replaced.
+    replaced. It changes when a server drops that key.
     """
     try:
         if key is None:
