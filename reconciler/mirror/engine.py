@@ -19,7 +19,7 @@ from reconciler.mirror.dialing import Dialing
 from reconciler.mirror.fuse import FuseFile
 from reconciler.mirror.listening import Listening
 from reconciler.mirror.metadata import Metadata, MetadataDamaged
-from reconciler.mirror.opening import open_disk
+from reconciler.mirror.opening import open_disk, reserve_metadata
 from reconciler.mirror.polling import READ, Poll
 from reconciler.mirror.primary import Primary
 from reconciler.mirror.secondary import Refused
@@ -371,6 +371,7 @@ class Engine:
                 raise EngineError(f"the other side has {theirs} bytes, it must grow first")
         if not grow(self.disk, size):
             return
+        reserve_metadata(self.settings)
         self.tell("mirror_grown", size=size, before=old)
         if self.front is not None:
             self.front.resize(size)

@@ -10,6 +10,7 @@ import os
 import secrets
 import stat
 import time
+from contextlib import closing, suppress
 from pathlib import Path
 
 from reconciler.mirror.blockfile import OsBlockFile
@@ -39,6 +40,7 @@ def open_disk(settings: Settings) -> Disk:
             file, data = OsBlockFile.split(settings.data, SHARED_METADATA)
         else:
             _refuse_missing_devices(settings)
+            _refuse_foreign_file(settings.metadata)
             file = OsBlockFile.open(settings.metadata, needed)
             _refuse_lost_data(settings, file)
             _claim(settings.data)
@@ -57,7 +59,15 @@ def open_disk(settings: Settings) -> Disk:
         raise DiskUnusable(
             f"{settings.data} has {data.size} bytes, its mirror {metadata.header.size}"
         )
+    reserve_metadata(settings)
     return Disk(data, metadata, settings.boot, file)
+
+
+def reserve_metadata(settings: Settings) -> None:
+    """Allocate the holes of a metadata file, so that the mirror works on a full system disk."""
+    if not settings.shared and os.path.isfile(settings.metadata):
+        with suppress(OSError), open(settings.metadata, "r+b") as file:  # it may be full already
+            os.posix_fallocate(file.fileno(), 0, os.fstat(file.fileno()).st_size)
 
 
 def room(settings: Settings) -> int:
@@ -102,6 +112,16 @@ def _refuse_missing_devices(settings: Settings) -> None:
     for path in (settings.data, settings.metadata):
         if not is_made(path) and not os.path.exists(path):
             raise DiskUnusable(f"{path} is not there")
+
+
+def _refuse_foreign_file(path: str) -> None:
+    """Raise before a file that is not metadata is enlarged."""
+    with closing(OsBlockFile.open(path, 0)) as file:
+        try:
+            Metadata.open(file)
+        except MetadataDamaged as error:
+            if not file.is_blank():
+                raise DiskUnusable(f"{path}: {error}") from None
 
 
 def _refuse_lost_data(settings: Settings, file: OsBlockFile) -> None:

@@ -14,7 +14,7 @@ class LocalState(Protocol):
         ...
 
     def drop_epoch(self, group: str, epoch: int) -> None:
-        """Save that this epoch is never activated here again. On a full disk, for this boot only."""
+        """Save that this epoch is never activated here again, at least until the next boot."""
         ...
 
     def known_store(self) -> KnownStore | None:

@@ -131,8 +131,8 @@ def test_an_agent_killed_during_a_start_changes_nothing_for_the_script(
 def test_no_room_for_a_script_is_a_failed_start_and_the_group_goes_on_elsewhere(
     scripted: ClusterUnderTest,
 ) -> None:
-    place = "/var/lib/clusterctl/scripts"
-    mount = f"mkdir -p {place} && mount -t tmpfs -o size=4k full {place}"
+    place = "/var/lib/clusterctl/scripts /run/clusterctl/fallback"
+    mount = f"for at in {place}; do mount --mkdir -t tmpfs -o size=4k full $at; done"
     scripted.on("n2", "sh", "-c", mount)
     began = now_wall()
     try:

@@ -102,3 +102,16 @@ def test_no_device_is_made_of_memory(
     with pytest.raises(DiskUnusable, match="dev/disk is not there"):
         open_disk(replace(settings, **changes))
     assert not path.exists()
+
+
+def test_a_file_that_is_not_metadata_is_left_alone(settings: Settings) -> None:
+    Path(settings.metadata).write_text("precious")
+    with pytest.raises(DiskUnusable):
+        open_disk(settings)
+    assert Path(settings.metadata).read_bytes() == b"precious"
+
+
+def test_metadata_needs_no_more_space_later(settings: Settings) -> None:
+    open_disk(settings)
+    found = Path(settings.metadata).stat()
+    assert found.st_blocks * 512 >= found.st_size

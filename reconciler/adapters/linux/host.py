@@ -44,7 +44,9 @@ class LinuxHost:
         self.mirrors = BoundMirrors(run_directory, cluster_key, boot, pki)
         self.volumes = LinuxVolumes()
         self.disks = LinuxDisks(run_directory, pki / "ca.crt" if pki is not None else None)
-        self.scripts = LinuxScripts(state_directory or run_directory)
+        self.scripts = LinuxScripts(
+            state_directory or run_directory, run_directory if state_directory else None
+        )
         self.network = LinuxNetwork(run_directory)
         self.runners = LinuxRunners(run_directory)
         self.inventory = LinuxInventory(self._probes)
