@@ -66,16 +66,18 @@ class Plan:
 def plan(layout: Layout, backup: Backup, server: str | None, addresses: Sequence[str]) -> Plan:
     """Check that this server can take the backup, and restore its secrets if they are missing."""
     layout.prepare()
+    if layout.cluster_facts.exists():
+        own = read_facts(layout.cluster_facts).cluster
+        if own != backup.manifest.cluster:
+            raise BootstrapError(
+                f"the backup is from cluster {backup.manifest.cluster}, but this server belongs to "
+                f"{own}"
+            )
     if not layout.key("ca").exists():
         _bring_secrets(layout, backup)
     if not layout.cluster_facts.exists():
         write_file(layout.cluster_facts, backup.files["cluster.json"])
     facts = read_facts(layout.cluster_facts)
-    if facts.cluster != backup.manifest.cluster:
-        raise BootstrapError(
-            f"the backup is from cluster {backup.manifest.cluster}, but this server belongs to "
-            f"{facts.cluster}"
-        )
     identity = _identity(layout, server, addresses)
     return Plan(
         layout,
@@ -94,7 +96,11 @@ def _bring_secrets(layout: Layout, backup: Backup) -> None:
         )
     for name, data in backup.files.items():
         if name.startswith("secrets/"):
-            write_file(layout.configuration / name.removeprefix("secrets/"), data)
+            path = layout.configuration / name.removeprefix("secrets/")
+            if path.exists() and (old := path.read_bytes()) != data:
+                stamp = datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
+                write_file(path.with_name(f"{path.name}.before-restore-{stamp}"), old)
+            write_file(path, data)
 
 
 def _identity(layout: Layout, server: str | None, addresses: Sequence[str]) -> Identity:

@@ -13,6 +13,7 @@ from clusterctl.connection import CliContext
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.global_options import ClusterCommand, output_option
+from reconciler.adapters.linux.blank import first_trace
 from reconciler.pulse.disk_layout import (
     BLOCK,
     MOST_SERVERS,
@@ -50,7 +51,7 @@ def prepare(cli: CliContext, device: str, said: str | None) -> ExitCode:
         if found == cluster:
             click.echo(f"{device} is a heartbeat disk of cluster {cluster} already")
             return ExitCode.DONE
-        if said != device and not _is_empty(descriptor):
+        if said != device and not (_is_empty(descriptor) and first_trace(device) is None):
             what = f"a heartbeat disk of cluster {found}" if found else "not empty"
             text = f"refused: {device} is {what}. Overwrite it with --erase {device}"
             raise Failure(text, ExitCode.REFUSED)

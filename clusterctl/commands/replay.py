@@ -17,9 +17,9 @@ from clusterctl.global_options import ClusterCommand, output_option
 from clusterctl.logs import LogLine, fetch_logs
 from clusterctl.render.table import clean, table
 from clusterctl.replay import Recording, Replay, choose, fetch_recording
+from clusterctl.saved_file import save_file
 from clusterctl.views.group import iso
 from reconciler.decide.records.logs import LogQuery
-from reconciler.files import replace_file
 from reconciler.spec_revisions import StoredSet, load_stored
 from specs.load import load, read_sources
 
@@ -51,7 +51,7 @@ def command(
     is_file = os.path.isfile(wanted)  # noqa: PTH113
     recording = _read(Path(wanted)) if is_file else asyncio.run(_fetch(cli, wanted))
     if save:
-        replace_file(save, json.dumps(recording.model_dump(), indent=1))
+        save_file(save, json.dumps(recording.model_dump(), indent=1), Recording)
     types, stored = cli.types(), StoredSet(recording.revision, recording.specs)
     if paths:
         given = load(read_sources(paths, sys.stdin.buffer), types)

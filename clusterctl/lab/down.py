@@ -42,8 +42,7 @@ def take_down(lab: plan.Plan, index_directory: Path, *, keep_files: bool = False
         remove_files(lab.directory)
     for name in FILES:
         (lab.directory / name).unlink(missing_ok=True)
-    for leftover in lab.directory.glob("*.new"):
-        leftover.unlink(missing_ok=True)
+        (lab.directory / f"{name}.new").unlink(missing_ok=True)
     if not keep_files and lab.directory.exists() and not any(lab.directory.iterdir()):
         lab.directory.rmdir()
 

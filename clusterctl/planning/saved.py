@@ -15,7 +15,7 @@ from clusterctl.connection import Connection
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.planning.plan import Plan, Request, interruptions, make_plan, require_agreed, stale
-from reconciler.files import replace_file
+from clusterctl.saved_file import save_file
 from reconciler.spec_revisions import StoredObject, StoredSet, digest_of, load_stored
 from specs.document import Model
 from specs.load import TypeCatalogue
@@ -63,12 +63,7 @@ def save_plan(plan: Plan, cluster: str, path: Path) -> None:
     text = saved.model_copy(update={"checksum": saved.digest()}).model_dump_json(indent=2)
     # Without the name of the API, a plan that is saved beside the specs is not taken for one.
     text = text.replace("clusterctl/v", "clusterctl\\u002fv")
-    if path.is_symlink() or (path.exists() and not path.is_file()):
-        raise Failure(f"{path} is not a regular file", ExitCode.USAGE)
-    try:
-        replace_file(path, text + "\n")
-    except OSError as error:
-        raise OSError(error.errno, error.strerror, str(path)) from None
+    save_file(path, text + "\n", SavedPlan)
 
 
 def read_plan(path: Path) -> SavedPlan:

@@ -13,8 +13,9 @@ if ! grep -qs 'backing-store MOUNT/lun1' /etc/tgt/conf.d/*.conf; then
 fi
 cd MOUNT
 if [ ! -e lun1 ]; then
-    truncate -s "$(df --output=avail --block-size=1M . | tail -n 1 | tr -d ' ')M" lun1.new
-    mv lun1.new lun1
+    new=lun1.clusterctl-init
+    truncate -s "$(df --output=avail --block-size=1M . | tail -n 1 | tr -d ' ')M" $new
+    mv $new lun1
     sync
 fi
 """

@@ -15,12 +15,18 @@ if [ "$found" != $data ]; then
     exit 1
 fi
 if [ ! -d $data ]; then
+    other=$(find MOUNT -maxdepth 2 -name ibdata1 ! -path '*.clusterctl-init/*')
+    if [ -n "$other" ]; then
+        echo "found $other: move that database to $data" >&2
+        exit 1
+    fi
     # Under another name until it is whole: the server may lose its power right here.
-    rm -rf $data.new
-    install -d -o mysql -g mysql -m 0700 $data.new
-    mariadb-install-db --user=mysql --datadir=$data.new --skip-test-db
+    new=$data.clusterctl-init
+    rm -rf $new
+    install -d -o mysql -g mysql -m 0700 $new
+    mariadb-install-db --user=mysql --datadir=$new --skip-test-db
     sync
-    mv $data.new $data
+    mv -T $new $data
     sync
 fi
 """

@@ -15,12 +15,18 @@ _FIRST_START = """\
 set -eu
 data=/var/lib/postgresql/RELEASE/main
 if [ ! -s $data/PG_VERSION ]; then
+    other=$(find /var/lib/postgresql -maxdepth 3 -name PG_VERSION ! -path '*.clusterctl-init/*')
+    if [ -n "$other" ]; then
+        echo "found $other: move or upgrade that database to $data" >&2
+        exit 1
+    fi
     # Under another name until it is whole: the server may lose its power right here.
-    rm -rf $data.new
+    new=$data.clusterctl-init
+    rm -rf $new
     install -d -o postgres -g postgres /var/lib/postgresql /var/lib/postgresql/RELEASE
-    runuser -u postgres -- /usr/lib/postgresql/RELEASE/bin/initdb -D $data.new --auth=peer \\
+    runuser -u postgres -- /usr/lib/postgresql/RELEASE/bin/initdb -D $new --auth=peer \\
         --encoding=UTF8 --locale=C.UTF-8
-    mv $data.new $data
+    mv -T $new $data
     sync
 fi
 # Left by a server that lost its power. Nobody else uses this disk: the cluster sees to that.

@@ -56,9 +56,9 @@ _FIRST_START = """\
 set -eu
 if [ ! -e "$TO" ]; then
     # Under another name until it is whole: the server may lose its power right here.
-    cp -- "$FROM" "$TO.new"
-    sync "$TO.new"
-    mv "$TO.new" "$TO"
+    cp -- "$FROM" "$TO.clusterctl-init"
+    sync "$TO.clusterctl-init"
+    mv "$TO.clusterctl-init" "$TO"
     sync --file-system "$TO"
 fi
 """

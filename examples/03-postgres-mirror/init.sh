@@ -10,13 +10,14 @@ ln -sfn "$bin" /run/db/bin
 data=/var/lib/db/data
 if [ ! -s $data/PG_VERSION ]; then
     # Under another name until it is whole: a server may lose its power right here.
-    rm -rf $data.new
-    install -d -o postgres -g postgres -m 0700 $data.new
+    new=$data.clusterctl-init
+    rm -rf $new
+    install -d -o postgres -g postgres -m 0700 $new
     setpriv --reuid=postgres --regid=postgres --init-groups \
-        "$bin/initdb" -D $data.new --auth=trust --encoding=UTF8 --locale=C >/dev/null
+        "$bin/initdb" -D $new --auth=trust --encoding=UTF8 --locale=C >/dev/null
     # For the lab's clients; on real servers passwords and TLS belong here.
-    echo 'host all all 10.77.2.0/24 trust' >>$data.new/pg_hba.conf
-    mv $data.new $data
+    echo 'host all all 10.77.2.0/24 trust' >>$new/pg_hba.conf
+    mv -T $new $data
     sync
 fi
 # Of a server that lost power. Nobody else runs on this disk: the cluster sees to that.

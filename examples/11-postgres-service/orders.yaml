@@ -61,11 +61,12 @@ spec:
       data=/var/lib/postgresql/17/main
       if [ ! -s $data/PG_VERSION ]; then
           # Under another name until it is whole: the server may lose its power right here.
-          rm -rf $data.new
+          new=$data.clusterctl-init
+          rm -rf $new
           install -d -o postgres -g postgres /var/lib/postgresql /var/lib/postgresql/17
-          runuser -u postgres -- /usr/lib/postgresql/17/bin/initdb -D $data.new --auth=peer \
+          runuser -u postgres -- /usr/lib/postgresql/17/bin/initdb -D $new --auth=peer \
               --encoding=UTF8 --locale=C.UTF-8
-          mv $data.new $data
+          mv -T $new $data
           sync
       fi
       # Left by a server that lost its power. Nobody else uses this disk: the cluster sees to that.

@@ -27,7 +27,14 @@ class StoreConsents:
             await self._commit(found, ())
 
     async def use(
-        self, resource: str, group: str, epoch: int, consent: str, *, begun: bool = False
+        self,
+        resource: str,
+        group: str,
+        epoch: int,
+        consent: str,
+        *,
+        begun: bool = False,
+        disk: str = "",
     ) -> None:
         found = await self._read(resource, group, epoch)
         if consent in found.used:
@@ -37,7 +44,13 @@ class StoreConsents:
                 f"in resource/{resource} and apply",
                 retry=False,
             )
-        await self._commit(found, (*found.used, consent))
+        if disk and (former := await self._former_user(disk, consent)):
+            raise ConsentRefused(
+                f"formatConsent {consent!r} was used for {disk} before, by resource/{former}; "
+                f"next: give another word in resource/{resource} and apply",
+                retry=False,
+            )
+        await self._commit(found, (*found.used, consent), disk)
         if begun and found.record is None:
             raise ConsentRefused(
                 f"formatConsent {consent!r} may have been used by an older version; next: give "
@@ -45,10 +58,21 @@ class StoreConsents:
                 retry=False,
             )
 
-    async def spend(self, resource: str, group: str, epoch: int, consent: str) -> None:
+    async def spend(
+        self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""
+    ) -> None:
         found = await self._read(resource, group, epoch)
-        if consent not in found.used:
-            await self._commit(found, (*found.used, consent))
+        if consent not in found.used or (found.record is not None and found.record.disk != disk):
+            await self._commit(found, tuple(dict.fromkeys((*found.used, consent))), disk)
+
+    async def _former_user(self, disk: str, consent: str) -> str:
+        """Return the resource that used this consent for this disk, or ""."""
+        try:
+            listing = await self._state.store.list(self._state.keys.consent(""))
+            records = [FormatConsents.from_bytes(item.value) for item in listing.items]
+        except (StoreError, ValueError) as error:
+            raise ConsentRefused(f"nobody knows which consents were used: {error}") from error
+        return next((r.resource for r in records if r.disk == disk and consent in r.used), "")
 
     async def _read(self, resource: str, group: str, epoch: int) -> "_Found":
         """Read the record. Raises `ConsentRefused` unless this server owns the group at `epoch`."""
@@ -72,12 +96,13 @@ class StoreConsents:
         )
         return _Found(resource, epoch, record, compares)
 
-    async def _commit(self, found: "_Found", used: tuple[str, ...]) -> None:
+    async def _commit(self, found: "_Found", used: tuple[str, ...], disk: str = "") -> None:
         state, key = self._state, self._state.keys.consent(found.resource)
         value = FormatConsents(
             nonce=state.nonce(),
             resource=found.resource,
             used=used,
+            disk=disk,
             server=state.me,
             epoch=found.epoch,
             at_wall=state.clock.wall(),

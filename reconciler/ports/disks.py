@@ -141,16 +141,26 @@ class Consents(Protocol):
         ...
 
     async def use(
-        self, resource: str, group: str, epoch: int, consent: str, *, begun: bool = False
+        self,
+        resource: str,
+        group: str,
+        epoch: int,
+        consent: str,
+        *,
+        begun: bool = False,
+        disk: str = "",
     ) -> None:
         """Record for good that the consent was used. This fails if it was used before.
 
         With `begun`, it also fails if the disk was in use before there was a record: the consent
-        may have been used then.
+        may have been used then. With `disk`, it also fails if a resource of another name used it
+        for this disk.
         """
         ...
 
-    async def spend(self, resource: str, group: str, epoch: int, consent: str) -> None:
+    async def spend(
+        self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""
+    ) -> None:
         """Record that the consent cannot be used any more. It may be so already."""
         ...
 
@@ -169,8 +179,11 @@ class NoConsents:
         consent: str,  # noqa: ARG002
         *,
         begun: bool = False,  # noqa: ARG002
+        disk: str = "",  # noqa: ARG002
     ) -> None:
         raise ConsentRefused(f"there is no store to note the consent of {resource} in")
 
-    async def spend(self, resource: str, group: str, epoch: int, consent: str) -> None:
+    async def spend(
+        self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""
+    ) -> None:
         """Do nothing, since there is no store."""

@@ -103,24 +103,33 @@ class DiskPath:
         device = self.settings.device
         descriptor = os.open(device, os.O_RDWR | os.O_DIRECT | os.O_CLOEXEC)
         try:
-            block = mmap.mmap(-1, BLOCK)
-            os.preadv(descriptor, [block], 0)
-            found = owner_of(block[:])
-            if found is None:
-                raise ValueError(f"{device} is not a heartbeat disk")
-            if found != self._cluster:
-                raise ValueError(f"{device} is a heartbeat disk of cluster {found}")
+            if problem := self._why_foreign(descriptor, mmap.mmap(-1, BLOCK)):
+                raise ValueError(problem)
         except (OSError, ValueError):
             os.close(descriptor)
             raise
         return descriptor
 
+    def _why_foreign(self, descriptor: int, block: mmap.mmap) -> str:
+        os.preadv(descriptor, [block], 0)
+        found, device = owner_of(block[:]), self.settings.device
+        if found is None:
+            return f"{device} is not a heartbeat disk"
+        return "" if found == self._cluster else f"{device} is a heartbeat disk of cluster {found}"
+
     def _beat(self, descriptor: int) -> None:
         """Write and read in turns until closed. Raises `OSError` if the device fails."""
         buffer, known = mmap.mmap(-1, SLOT), dict[int, bytes]()
+        block = mmap.mmap(-1, BLOCK)
         # More often than the interval, so that a heartbeat that just missed a round is not two
         # late.
         while not self._closed.wait(self.settings.interval / _ROUNDS):
+            # Somebody may have given the disk another purpose since it was opened.
+            self.problem = self._why_foreign(descriptor, block)
+            if self.problem:
+                if self.mailbox is not None:
+                    self.mailbox.look_for_pill(descriptor)  # or every server would reset itself
+                continue
             if self._outgoing:
                 newest = sorted(self._outgoing.copy().items())
                 buffer[:] = pack([datagram for _, datagram in newest])

@@ -64,10 +64,14 @@ class Mailbox:
         os.pwritev(descriptor, [self._buffer], promise_offset(self._slot))
         if not wanted:
             self.promised_s = 0
+        self.look_for_pill(descriptor)
+
+    def look_for_pill(self, descriptor: int) -> None:
+        """Keep the promise without writing anything. Raises `OSError`."""
         at = time.monotonic()
         os.preadv(descriptor, [self._buffer], pill_offset(self._slot))
         found = read_note(self._buffer[:])
-        if found is not None and found.get("boot_id") == boot_id:
+        if found is not None and self.boot_id and found.get("boot_id") == self.boot_id:
             self.pill = True
         self.read_at = at
 

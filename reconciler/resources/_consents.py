@@ -8,12 +8,18 @@ AGAIN_S = 10.0
 
 
 async def use_consent(
-    place: Place, permit: Permit, consent: str | None, what: str, *, begun: bool = False
+    place: Place,
+    permit: Permit,
+    consent: str | None,
+    what: str,
+    *,
+    begun: bool = False,
+    disk: str = "",
 ) -> None:
     """Use up the consent before the first byte is written. Raises `ResourceError`.
 
     So a start that ends in between needs another consent, and no consent ever creates two file
-    systems. `what` names the blank disk or volume. `begun` is as in `Consents.use`.
+    systems. `what` names the blank disk or volume. `begun` and `disk` are as in `Consents.use`.
     """
     if consent is None:
         raise ResourceError(
@@ -22,12 +28,14 @@ async def use_consent(
             retry=False,
         )
     try:
-        await place.consents.use(place.name, place.group, permit.epoch, consent, begun=begun)
+        await place.consents.use(
+            place.name, place.group, permit.epoch, consent, begun=begun, disk=disk
+        )
     except ConsentRefused as error:
         raise ResourceError(f"{what} is blank: {error}", retry=error.retry) from error
 
 
-async def spend_consent(place: Place, permit: Permit, consent: str | None) -> None:
+async def spend_consent(place: Place, permit: Permit, consent: str | None, disk: str = "") -> None:
     """Record that the consent in the spec of a mounted disk is used up, even if it was not needed.
 
     If the disk is found blank one day, that must count as an accident. This repeats until the store
@@ -35,7 +43,7 @@ async def spend_consent(place: Place, permit: Permit, consent: str | None) -> No
     """
     while consent is not None:
         try:
-            await place.consents.spend(place.name, place.group, permit.epoch, consent)
+            await place.consents.spend(place.name, place.group, permit.epoch, consent, disk=disk)
         except ConsentRefused:
             await place.clock.sleep(AGAIN_S)
         else:

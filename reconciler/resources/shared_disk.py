@@ -272,7 +272,7 @@ class SharedDisk(MountedDisk):
             check = "full"
         system = self._system(check)
         if await place.host.volumes.is_blank(node):
-            await use_consent(place, permit, self.format_consent, place.name)
+            await use_consent(place, permit, self.format_consent, place.name, disk=self.disk)
             await place.host.volumes.make_file_system(node, system, permit)
             place.events.emit("disk_formatted", resource=place.name, kind=self.file_system)
         await place.host.volumes.mount(node, self.mount_point or "", system, permit)
@@ -334,7 +334,7 @@ class SharedDisk(MountedDisk):
     async def keep(self, place: Place, permit: Permit) -> None:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._access(place).keep(place, permit))
-            tasks.create_task(spend_consent(place, permit, self.format_consent))
+            tasks.create_task(spend_consent(place, permit, self.format_consent, self.disk))
 
 
 def _where(mounts: Sequence[Mounted]) -> str:

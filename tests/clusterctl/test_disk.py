@@ -26,7 +26,7 @@ def test_an_empty_device_becomes_ours_once(cluster: FakeCluster, device: Path) -
     assert shown == {"device": str(device), "cluster": "demo", "slots": []}
 
 
-@pytest.mark.parametrize("at", [0, SIZE - 1])
+@pytest.mark.parametrize("at", [0, SIZE - 1, SIZE + 100])
 def test_a_device_with_data_is_refused_unless_named_twice(
     cluster: FakeCluster, device: Path, at: int
 ) -> None:

@@ -110,13 +110,16 @@ class Outside:
         consent: str,
         *,
         begun: bool = False,
+        disk: str = "",
     ) -> None:
         try:
             await self.ask("consent", resource=resource, epoch=epoch, consent=consent)
         except RecordLost as error:
             raise ConsentRefused(str(error)) from None
 
-    async def spend(self, resource: str, group: str, epoch: int, consent: str) -> None:
+    async def spend(
+        self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""
+    ) -> None:
         with suppress(ConsentRefused):
             await self.use(resource, group, epoch, consent)
 

@@ -74,3 +74,15 @@ async def test_what_it_rests_on_is_compared_where_it_is_written(
 async def test_without_a_store_nothing_is_formatted() -> None:
     with pytest.raises(ConsentRefused):
         await NoConsents().use("data", "web", EPOCH, "first")
+
+
+async def test_a_rename_does_not_renew_the_consent_for_a_disk() -> None:
+    world = World()
+    _owned(world, "n1")
+    consents = StoreConsents(world.agent("n1"))
+    await consents.use("data", "web", EPOCH, "first")  # as an older version recorded it
+    await consents.spend("data", "web", EPOCH, "first", disk="/dev/a")
+    with pytest.raises(ConsentRefused, match="for /dev/a before, by resource/data"):
+        await consents.use("renamed", "web", EPOCH, "first", disk="/dev/a")
+    await consents.use("renamed", "web", EPOCH, "second", disk="/dev/a")
+    await consents.use("other", "web", EPOCH, "first", disk="/dev/b")

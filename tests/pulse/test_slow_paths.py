@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from reconciler.pulse.disk_layout import SIZE, SLOT, header, owner_of, pack, slot_offset, unpack
 from reconciler.pulse.disk_path import DiskPath
 from reconciler.pulse.judge import Judge, Settings
+from reconciler.pulse.mailbox import Mailbox
 from reconciler.pulse.packet import Heartbeat
 from reconciler.pulse.serial_path import SerialPath, decode, encode
 from reconciler.pulse.settings import DiskSettings, SerialSettings
@@ -169,6 +170,31 @@ def test_a_disk_that_is_not_ours_is_left_alone(device: Path, content: bytes, pro
     assert problem in path.problem
     path.close()
     assert device.read_bytes() == content
+
+
+def test_a_disk_that_is_reformatted_meanwhile_is_left_alone(device: Path) -> None:
+    path = opened(device, "n1")
+    path.mailbox = mailbox = Mailbox("n1", 0, 1.0)
+    mailbox.boot_id = "boot"
+
+    def one_round() -> None:
+        for _ in range(2):
+            began = time.monotonic()
+            while (mailbox.read_at or 0.0) <= began:
+                assert time.monotonic() < began + PATIENCE_S
+                time.sleep(0.002)
+
+    try:
+        path.send("n2", b"beat")
+        one_round()
+        for _ in range(2):  # a write may be under way the first time
+            with device.open("r+b") as file:
+                file.write(b"x" * SIZE)
+            one_round()
+        assert set(device.read_bytes()) == {ord("x")}
+        assert "not a heartbeat disk" in path.problem
+    finally:
+        path.close()
 
 
 # -- what the judge makes of them -----------------------------------------------------------------

@@ -316,7 +316,14 @@ class MemoryConsents:
         self.noted.setdefault(resource, ())
 
     async def use(
-        self, resource: str, group: str, epoch: int, consent: str, *, begun: bool = False
+        self,
+        resource: str,
+        group: str,
+        epoch: int,
+        consent: str,
+        *,
+        begun: bool = False,
+        disk: str = "",
     ) -> None:
         await self._answer()
         known, used = resource in self.noted, self.noted.get(resource, ())
@@ -326,7 +333,9 @@ class MemoryConsents:
         if begun and not known:
             raise ConsentRefused("it may have been used before", retry=False)
 
-    async def spend(self, resource: str, group: str, epoch: int, consent: str) -> None:
+    async def spend(
+        self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""
+    ) -> None:
         await self._answer()
         used = self.noted.get(resource, ())
         self.noted[resource] = used if consent in used else (*used, consent)

@@ -4,7 +4,9 @@ Without a person, only repairs that lose nothing are made: the journal is replay
 what it calls safe (-p).
 """
 
+from reconciler.adapters.linux import blank
 from reconciler.adapters.linux.command import OUTPUT_LIMIT, failed, run
+from reconciler.ports.host import HostError
 
 _BEFORE = dict.fromkeys(("ext2", "ext3", "ext4"), ("e2fsck", "-p"))
 _FULL = {kind: (*command, "-f") for kind, command in _BEFORE.items()}
@@ -34,7 +36,19 @@ async def after_failure(device: str, kind: str, timeout_s: float) -> bool:
     return True
 
 
+async def _refuse_other_content(checker: str, device: str) -> None:
+    """Raise `HostError` if the disk holds something that this program does not check.
+
+    The program could find a backup superblock of an earlier file system, and restore that one.
+    """
+    found = await blank.signatures(device)
+    kinds = {kind for kind, command in _AFTER.items() if command[0] == checker}
+    if found and kinds.isdisjoint(found):
+        raise HostError(f"{device} is not checked with {checker}, because it holds {found[0]}")
+
+
 async def _check(command: tuple[str, ...], device: str, timeout_s: float) -> None:
+    await _refuse_other_content(command[0], device)
     code, output = await run([*command, device], timeout_s, limit=OUTPUT_LIMIT)
     # 1 means that e2fsck has corrected errors, but that xfs_repair has given up.
     if code and (command[0], code) != ("e2fsck", 1):

@@ -8,7 +8,8 @@ class FormatConsents(Record):
 
     Without any word the disk was new when `server` first had it. A word that stays in the specs
     must not format a second disk: a blank disk in place of the first is more often a mistake than
-    intended.
+    intended. `disk` is the shared disk that they were last used for, so that they stay used when
+    the resource is renamed.
     """
 
     resource: str
@@ -16,3 +17,4 @@ class FormatConsents(Record):
     server: str
     epoch: int
     at_wall: float = 0.0
+    disk: str = ""

@@ -1,0 +1,208 @@
+"""Commands, recipes and the package leave existing data alone. See docs/data-safety.md."""
+
+import os
+import subprocess
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+
+from clusterctl.bootstrap import restoring
+from clusterctl.bootstrap.layout import BootstrapError, Layout
+from clusterctl.failure import Failure
+from clusterctl.lab import down, plan
+from clusterctl.recipes import iscsi, mariadb, postgres, vm
+from clusterctl.replay import Recording
+from clusterctl.saved_file import save_file
+from reconciler.adapters.linux import file_system_check
+from reconciler.adapters.linux.volumes import LinuxVolumes
+from reconciler.fences import poison_pill
+from reconciler.mirror import commands
+from reconciler.mirror.engine import Engine
+from reconciler.ports.host import HostError
+from reconciler.ports.volumes import FileSystem
+from tests.clusterctl.conftest import FakeCluster, cluster
+from tests.resources.places import permit
+
+__all__ = ["cluster"]
+
+ROOT = Path(__file__).parents[1]
+
+
+def fill(folder: Path, *names: str) -> dict[str, bytes]:
+    for name in names:
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_text("precious")
+    return content(folder)
+
+
+def content(folder: Path) -> dict[str, bytes]:
+    return {str(f.relative_to(folder)): f.read_bytes() for f in folder.rglob("*") if f.is_file()}
+
+
+def shell(script: str, *words: str, **variables: str) -> subprocess.CompletedProcess[str]:
+    command, environment = ["sh", "-c", script, "sh", *words], {**os.environ, **variables}
+    return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+
+
+def test_purge_keeps_disks_and_their_metadata(tmp_path: Path) -> None:
+    state = tmp_path / "var/lib/clusterctl"
+    fill(state, "db.img", "mirrors/db-disk.mirror", "replaced/app.conf", "monday.backup")
+    kept = content(tmp_path)
+    fill(state, "etcd/member/db", "store.json", "../../../etc/clusterctl/pki/ca.key")
+    script = (ROOT / "packaging/deb/postrm").read_text()
+    assert "DPKG_ROOT" in script
+    done = shell(script, "purge", DPKG_ROOT=str(tmp_path))
+    assert (done.returncode, content(tmp_path)) == (0, kept)
+    assert "db.img" in done.stderr
+
+
+def first_start(recipe: Any, disk: Path) -> subprocess.CompletedProcess[str]:
+    """Run the script of a recipe on a folder, with stand-ins for the programs that it calls."""
+    programs = f"""
+        install() {{ :; }}; sync() {{ :; }}; grep() {{ :; }}; df() {{ echo 1; }}
+        my_print_defaults() {{ echo --datadir={disk}/data; }}
+        runuser() {{ mkdir -p $new; echo new >$new/PG_VERSION; }}
+    """
+    script = recipe._FIRST_START.replace("mariadb-install-db", "runuser").replace("RELEASE", "17")
+    for name in ("/var/lib/postgresql", "MOUNT"):
+        script = script.replace(name, str(disk))
+    return shell(programs + script, FROM=os.devnull, TO=f"{disk}/system.qcow2")
+
+
+@pytest.mark.parametrize(
+    ("recipe", "file", "starts"),
+    [
+        (postgres, "17/main/PG_VERSION", True),
+        (postgres, "17/main/base/1", False),
+        (postgres, "15/main/PG_VERSION", False),
+        (postgres, "17/main.new/dump", True),
+        (mariadb, "data/ibdata1", True),
+        (mariadb, "ibdata1", False),
+        (mariadb, "data.new/dump", True),
+        (iscsi, "lun1", True),
+        (iscsi, "lun1.new", True),
+        (vm, "system.qcow2", True),
+        (vm, "system.qcow2.new", True),
+    ],
+)
+def test_a_recipe_neither_replaces_nor_ignores_data(
+    tmp_path: Path, recipe: Any, file: str, starts: bool
+) -> None:
+    fill(tmp_path, file)
+    done = first_start(recipe, tmp_path)
+    assert (done.returncode == 0) is starts, done.stderr
+    assert content(tmp_path)[file] == b"precious"
+
+
+def test_save_replaces_only_its_own_kind(tmp_path: Path) -> None:
+    before = fill(tmp_path, "web.yaml")
+    with pytest.raises(Failure, match="choose another name"):
+        save_file(tmp_path / "web.yaml", "{}", Recording)
+    assert content(tmp_path) == before
+    (tmp_path / "saved").touch()
+    for name in "ab":
+        text = Recording(id=name, version="", revision=1, inputs={}, actions={}).model_dump_json()
+        save_file(tmp_path / "saved", text, Recording)
+        assert (tmp_path / "saved").read_text() == text
+
+
+def backup_of(cluster: str) -> Any:
+    manifest = SimpleNamespace(cluster=cluster, has_secrets=True)
+    return SimpleNamespace(manifest=manifest, files={"secrets/pki/ca.crt": b"restored"})
+
+
+def test_a_backup_of_another_cluster_replaces_no_key(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    layout = Layout(tmp_path)
+    before = fill(tmp_path, str(layout.cluster_facts), str(layout.pki / "ca.crt"))
+    monkeypatch.setattr(restoring, "read_facts", lambda _: SimpleNamespace(cluster="ours"))
+    with pytest.raises(BootstrapError, match="belongs to ours"):
+        restoring.plan(layout, backup_of("theirs"), None, ())
+    assert content(tmp_path) == before
+
+
+def test_a_restore_keeps_the_keys_that_it_replaces(tmp_path: Path) -> None:
+    layout = Layout(tmp_path)
+    fill(layout.pki, "ca.crt")
+    restoring._bring_secrets(layout, backup_of("ours"))
+    assert set(content(tmp_path).values()) == {b"precious", b"restored"}
+
+
+def test_the_data_of_a_former_store_is_moved_aside(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    layout = Layout(tmp_path)
+    monkeypatch.setattr(restoring, "require_free", lambda *_: None)
+    fill(layout.etcd_data, "member/joined", str(layout.etcd_config))
+    restoring.set_aside(layout)
+    fill(layout.etcd_data, "member/restored")
+    identity = SimpleNamespace(addresses=())
+    todo: Any = SimpleNamespace(layout=layout, identity=identity, is_under_way=lambda: False)
+    with pytest.raises(BootstrapError):  # the next step needs a CA
+        restoring.make_room(todo)
+    kept = {file.name for file in layout.state.glob("etcd.before-*/member/*")}
+    assert kept == {"joined", "restored"}
+
+
+def test_a_folder_that_no_lab_made_is_not_removed(tmp_path: Path) -> None:
+    before = fill(tmp_path, "specs/web.yaml")
+    with pytest.raises(plan.LabError):
+        down.remove_files(tmp_path)
+    assert content(tmp_path) == before
+
+
+async def test_mkfs_checks_the_disk_itself(tmp_path: Path) -> None:
+    disk = tmp_path / "disk"
+    disk.write_bytes(b"precious".ljust(1 << 20, b"\0"))
+    with pytest.raises(HostError, match="is not blank"):
+        await LinuxVolumes().make_file_system(str(disk), FileSystem("ext4"), permit())
+    assert disk.read_bytes().startswith(b"precious")
+
+
+@pytest.mark.parametrize("kind", ["ext4", "xfs"])
+async def test_no_repair_runs_on_other_content(tmp_path: Path, kind: str) -> None:
+    disk = tmp_path / "disk"
+    disk.write_bytes(b"LUKS\xba\xbe\0\1".ljust(4 << 20, b"\0"))
+    with pytest.raises(HostError, match=r"is not checked with .* crypto_LUKS"):
+        await file_system_check.after_failure(str(disk), kind, 60.0)
+
+
+def test_no_pill_is_written_to_another_disk(tmp_path: Path) -> None:
+    (tmp_path / "disk").write_bytes(b"precious" * (1 << 17))
+    disk = poison_pill._Disk(Mock(disk=str(tmp_path / "disk")))
+    with pytest.raises(Exception, match="is not a heartbeat disk"), disk:
+        pass
+
+
+@pytest.mark.parametrize("command", ["discard", "accept"])
+@pytest.mark.parametrize(("primary", "confirm"), [(None, "other"), (Mock(), "data")])
+def test_a_mirror_gives_up_data_only_by_name(command: str, primary: Any, confirm: str) -> None:
+    engine = Mock(primary=primary, settings=Mock(resource="data"))
+    with pytest.raises(Exception, match=r"must be repeated|this side serves"):
+        commands._COMMANDS[command](Mock(engine=engine, request={"confirm": confirm}))
+    engine.disk.metadata.save.assert_not_called()
+
+
+def test_an_engine_does_not_shrink_its_disk() -> None:
+    engine = Mock()
+    engine.disk.metadata.header.size = 2 << 20
+    with pytest.raises(Exception, match="cannot shrink"):
+        Engine.grow(engine, 1 << 20)
+    engine.disk.data.resize.assert_not_called()
+
+
+def test_a_report_replaces_no_file(cluster: FakeCluster, tmp_path: Path) -> None:
+    fill(tmp_path, "notes")
+    assert "name a new file" in cluster.run("report", "--file", str(tmp_path / "notes")).err
+    assert (tmp_path / "notes").read_text() == "precious"
+
+
+def test_convert_does_not_guess_in_place(cluster: FakeCluster, tmp_path: Path) -> None:
+    text = b"# caf\xe9\napiVersion: clusterctl/v1\nkind: Group\nmetadata: {name: web}\nspec: {}\n"
+    (tmp_path / "web.yaml").write_bytes(text)
+    assert "a wrong guess" in cluster.run("convert", "--in-place", "-f", f"{tmp_path}/web.yaml").err
+    assert (tmp_path / "web.yaml").read_bytes() == text
