@@ -1,5 +1,5 @@
 """Checks rules for newly written specs only. Specs stored by an older version stay valid, so they
-never block another change or a rollback."""
+never block another change; a rollback to them only warns."""
 
 from collections.abc import Collection, Iterator
 

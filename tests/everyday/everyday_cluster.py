@@ -24,7 +24,7 @@ class EverydayCluster(ClusterUnderTest):
     # -- specs -------------------------------------------------------------------------------
 
     def apply(self, *documents: Document, check: bool = True) -> Answer:
-        return self.ctl("apply", self.written(*documents), check=check)
+        return self.ctl("apply", "--yes", self.written(*documents), check=check)
 
     def written(self, *documents: Document) -> str:
         """Path of a file with these documents, for whoever applies it."""

@@ -164,7 +164,7 @@ class Bed:
         path = self.cluster.lab.directory / "beside.yaml"
         path.write_text(text)
         self._applied |= set(refs)  # it may be done although nobody answers
-        self.cluster.ctl("apply", str(path))
+        self.cluster.ctl("apply", "--yes", str(path))
 
     def take_back(self, *refs: str) -> None:
         """Raises `AssertionError` when the store does not answer for long."""

@@ -76,7 +76,7 @@ def test_a_terminal_is_asked_and_sees_the_restart() -> None:
 
 
 def test_a_typo_fails_the_wait_and_a_rollback_mends_it() -> None:
-    (broken,) = outcomes("set", "web-server", "command[0]=pyhton3", code=6)
+    (broken,) = outcomes("set", "web-server", "command[0]=pyhton3", "--yes", code=6)
     assert "pyhton3" in broken["text"]
     assert [one["result"] for one in outcomes("rollback")] == ["done"]
 

@@ -150,8 +150,9 @@ def _hand_over(
     snapshot, since = case.snapshot, case.waits_since_wall
     if case.operation is not None and case.operation.preempt:
         return _ask_release(case, record, cause)
-    # A request has waited for the groups that it needs before it was accepted.
-    must = must or is_leaving(snapshot, record.owner or "") or case.operation is not None
+    # A person's request has waited for the groups that it needs before it was accepted.
+    has_waited = case.operation is not None and case.operation.requester is Requester.PERSON
+    must = must or is_leaving(snapshot, record.owner or "") or has_waited
     needed = () if must else departures.needed_elsewhere(snapshot, case.name, record.owner or "")
     wait = wait_to_restart(snapshot, needed, since)
     if wait is not None:
