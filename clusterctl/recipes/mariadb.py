@@ -64,10 +64,7 @@ def command(basics: Basics, disk: Disk) -> Recipe:
                 "mariadb.service",
                 "server",
                 "MariaDB, as systemd runs it.",
-                notes={"startTimeout": "After a crash it first recovers from its log."},
                 dependsOn=[basics.named("address"), basics.named("disk"), first],
-                startTimeout="5m",
-                stopTimeout="2m",
             ),
             Piece(
                 "Monitor",

@@ -74,10 +74,7 @@ def command(basics: Basics, disk: Disk, release: int) -> Recipe:
                 f"postgresql@{release}-main.service",
                 "server",
                 "PostgreSQL, as systemd runs it.",
-                notes={"startTimeout": "After a crash it first recovers from its log."},
                 dependsOn=[basics.named("address"), basics.named("disk"), first],
-                startTimeout="5m",
-                stopTimeout="2m",
             ),
             Piece(
                 "Monitor",

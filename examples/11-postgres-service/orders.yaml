@@ -82,9 +82,6 @@ spec:
   type: service
   unit: postgresql@17-main.service
   dependsOn: [orders-address, orders-disk, orders-init]
-  # After a crash it first recovers from its log.
-  startTimeout: 5m
-  stopTimeout: 2m
 ---
 # systemd says that PostgreSQL runs; this monitor says that it answers.
 apiVersion: clusterctl/v1
