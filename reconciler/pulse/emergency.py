@@ -10,6 +10,9 @@ Entries (JSON objects in the list of `register-kill`):
 
 An entry may have `"policy": "stop"` (see `deadman`; the default is `keep`). A process is ended with
 all its descendants. If its start time differs, the pid belongs to another process by now.
+
+A cgroup may have `"block"`: a file that is created first, and keeps systemd from starting the
+killed units again for a socket, a timer or `Restart=`.
 """
 
 import os
@@ -89,7 +92,11 @@ def _end(entry: Mapping[str, Any]) -> Outcome:
             delete_address(entry["address"], entry["interface"])
             return Outcome(f"address {entry['address']} on {entry['interface']}")
         if kind == "cgroup":
-            _end_cgroup(entry["path"])
+            try:
+                if block := entry.get("block"):
+                    os.close(os.open(block, os.O_WRONLY | os.O_CREAT, 0o600))
+            finally:
+                _end_cgroup(entry["path"])
             return Outcome(f"cgroup {entry['path']}")
         _end_process(entry["pid"], entry["start_time"])
         return Outcome(f"pid {entry['pid']}")
