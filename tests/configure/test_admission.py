@@ -17,6 +17,7 @@ from reconciler.decide.records.readiness import Lack, LackCode
 from tests.api.given import client_of
 from tests.clusterctl.conftest import KEYS, SPECS, FakeCluster
 from tests.clusterctl.test_device_rules import DATA, GOOD, tell
+from tests.clusterctl.test_mirror_lineage import RECORD
 from tests.clusterctl.test_readiness import report
 from tests.configure.conftest import Page
 
@@ -48,6 +49,9 @@ BAD = {
     "settings": Bad("Resource/web-ip", ADDRESS, "/24", "/8", "address=10.77.2.100/8", "neighbours"),
     "notifiers": Bad("Listener/more", LISTENER, "7480", "2379", "port=2379", "to the store"),
     "devices": Bad("Resource/data", DATA, "/srv/data", "/srv/b", "mountPoint=/srv/b", "/etc/fstab"),
+    "mirror-lineage": Bad(
+        "Resource/data", DATA, "vg0", "vg1", "device=/dev/vg1/data", "no longer use"
+    ),
     "fences": Bad(
         "Server/n1",
         N1,
@@ -217,6 +221,8 @@ def test_a_bad_spec_is_not_stored(
 ) -> None:
     entrances = Entrances(site, cluster, BAD[rule])
     entrances.store(BAD[rule].good)
+    if rule == "mirror-lineage":
+        cluster.put(KEYS.mirror("data"), RECORD)
     if rule == "versions":
         cluster.put(KEYS.session("n3"), Session(server="n3", boot_id="b", incarnation="i", lease=3))
     assert BAD[rule].message in entrances.send(entrance)

@@ -28,7 +28,8 @@ POLL_S = 0.2
 WANTED_FOR_S = 6.0
 """A mirror that is in the specs asks for its engine more often than this."""
 
-_A, _T = TypeVar("_A"), TypeVar("_T")
+_A = TypeVar("_A")
+_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
