@@ -21,6 +21,13 @@ STEADY_WRITES = 5
 SERVERS = ("n1", "n2", "n3")
 PAIR = SERVERS[:2]
 """The servers that run groups. The third one only votes."""
+_RUN_EACH = """
+import json, sys
+for words in json.loads(sys.argv[1]):
+    from clusterctl import app
+    if code := app.run(words):
+        sys.exit(code)
+"""
 
 
 class Failed(Exception):
@@ -58,9 +65,16 @@ class Cluster:
         print(f"{time.strftime('%T')} {time.monotonic() - self._began:4.0f}s {text}", flush=True)
 
     def ctl(self, *words: str, check: bool = True) -> subprocess.CompletedProcess[str]:
-        self.say(f"  clusterctl {' '.join(words)}"[:150])
+        return self.ctl_each([words], check=check)
+
+    def ctl_each(
+        self, lines: Sequence[Sequence[str]], *, check: bool = True
+    ) -> subprocess.CompletedProcess[str]:
+        """Run command lines until one fails, in one process: starting it is their main cost."""
+        for words in lines:
+            self.say(f"  clusterctl {' '.join(words)}"[:150])
         done = subprocess.run(
-            [sys.executable, "-m", "clusterctl.app", *words],
+            [sys.executable, "-c", _RUN_EACH, json.dumps(lines)],
             cwd=self.source,
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -70,7 +84,7 @@ class Cluster:
         )
         if check and done.returncode:
             raise Failed(
-                f"clusterctl {words[0]}: exit {done.returncode}\n{done.stdout}{done.stderr}"
+                f"clusterctl {lines[0][0]}: exit {done.returncode}\n{done.stdout}{done.stderr}"
             )
         return done
 
@@ -122,8 +136,7 @@ class Cluster:
 
     def move(self, rows: Iterable[Row], server: str) -> None:
         moving = [row for row in rows if self.owner(row) != server]
-        for row in moving:
-            self.ctl("move", f"group/{self.group(row)}", "--to", server, "--no-wait")
+        self.ctl_each([("move", self.group(row), "--to", server, "--no-wait") for row in moving])
         self.wait(
             lambda: [
                 f"{row.name} is not on {server}" for row in moving if self.owner(row) != server

@@ -111,15 +111,13 @@ def key_rotation(cluster: Cluster, server: str) -> None:
 
 
 def _isolate_secondaries(cluster: Cluster) -> None:
-    for mirror in cluster.mirrors:
-        cluster.ctl("mirror", "isolate", mirror)
+    cluster.ctl_each([("mirror", "isolate", mirror) for mirror in cluster.mirrors])
     cluster.serves()
 
 
 def _rejoin_secondaries(cluster: Cluster) -> None:
     cluster.serves()
-    for mirror in cluster.mirrors:
-        cluster.ctl("mirror", "rejoin", mirror)
+    cluster.ctl_each([("mirror", "rejoin", mirror) for mirror in cluster.mirrors])
 
 
 # The history leaves the groups on n2. Rename and rollback come first, because a group that forgets
