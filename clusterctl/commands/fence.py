@@ -29,7 +29,7 @@ from clusterctl.render.table import age, clean, table
 from clusterctl.views.server import ServerView, server_view
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import OperationKind
-from reconciler.decide.servers.store_life import any_boot
+from reconciler.decide.servers.membership import any_boot
 
 DRILL_WAIT_S = 1200.0
 """A large server takes many minutes to boot."""

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from clusterctl.views.group import iso
+from clusterctl.views.liveness import is_proven_off
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records.jobs import JobRecord, JobRun, RunOutcome
 from reconciler.decide.wall_time import CLOCK_SKEW_S, date_and_time
@@ -16,7 +17,10 @@ def last_run(job: JobRecord, records: StoredRecords) -> JobRun | None:
         return run
     is_owned = owned is not None and (owned.owner, owned.epoch) == (run.server, run.epoch)
     if owned is not None and is_owned and job.resource not in owned.stopped_resources:
-        return run
+        session = records.sessions.get(run.server)
+        has_rebooted = session is not None and session.boot_id != owned.boot_id
+        if not has_rebooted and not is_proven_off(run.server, records, owned.boot_id):
+            return run
     return run.model_copy(update={"outcome": RunOutcome.INTERRUPTED, "reason": "it was stopped"})
 
 
@@ -48,7 +52,11 @@ def _run_json(run: JobRun) -> dict[str, Any]:
 def job_notes(records: StoredRecords, wall: float) -> Iterator[tuple[str, str, str]]:
     """Yield (object, sentence, next command) for each job that did not do its work."""
     for name, job in sorted(records.jobs.items()):
-        if text := _problem(job, last_run(job, records), wall):
+        run = last_run(job, records)
+        text = _problem(job, run, wall)
+        if run and run.outcome is RunOutcome.RUNNING and run.server not in records.sessions:
+            text = f"the outcome of its last run is unknown, because {run.server} has no session"
+        if text:
             yield f"resource/{name}", text, f"clusterctl describe resource/{name}"
 
 

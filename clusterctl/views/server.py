@@ -202,7 +202,7 @@ def _state(
         return FENCED, (f"{fence.outcome} by {fence.executor}",)
     owned = records.groups_on.get(server, [])
     reasons = [f"no session and not proven off; still owns {', '.join(owned)}"] if owned else []
-    if fence is not None and not fence.proves_off:
+    if fence is not None and not fence.proves_off and not _seen_after(server, fence, records):
         reasons.append(
             f"last fence {fence.outcome}" + (f": {fence.detail}" if fence.detail else "")
         )
@@ -217,10 +217,12 @@ def _state(
 
 
 def _seen_after(server: str, fence: FenceRecord, records: StoredRecords) -> bool:
-    """Return whether the server's last report comes from another boot than those that the fence
-    ended."""
-    status = records.server_status.get(server)
-    return status is not None and status.boot_id not in fence.covers
+    """Return whether the server has reported, or owns a group, in a boot that the fence was not
+    for."""
+    boots = {records.groups[name].boot_id for name in records.groups_on.get(server, [])}
+    if (status := records.server_status.get(server)) is not None:
+        boots.add(status.boot_id)
+    return bool(boots - {"", *fence.covers, *fence.earlier})
 
 
 def _tests(server: str, records: StoredRecords, now_wall: float) -> tuple[SelfTestView, ...]:

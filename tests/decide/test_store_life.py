@@ -7,9 +7,9 @@ import pytest
 from reconciler.decide.actions import Want
 from reconciler.decide.local.rights import may_activate
 from reconciler.decide.records import Phase, Session, StoreLife, Wanted
+from reconciler.decide.servers.membership import any_boot
 from reconciler.decide.servers.store_life import (
     COUNTER_BITS,
-    any_boot,
     doubt,
     left_from_before,
     plan_store,

@@ -3,8 +3,14 @@
 Each server that is online tries each level once, one right after the other; then pauses follow.
 """
 
-from reconciler.decide.fencing.boots import boots_of
-from reconciler.decide.servers.membership import Standing, session_of, slot_open, standing
+from reconciler.decide.servers.membership import (
+    Standing,
+    boots_of,
+    fence_is_current,
+    session_of,
+    slot_open,
+    standing,
+)
 from reconciler.decide.servers.neighbours import near
 from reconciler.decide.snapshot import Snapshot
 
@@ -73,9 +79,12 @@ def is_tried(snapshot: Snapshot, victim: str, since: int) -> bool:
     fence = snapshot.fences.get(victim)
     if fence is None or fence.mod_revision <= since:
         return False
-    if fence.record.proves_off:
-        return True
     slot = snapshot.fence_slot
+    if fence.record.proves_off:
+        # The record of an earlier fence is written again while its server is switched on.
+        no_attempt = slot is None or slot.mod_revision <= since
+        is_earlier = no_attempt and fence.record.power_on_tries > 0
+        return fence_is_current(snapshot, victim) and not is_earlier
     if slot is not None and slot.record.victim == victim and slot_open(snapshot):
         return False  # one is under way, and may still work
     return not _failed_attempts(snapshot, victim) % _round(snapshot, victim)

@@ -7,7 +7,6 @@ comes of it never takes away a proof; a report that anything contradicts is none
 from collections.abc import Sequence
 
 from reconciler.decide.actions import Effect, ExecuteFence, Reason, Write
-from reconciler.decide.fencing.boots import boots_of
 from reconciler.decide.fencing.drills import drilled, why_in_use
 from reconciler.decide.fencing.identities import known
 from reconciler.decide.fencing.lost_session import is_back
@@ -24,6 +23,7 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.servers.membership import (
     CLAIM_WITHIN_S,
+    boots_of,
     can_judge,
     named_in_slot,
     session_proven,

@@ -11,10 +11,9 @@ from dataclasses import dataclass
 
 from reconciler.decide.actions import Write
 from reconciler.decide.device_identity import Known, is_among, typed_guids
-from reconciler.decide.fencing.boots import boots_of
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Drill, Identity, KnownDevice
-from reconciler.decide.servers.membership import session_proven, unreadable
+from reconciler.decide.servers.membership import boots_of, session_proven, unreadable
 from reconciler.decide.snapshot import Snapshot, Stored
 from specs.guid import same_guid, says_nothing
 

@@ -11,7 +11,6 @@ from typing import Any
 
 from reconciler.decide.actions import AskMembers, Effect, PrepareFence, Reason, Write
 from reconciler.decide.fencing.attempts import executors, failures, is_tried, retry_at
-from reconciler.decide.fencing.boots import boots_of
 from reconciler.decide.fencing.drills import drills_asked, to_switch_off
 from reconciler.decide.fencing.execution import abandoned, execution
 from reconciler.decide.fencing.identities import known
@@ -31,6 +30,7 @@ from reconciler.decide.servers.membership import (
     Role,
     Standing,
     agreed_silent,
+    boots_of,
     can_judge,
     owned_by,
     proven_off,

@@ -48,7 +48,9 @@ def plan_power_on(snapshot: Snapshot, keys: Keys, asked_off: list[str], room: in
             continue
         if named_in_slot(snapshot, server):
             continue  # it is being switched off right now
-        if pause_of(snapshot) is not None and not drilled(snapshot, server):
+        is_paused = pause_of(snapshot) is not None and not drilled(snapshot, server)
+        # A power-on that stayed due would apply to a later boot that was shut down on purpose.
+        if is_paused and not _is_back(snapshot, server, stored.record):
             continue  # somebody may have their hands in it
         again_at = _again_at(stored)
         end = _end(snapshot, server, stored, asked_off)

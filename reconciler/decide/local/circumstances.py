@@ -11,6 +11,8 @@ from dataclasses import dataclass
 
 from reconciler.decide.ownership.migration import receives_at, resumes
 from reconciler.decide.records import CauseCode, Operation, OperationKind, Ownership, Phase, Proof
+from reconciler.decide.servers.membership import session_of
+from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.snapshot import Snapshot
 
 START, FAILOVER, RECOVER = "START", "FAILOVER", "RECOVER"
@@ -21,7 +23,8 @@ TEXT_LIMIT = 1000
 class Circumstances:
     """Why a group starts or stops. `event` is START, FAILOVER or RECOVER; `factor` says why it
     stops, if it does. `servers` are those of the group, the preferred ones first. `active_on` is
-    another server, the group's owner, if it reports that the resource is active there.
+    another server, the group's owner, if it reports that the resource is active there. It is
+    empty during a pause, when no instance may be stopped in favour of the owner's.
 
     `receives` is the epoch at which this server gets the group while it runs (0: it does not).
     `migrated` means that it has come that way: what was copied here is to be resumed. `deleted`
@@ -69,6 +72,11 @@ def _active_on(snapshot: Snapshot, record: Ownership, resource: str) -> str:
     owner = record.owner or ""
     report = snapshot.group_status.get((owner, record.group))
     if owner in ("", snapshot.me) or report is None or report.epoch != record.epoch:
+        return ""
+    session = session_of(snapshot, owner)
+    if session is None or session.record.boot_id != record.boot_id:
+        return ""  # the report has outlived the boot that made it
+    if pause_of_group(snapshot, record.group) is not None:
         return ""
     active = any(one.name == resource and one.state == "active" for one in report.resources)
     return owner if active else ""

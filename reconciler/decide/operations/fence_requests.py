@@ -5,7 +5,6 @@ from collections.abc import Iterable
 
 from reconciler.decide.actions import Advice, Effect, ProbeAddresses, Reason, Write
 from reconciler.decide.fencing.attempts import is_tried
-from reconciler.decide.fencing.boots import boots_of
 from reconciler.decide.fencing.execution import member_runs_on, still_proven, victim_addresses
 from reconciler.decide.fencing.plan import obstacle
 from reconciler.decide.keys import Keys
@@ -13,6 +12,7 @@ from reconciler.decide.operations.steps import finish, running
 from reconciler.decide.records import FenceOutcome, FenceRecord, Operation, OperationPhase
 from reconciler.decide.servers.membership import (
     agreed_silent,
+    boots_of,
     can_judge,
     proven_off,
     reachable_peers,

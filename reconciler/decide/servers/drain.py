@@ -8,7 +8,7 @@ from reconciler.decide.actions import Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Cordon, Operation
 from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind, drain_end_words
-from reconciler.decide.servers.membership import session_of, unreadable
+from reconciler.decide.servers.membership import owned_by, session_of, unreadable
 from reconciler.decide.snapshot import Snapshot
 
 
@@ -33,8 +33,13 @@ def is_leaving(snapshot: Snapshot, server: str) -> bool:
     cordon = cordon_of(snapshot, server)
     if cordon is None or not cordon.ending_boot:
         return False
-    session = snapshot.sessions.get(server)
-    return session is None or session.record.boot_id == cordon.ending_boot
+    if (session := snapshot.sessions.get(server)) is not None:
+        return session.record.boot_id == cordon.ending_boot
+    # A drained server keeps its cordon across boots, and a later boot may have crashed.
+    boots = {stored.record.boot_id for stored in owned_by(snapshot).get(server, {}).values()}
+    if not boots and (report := snapshot.readiness.get(server)) is not None:
+        boots = {report.boot_id}
+    return not boots or cordon.ending_boot in boots
 
 
 def groups_on(snapshot: Snapshot, server: str) -> list[str]:

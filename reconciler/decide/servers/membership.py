@@ -60,6 +60,39 @@ def proven_off(snapshot: Snapshot, server: str, boot_id: str) -> bool:
     return fence is not None and fence.record.proof_for(boot_id) is not None
 
 
+def any_boot(number: int) -> str:
+    """Return an id that stands for every boot that a server had before the restore. A fence that
+    covers it ended all of them."""
+    return f"before-generation-{number}"
+
+
+def boots_of(snapshot: Snapshot, server: str) -> tuple[str, ...]:
+    """Return the boots that the store still depends on, sorted: owners of groups, the session, and
+    what ran before a restore. A fence of the server must cover them."""
+    boots = {
+        stored.record.boot_id
+        for stored in owned_by(snapshot).get(server, {}).values()
+        if stored.record.boot_id
+    }
+    session, life = snapshot.sessions.get(server), snapshot.store_life
+    if session is not None:
+        boots.add(session.record.boot_id)
+    if life is not None and server in life.record.doubted:
+        boots.add(any_boot(life.record.generation))
+    return tuple(sorted(boots))
+
+
+def fence_is_current(snapshot: Snapshot, server: str) -> bool:
+    """Return whether the last fence succeeded, and ended every boot that the store depends on.
+
+    Fence records are never deleted, so one may describe a boot that ended long ago.
+    """
+    fence = snapshot.fences.get(server)
+    if fence is None or not fence.record.proves_off:
+        return False
+    return all(proven_off(snapshot, server, boot) for boot in boots_of(snapshot, server))
+
+
 def session_of(snapshot: Snapshot, server: str) -> Stored[Session] | None:
     """Return the server's session, unless its boot is proven off."""
     session = snapshot.sessions.get(server)
@@ -123,7 +156,7 @@ def standing(snapshot: Snapshot, server: str) -> Standing:
         heard = peer is not None and not peer.suspect and not peer.silent
         if (
             fence is not None
-            and fence.record.proves_off
+            and fence_is_current(snapshot, server)
             and not (heard and _new_boot(peer, fence.record))
         ):
             return Standing.FENCED

@@ -8,7 +8,7 @@ own session of the new generation, or a fence); epochs of the new generation are
 from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Ownership, Phase, Proof, StoreLife
-from reconciler.decide.servers.membership import proven_off, session_of, unreadable
+from reconciler.decide.servers.membership import any_boot, proven_off, session_of, unreadable
 from reconciler.decide.snapshot import Snapshot
 
 COUNTER_BITS = 48
@@ -25,12 +25,6 @@ def first_epoch(snapshot: Snapshot) -> int:
     """Return the last epoch from before the restore: none up to it is granted or activated any
     more."""
     return generation(snapshot) << COUNTER_BITS
-
-
-def any_boot(number: int) -> str:
-    """Return an id that stands for every boot that a server had before the restore. A fence that
-    covers it ended all of them."""
-    return f"before-generation-{number}"
 
 
 def doubt(snapshot: Snapshot) -> str | None:
