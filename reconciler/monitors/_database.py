@@ -23,11 +23,11 @@ class Levels(ResultMonitor):
 
     level: Literal["connect", "read", "write"] = monitor_field(
         "connect: log in and ask for the state; read: also count the rows of `table`; write: "
-        "commit a value to `table`, which is created if it is missing, and read it back.",
+        "write a value to `table`, which is created if it is missing, and read it back.",
         default="write",
     )
     table: Annotated[str, AfterValidator(_table)] = monitor_field(
-        "The monitors' own table. It has one row for each monitor and server.",
+        "The monitors' own table. It has at most one row for each monitor and server.",
         default="clusterctl_monitor",
     )
 

@@ -59,7 +59,7 @@ class Disk(MonitorType):
         default_text="its first one",
     )
     file: Directory | None = monitor_field(
-        "File that is written and read, of the monitor only.",
+        "File that is written and read. One that holds other data is never overwritten.",
         default=None,
         example="/var/lib/clusterctl-probe",
     )

@@ -14,6 +14,7 @@ from reconciler.probe.child import NoAnswer, answer_of
 
 BLOCK = 4096
 _CHUNK = 1 << 20
+_MARK = b"clusterctl disk monitor\n"
 
 
 async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
@@ -50,7 +51,10 @@ def write(settings: Mapping[str, Any]) -> Answer:
     try:
         if not stat.S_ISREG(os.fstat(descriptor).st_mode):
             return bad(f"{path} is not a file")
-        pattern = os.urandom(BLOCK)
+        # On a mounted disk the monitor has chosen the name itself.
+        if not mount and not _is_probe_file(descriptor, size):
+            return unknown(f"{path} holds other data, and is not overwritten: set a new `file`")
+        pattern = _MARK + os.urandom(BLOCK - len(_MARK))
         buffer = _buffer(min(size, _CHUNK))
         for at in range(0, len(buffer), BLOCK):
             buffer[at : at + BLOCK] = pattern
@@ -74,6 +78,22 @@ def write(settings: Mapping[str, Any]) -> Answer:
         os.close(descriptor)
     how = "" if direct else " (no direct I/O there: what was read may come from memory)"
     return good(f"{size} bytes written and read{how}")
+
+
+def _is_probe_file(descriptor: int, size: int) -> bool:
+    """Return whether a probe has written the file, or a crash has left it empty or zeroed."""
+    length, head = os.fstat(descriptor).st_size, _buffer(2 * BLOCK)
+    os.preadv(descriptor, [head], 0)
+    first, second = head[:BLOCK], head[BLOCK:]
+    if not length or first.startswith(_MARK):
+        return True
+    if not any(first) and length <= size:
+        whole = _buffer(size)
+        os.preadv(descriptor, [whole], 0)
+        rest = whole[:].lstrip(b"\0")
+        return not rest or rest.startswith(_MARK)
+    # Releases up to 0.2.0 repeated one random block, without a mark.
+    return len(set(first)) > 250 and (first == second or length == size == BLOCK)
 
 
 def read(settings: Mapping[str, Any]) -> Answer:

@@ -83,7 +83,9 @@ async def _with_login(
     is_refused = account.is_refused(settings["login_retry"])
     if is_refused or account.first_try is not None:
         answer = await _answer(check, {**settings, "anonymous": True}, timeout_s)
-        if answer.get("result") not in _ALIVE:
+        # MySQL picks a random login method for an unknown user, which may be one that is missing.
+        is_side_effect = is_refused and answer.get("result") == Result.MISCONFIGURED
+        if answer.get("result") not in _ALIVE and not is_side_effect:
             return answer
         if is_refused:
             return found(Result.DENIED, account.refusal)

@@ -29,7 +29,10 @@ def context(settings: Settings) -> ssl.SSLContext:
 
 @lru_cache(maxsize=64)
 def _trusting(ca_file: str | None, _changed_ns: int) -> ssl.SSLContext:
-    return ssl.create_default_context(cafile=ca_file)
+    made = ssl.create_default_context(cafile=ca_file)
+    # Python 3.13 turns this on, and would fail a service whose CA all its clients accept.
+    made.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    return made
 
 
 @lru_cache(maxsize=1)

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import os
+import random
 import shutil
 import subprocess
 from collections.abc import AsyncIterator, Iterator
@@ -49,6 +50,17 @@ async def test_a_file_is_written_and_read(probes: LinuxProbes, tmp_path: Path) -
         assert found.healthy, found.reason
         assert f"{size} bytes written and read" in found.reason
         assert path.stat().st_size >= size
+
+
+def test_a_file_with_other_data_is_not_overwritten(tmp_path: Path) -> None:
+    path, noise = tmp_path / "file", random.Random(1).randbytes(8192)
+    settings = {"path": str(path), "bytes": 16384, "full_is_fault": True}
+    for data in (b"orders", b"row\n" * 4096, noise, bytes(8192) + b"orders", bytes(32768)):
+        path.write_bytes(data)
+        assert (disk.write(settings)["healthy"], path.read_bytes()) == (None, data)
+    for left_by_a_crash_or_an_earlier_release in (b"", bytes(16384), noise[:4096] * 4):
+        path.write_bytes(left_by_a_crash_or_an_earlier_release)
+        assert disk.write(settings)["healthy"]
 
 
 async def test_what_cannot_be_written_is_a_fault(probes: LinuxProbes, tmp_path: Path) -> None:

@@ -2,11 +2,14 @@
 
 import asyncio
 import socket
+import ssl
 
 import pytest
 
+from reconciler.probe import login, middleware, tls
+from reconciler.probe.answer import Answer
 from reconciler.probe.clients.attempt import Attempt
-from reconciler.probe.result import no_connection
+from reconciler.probe.result import Result, Settings, found, no_connection
 from tests.monitors.watch import Serve, Watch, server
 
 
@@ -50,6 +53,50 @@ async def test_a_wrong_radius_secret(watch: Watch) -> None:
         played.sendto(bytes([3, request[1], 0, 20]) + bytes(16), peer)
         await answered
         await watch.sees(spec, "misconfigured", "unknown", timeout="100ms")
+
+
+async def test_a_refusal_is_not_replaced_by_an_error_about_the_made_up_user() -> None:
+    async def check(settings: Settings, _: float) -> Answer:
+        return found(Result.MISCONFIGURED if settings.get("anonymous") else Result.DENIED, "no")
+
+    settings = {"address": "127.0.0.1", "port": 1, "user": "outdated", "login_retry": 3600}
+    for _ in range(2):
+        assert (await login.guarded(check)(settings, 60))["result"] == "denied"
+
+
+def test_mysql_never_fails_twice_with_one_name(monkeypatch: pytest.MonkeyPatch) -> None:
+    database = pytest.importorskip("reconciler.probe.clients.mysql").Mysql(Attempt({}, 1))
+    users: set[str] = set()
+    monkeypatch.setattr(database, "_log_in", lambda user, *_: users.add(user))
+    for _ in range(3):
+        database.greet()
+    assert len(users) == 3
+
+
+def test_a_newer_python_refuses_no_more_certificates(monkeypatch: pytest.MonkeyPatch) -> None:
+    strict = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    strict.verify_flags |= ssl.VERIFY_X509_STRICT
+    monkeypatch.setattr(ssl, "create_default_context", lambda **_: strict)
+    assert not tls.context({"ca_file": __file__}).verify_flags & ssl.VERIFY_X509_STRICT
+
+
+def test_a_state_that_the_tool_does_not_know() -> None:
+    assert middleware._of_states([("shop", "unknown")], ["shop"])[0] == "misconfigured"
+
+
+@pytest.mark.parametrize(
+    ("state", "text", "result"),
+    [
+        ("08004", "[Microsoft][SQL Server]no access (916)", "misconfigured"),
+        ("HY000", "[MySQL][ODBC 8.0(a) Driver]Schema is in read only mode (3989)", "read-only"),
+        ("HY000", "[Oracle][ODBC][Ora]ORA-01033: initialization in progress", "starting"),
+        ("57011", "[IBM][CLI Driver] SQL0964C The transaction log is full", "full"),
+    ],
+)
+def test_odbc_knows_the_codes_of_each_product(state: str, text: str, result: str) -> None:
+    error = pytest.importorskip("pyodbc").Error(state, text)
+    odbc = pytest.importorskip("reconciler.probe.clients.odbc")
+    assert odbc.Odbc(Attempt({}, 1)).describe(error)[2] == result
 
 
 def test_a_name_that_does_not_resolve() -> None:

@@ -3,6 +3,7 @@
 import runpy
 import sqlite3
 import sys
+import time
 from contextlib import closing
 from types import SimpleNamespace
 from typing import Any, Self
@@ -94,6 +95,19 @@ async def test_levels_lag_and_errors(
             assert await result() == wanted
         connection.error = "ORA-00604: recursive SQL\nORA-01653: SYS.AUD$ SQL0289N"
         assert await result() == "full"
+
+
+def test_oracle_gets_time_to_register(monkeypatch: pytest.MonkeyPatch) -> None:
+    def unregistered(*_: object) -> None:
+        raise RuntimeError("ORA-12514")
+
+    monkeypatch.setitem(sys.modules, "oracledb", SimpleNamespace())
+    oracle = runpy.run_module("reconciler.probe.clients.oracle")["Oracle"]
+    monkeypatch.setattr(oracle, "_open", unregistered)
+    attempt = Attempt({"address": "127.0.0.1", "port": 1, "database": "d", "anonymous": True}, 1)
+    for now, result in ((0, "starting"), (60, "starting"), (90, "down")):
+        monkeypatch.setattr(time, "monotonic", lambda now=now: now)
+        assert oracle.check(attempt)["result"] == result
 
 
 def test_a_password_adds_no_attribute() -> None:

@@ -2,27 +2,16 @@
 
 import math
 import re
-from typing import ClassVar
 
 import ibm_db
 
+from reconciler.probe.clients.error_codes import DB2_ERRORS
 from reconciler.probe.clients.sql import ROW_LIMIT, Database, Rows, by_state, connection_string
 from reconciler.probe.result import Finding, Result
 
 
 class Db2(Database):
-    results: ClassVar = {
-        Result.DOWN: "SQL1032N",
-        Result.TIMEOUT: "SQL0952N",
-        Result.STARTING: "SQL1015N SQL1117N SQL1119N",
-        Result.STOPPING: "SQL1224N",
-        Result.READ_ONLY: "SQL1773N SQL1776N",
-        Result.FULL: "SQL0289N SQL0964C SQL0968C",
-        Result.BUSY: "SQL1035N SQL1040N SQL1116N SQL1226N SQL20157N",
-        Result.LOCKED: "SQL0911N SQL0913N",
-        Result.DENIED: "SQL1060N SQL30082N",
-        Result.MISCONFIGURED: "SQL1013N SQL1109N SQL1336N SQL1598N SQL30061N",
-    }
+    results = DB2_ERRORS
     no_table = "SQL0204N"
     sessions = (
         "SELECT application_handle, session_auth_id, num_locks_held, num_locks_waiting "

@@ -1,30 +1,21 @@
 """MySQL and MariaDB, through PyMySQL."""
 
-import math
-from typing import ClassVar
+import threading
 
 import pymysql
 
 from reconciler.probe import tls
-from reconciler.probe.clients.sql import Database
+from reconciler.probe.clients.error_codes import MYSQL_ERRORS
+from reconciler.probe.clients.mysql_dialect import MysqlDialect
+from reconciler.probe.clients.sql import made_up_user
 from reconciler.probe.result import Finding, Result
 
+LOGIN_SHARE = 0.8
+"""The part of the timeout for the login. The rest is for finding out why it is slow."""
 
-class Mysql(Database):
-    results: ClassVar = {
-        Result.BAD_ANSWER: "2003 2006 2013 2014 2027",
-        Result.TIMEOUT: "1969 3024",
-        Result.STARTING: "1047",
-        Result.STOPPING: "1053 1927",
-        Result.READ_ONLY: "1036 1290 1792 1836",
-        Result.FULL: "1021 1114 3675",
-        Result.BUSY: "1040 1135 1203 1226 3032",
-        Result.LOCKED: "1205 1213",
-        Result.DENIED: "1045 1129 1130 1698 1820 1862 3118 3159 3955 4150 4151",
-        Result.TLS: "2026",
-        Result.MISCONFIGURED: "1044 1046 1049 1054 1064 1136 1142 1143 1146 1184 1227 1251 "
-        "1356 1364 1406 1524 1644 1665 2059 2061",
-    }
+
+class Mysql(MysqlDialect):
+    results = MYSQL_ERRORS
     no_table = "1146"
     sessions = (
         "SELECT id, user, command, state, time FROM information_schema.processlist "
@@ -32,17 +23,40 @@ class Mysql(Database):
     )
 
     def connect(self) -> None:
-        settings = self.settings
-        self._log_in(settings["user"], settings.get("password") or "", settings["database"])
-        wait_s = max(1, math.floor(self.lock_wait_s))
-        self.run(
-            f"SET autocommit = 1, lock_wait_timeout = {wait_s}, innodb_lock_wait_timeout = {wait_s}"
-            f" /*M! , max_statement_time = {self.attempt.timeout_s:.3f} */"
-        )
+        settings, is_late = self.settings, threading.Event()
+
+        def give_up() -> None:
+            is_late.set()
+            self.attempt.cut()
+
+        timer = threading.Timer(self.attempt.timeout_s * LOGIN_SHARE, give_up)
+        timer.start()
+        try:
+            self._log_in(settings["user"], settings.get("password") or "", settings["database"])
+        except pymysql.MySQLError:
+            if not is_late.is_set():
+                raise
+        finally:
+            timer.cancel()
+            timer.join()
+        if is_late.is_set():
+            self._explain_slow_login()
+        self.set_limits()
+
+    def _explain_slow_login(self) -> None:
+        """`connection_control` delays an account after anybody's failures, but no others."""
+        try:
+            self.greet()
+        except pymysql.MySQLError as error:
+            if self.finding(error).result not in (Result.DENIED, Result.MISCONFIGURED):
+                raise
+        reason = f"the server answers, but delays logins of {self.settings['user']}"
+        raise Finding(Result.BUSY, f"{reason}; check for failed logins with that account")
 
     def greet(self) -> None:
-        """Finish a login as nobody: the server blocks hosts that hang up after its greeting."""
-        self._log_in("clusterctl-no-login", "", None)
+        """Finish a login as nobody. Hanging up after the greeting would get this host blocked
+        (`max_connect_errors`), and `connection_control` would hold each such connection open."""
+        self._log_in(made_up_user(), "", None)
 
     def _log_in(self, user: str, password: str, database: str | None) -> None:
         is_secure = self.settings.get("tls") == "required"
@@ -63,9 +77,6 @@ class Mysql(Database):
         self.connection = connection
         if is_secure:
             self.certificate = connection._sock.getpeercert(True)  # noqa: SLF001
-
-    def is_read_only(self) -> bool:
-        return self.run("SELECT @@read_only")[0][0] not in (0, "OFF")
 
     def lag_s(self) -> float:
         is_mariadb = "MariaDB" in self.connection.get_server_info()

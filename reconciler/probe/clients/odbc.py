@@ -2,35 +2,39 @@
 
 import math
 import re
-from collections.abc import Mapping
 from contextlib import suppress
 
 import pyodbc
 
+from reconciler.probe.clients.error_codes import (
+    DB2_ERRORS,
+    MYSQL_ERRORS,
+    ORACLE_ERRORS,
+    SQL_SERVER_ERRORS,
+    SQLITE_ERRORS,
+)
+from reconciler.probe.clients.mysql_dialect import MysqlDialect
+from reconciler.probe.clients.postgresql_dialect import PostgresqlDialect
 from reconciler.probe.clients.sql import (
     POSTGRESQL_STATES,
     Database,
+    Rows,
     by_state,
     connection_string,
+    is_oracle_standby,
     look_up,
+    made_up_user,
 )
 from reconciler.probe.result import Result
 
 pyodbc.pooling = False  # a pooled connection would say nothing about new ones
 
-SQL_SERVER_ERRORS: Mapping[Result, str] = {
-    Result.DOWN: "942 20009",
-    Result.ERROR: "823 824 926 945 9001",
-    Result.STARTING: "921 922 927 983 17187 18401",
-    Result.STOPPING: "6005 6006",
-    Result.READ_ONLY: "976 978 3906",
-    Result.FULL: "1101 1105 9002",
-    Result.BUSY: "924 10928 17142 17809 18461",
-    Result.LOCKED: "1205 1222",
-    Result.DENIED: "17892 18452 18456 18470 18486 18487 18488",
-    Result.MISCONFIGURED: "4060 4064",
+_NUMBERED = {
+    "SQL Server]": SQL_SERVER_ERRORS,
+    "SQLite": SQLITE_ERRORS,
+    "[ma-": MYSQL_ERRORS,
+    "[MySQL]": MYSQL_ERRORS,
 }
-_SQLITE_ERRORS = {Result.LOCKED: "5 6", Result.READ_ONLY: "8", Result.FULL: "13"}
 _STATES = {Result.TIMEOUT: "HYT00 HYT01", Result.MISCONFIGURED: "01000 HYC00"}
 _BY_TEXT = {
     # The drivers of PostgreSQL, MySQL, Oracle and SQLite give these the code of any other failure.
@@ -62,23 +66,29 @@ class Odbc(Database):
     def connect(self) -> None:
         self._log_in(self.settings.get("user"), self.settings.get("password"))
         product, wait_ms = self.product(), round(self.lock_wait_s * 1000)
-        if product == "PostgreSQL":
-            self.run(f"SET lock_timeout = {wait_ms}")
-            self.run("SET synchronous_commit = local")  # or a missing standby looks like a hang
-        elif product == "SQLite":
+        if product == "SQLite":
             self.close()  # its driver waits by itself, and takes the limit only when it connects
             self._log_in(None, None, Timeout=wait_ms)
         elif product == "Microsoft SQL Server":
             self.run(f"SET LOCK_TIMEOUT {wait_ms}")
-        elif product in ("MySQL", "MariaDB"):
-            wait_s = max(1, wait_ms // 1000)
-            self.run(f"SET lock_wait_timeout = {wait_s}, innodb_lock_wait_timeout = {wait_s}")
+        elif product.startswith("DB2/"):
+            self.run(f"SET CURRENT LOCK TIMEOUT {int(self.lock_wait_s)}")
+
+    def specialised(self) -> Database:
+        if self.product() == "PostgreSQL":
+            self.connection.autocommit = False
+            return _Postgresql(self.attempt, self.connection)
+        if self.product() in ("MySQL", "MariaDB"):
+            database = _Mysql(self.attempt, self.connection)
+            database.set_limits()
+            return database
+        return self
 
     def product(self) -> str:
         return str(self.connection.getinfo(pyodbc.SQL_DBMS_NAME))
 
     def greet(self) -> None:
-        self._log_in("clusterctl-no-login", "none")
+        self._log_in(made_up_user(), "none")
 
     def _log_in(self, user: str | None, password: str | None, **more: int) -> None:
         text = connection_string({**self.attributes(), "UID": user, "PWD": password, **more})
@@ -88,6 +98,8 @@ class Odbc(Database):
             self.connection.timeout = limit_s
 
     def is_read_only(self) -> bool:
+        if self.product() == "Oracle" and is_oracle_standby(self):
+            return True
         return bool(self.connection.getinfo(pyodbc.SQL_DATA_SOURCE_READ_ONLY))
 
     def describe(self, error: Exception) -> tuple[str, str, Result]:
@@ -95,16 +107,36 @@ class Odbc(Database):
             return "", repr(error), Result.MISCONFIGURED
         state, text = error.args
         state = next((code for words, code in _BY_TEXT.items() if words in text), state)
-        own: Mapping[Result, str] = SQL_SERVER_ERRORS if "SQL Server]" in text else {}
-        if "SQLite" in text:
-            own = _SQLITE_ERRORS
+        own = next((codes for driver, codes in _NUMBERED.items() if driver in text), {})
         results = (
             *(look_up(number, own) for number in re.findall(r"\((\d+)\)", text)),
+            *(look_up(code, ORACLE_ERRORS) for code in re.findall(r"ORA-\d{5}", text)),
+            *(look_up(code, DB2_ERRORS) for code in re.findall(r"SQL\d{4,5}[NC]", text)),
+            Result.FULL if "No space left" in text else None,
             Result.TLS if "certificate" in text else None,
             look_up(state, _STATES),
             look_up(state, POSTGRESQL_STATES),
         )
         return state, text, next(filter(None, results), by_state(state))
+
+
+class _Mysql(MysqlDialect, Odbc):
+    """A data source that has turned out to be MySQL or MariaDB."""
+
+    def is_read_only(self) -> bool:
+        return Odbc.is_read_only(self) or super().is_read_only()
+
+
+class _Postgresql(PostgresqlDialect, Odbc):
+    """A data source that has turned out to be PostgreSQL."""
+
+    def is_read_only(self) -> bool:
+        return Odbc.is_read_only(self) or super().is_read_only()
+
+    def run(self, statement: str) -> Rows:
+        with self.connection:  # one transaction, which the limits apply to
+            super().run(self.limits())
+            return super().run(statement)
 
 
 check = Odbc.check

@@ -1,32 +1,23 @@
 """Oracle Database, through python-oracledb without Oracle's client. Settings: sysdba."""
 
 import re
-from typing import ClassVar
+import time
 
 import oracledb
 
 from reconciler.probe import tls
-from reconciler.probe.clients.sql import Database, Rows, look_up
+from reconciler.probe.clients.error_codes import ORACLE_ERRORS
+from reconciler.probe.clients.sql import Database, Rows, is_oracle_standby, look_up, made_up_user
 from reconciler.probe.result import Finding, Result
+
+REGISTRATION_S = 75.0
+"""A healthy instance registers with a restarted listener only once a minute."""
+
+_unregistered_since: dict[tuple[str, int, str], float] = {}
 
 
 class Oracle(Database):
-    results: ClassVar = {
-        Result.DOWN: "ORA-01034 ORA-12505 ORA-12514 ORA-12541 ORA-27101 DPY-6005",
-        Result.BAD_ANSWER: "ORA-03113 DPY-4011 DPY-5000",
-        Result.TIMEOUT: "DPY-4024",
-        Result.STARTING: "ORA-01033 ORA-01109 ORA-01219 ORA-01507 ORA-12528",
-        Result.STOPPING: "ORA-01089 ORA-01090 ORA-01092",
-        Result.READ_ONLY: "ORA-00372 ORA-01647 ORA-16000 ORA-16224",
-        Result.FULL: "ORA-00257 ORA-01536 ORA-01652 ORA-01653 ORA-01654 ORA-01658 ORA-01683 "
-        "ORA-01688 ORA-01691 ORA-01692 ORA-30036",
-        Result.BUSY: "ORA-00018 ORA-00020 ORA-01035 ORA-02391 ORA-12516 ORA-12519 ORA-12520 "
-        "ORA-12518 ORA-12526 ORA-12527",
-        Result.LOCKED: "ORA-00054 ORA-00060 ORA-30006",
-        Result.DENIED: "ORA-01017 ORA-01045 ORA-12506 ORA-28000 ORA-28001 ORA-28009 ORA-28040",
-        Result.TLS: "DPY-6002 DPY-6006 DPY-6009",
-        Result.MISCONFIGURED: "ORA-00903 ORA-00904 ORA-00942 ORA-01031 ORA-01950 DPY-4001",
-    }
+    results = ORACLE_ERRORS
     no_table = "ORA-00942"
     sessions = (
         "SELECT sid, username, status, event, blocking_session FROM v$session "
@@ -37,9 +28,24 @@ class Oracle(Database):
         self._log_in(self.settings["user"], self.settings["password"])
 
     def greet(self) -> None:
-        self._log_in("clusterctl_no_login", "none")
+        self._log_in(made_up_user(), "none")
 
     def _log_in(self, user: str, password: str) -> None:
+        service = (self.settings["address"], self.settings["port"], self.settings["database"])
+        try:
+            self._open(user, password)
+        except Exception as error:
+            code, text, _ = self.describe(error)
+            if code not in ("ORA-12505", "ORA-12514"):
+                _unregistered_since.pop(service, None)
+                raise
+            now = time.monotonic()
+            if now - _unregistered_since.setdefault(service, now) < REGISTRATION_S:
+                raise Finding(Result.STARTING, text) from None
+            raise  # a dead instance gives the same code
+        _unregistered_since.pop(service, None)
+
+    def _open(self, user: str, password: str) -> None:
         settings = self.settings
         is_secure = settings.get("tls") == "required"
         self.connection = oracledb.connect(
@@ -58,8 +64,7 @@ class Oracle(Database):
         self.connection.call_timeout = round(self.attempt.timeout_s * 1000)
 
     def is_read_only(self) -> bool:
-        ((role,),) = self.run("SELECT SYS_CONTEXT('USERENV', 'DATABASE_ROLE') FROM dual")
-        is_standby = role in ("PHYSICAL STANDBY", "LOGICAL STANDBY")
+        is_standby = is_oracle_standby(self)
         if self.settings["sysdba"] and not is_standby:  # who gets in before the database is open
             ((status,),) = self.run("SELECT status FROM v$instance")
             if status != "OPEN":

@@ -6,7 +6,8 @@ import struct
 from pg8000.native import Connection, DatabaseError
 
 from reconciler.probe import tls
-from reconciler.probe.clients.sql import POSTGRESQL_STATES, Database, Rows, by_state, look_up
+from reconciler.probe.clients.postgresql_dialect import PostgresqlDialect
+from reconciler.probe.clients.sql import POSTGRESQL_STATES, Rows, by_state, look_up
 from reconciler.probe.result import Finding, Result
 
 _TLS_REQUEST = struct.pack("!II", 8, 80877103)
@@ -31,7 +32,7 @@ _POOLER_REFUSALS = {
 }
 
 
-class Postgresql(Database):
+class Postgresql(PostgresqlDialect):
     no_table = "42P01"
     sessions = (
         "SELECT pid, usename, state, wait_event, date_trunc('second', now() - xact_start)::text "
@@ -75,17 +76,7 @@ class Postgresql(Database):
             raise ValueError("no request for a password")
 
     def run(self, statement: str) -> Rows:
-        # LOCAL, because a pooler hands the session on to others. Without `synchronous_commit`
-        # a missing standby would make this healthy primary look hung.
-        limits = (
-            f"SET LOCAL lock_timeout = {self.lock_wait_s * 1000:.0f};"
-            f"SET LOCAL statement_timeout = {self.attempt.timeout_s * 1000:.0f};"
-            "SET LOCAL synchronous_commit = local;"
-        )
-        return self.connection.run(limits + statement) or []
-
-    def is_read_only(self) -> bool:
-        return bool(self.connection.run("SHOW transaction_read_only") == [["on"]])
+        return self.connection.run(self.limits() + statement) or []
 
     def lag_s(self) -> float:
         ((lag, is_hidden),) = self.run(_LAG)

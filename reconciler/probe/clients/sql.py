@@ -20,6 +20,8 @@ from reconciler.probe.result import Finding, Result, found, no_connection
 
 Rows = Sequence[Sequence[Any]]
 ROW_LIMIT = 20
+COLUMNS = "clusterctl_probe VARCHAR(140) NOT NULL PRIMARY KEY, clusterctl_token VARCHAR(32)"
+_SELECT_ROW = "SELECT clusterctl_token FROM {table} WHERE clusterctl_probe = '{row}'"
 
 STANDARD_STATES: Mapping[Result, str] = {
     Result.DOWN: "08",
@@ -61,6 +63,11 @@ def _quoted(value: str) -> str:
     return value if is_plain else "{" + value.replace("}", "}}") + "}"
 
 
+def made_up_user() -> str:
+    """Return a new name each time, because servers delay or lock one that fails repeatedly."""
+    return f"clusterctl_no_login_{os.urandom(4).hex()}"
+
+
 class Database(ABC):
     """One connection to a database, in which each statement commits by itself."""
 
@@ -73,9 +80,11 @@ class Database(ABC):
     sessions: ClassVar[str] = ""
     """Lists what the sessions wait for, without their statements, which may hold users' data."""
 
-    def __init__(self, attempt: Attempt) -> None:
+    create_table: ClassVar[str] = f"CREATE TABLE {{table}} ({COLUMNS})"
+
+    def __init__(self, attempt: Attempt, connection: Any = None) -> None:
         self.attempt, self.settings = attempt, attempt.settings
-        self.connection: Any = None
+        self.connection = connection
         self.certificate: bytes | None = None
         self.lock_wait_s = attempt.timeout_s / 3
 
@@ -110,6 +119,60 @@ class Database(ABC):
         """Run the SELECT that comes before a write."""
         return self.run(select)
 
+    def specialised(self) -> "Database":
+        """Return the check for the product that has answered, on the same connection."""
+        return self
+
+    def read(self, table: str) -> str:
+        """Read from the table, and return what was done."""
+        self.run(f"SELECT COUNT(*) FROM {table}")
+        return f"read {table}"
+
+    def write(self, table: str, row: str) -> str:
+        """Prove that writing works, and return what was done."""
+        self.write_row(table, row, has_row=self.find_row(table, row))
+        return f"wrote to {table} and read it back"
+
+    def find_row(self, table: str, row: str) -> bool:
+        """Create the table if it is missing. One without our columns fails here, unchanged."""
+        select = _SELECT_ROW.format(table=table, row=row)
+        try:
+            return bool(self.lock_row(select))
+        except Exception as error:
+            if self.describe(error)[0] not in self.no_table.split():
+                raise
+        try:
+            self.create(table)
+        except Exception:  # each driver has errors of its own; raised again below
+            with suppress(Exception):  # another monitor may have been faster
+                return bool(self.run(select))
+            raise
+        return False
+
+    def create(self, table: str) -> None:
+        self.run(self.create_table.format(table=table))
+
+    def write_row(self, table: str, row: str, *, has_row: bool) -> None:
+        token, ours = os.urandom(16).hex(), f"clusterctl_probe = '{row}'"
+        if has_row:
+            self.run(f"UPDATE {table} SET clusterctl_token = '{token}' WHERE {ours}")
+        else:
+            self.run(f"INSERT INTO {table} VALUES ('{row}', '{token}')")
+        if [value for (value,) in self.run(_SELECT_ROW.format(table=table, row=row))] != [token]:
+            raise Finding(Result.UNEXPECTED, f"{table} does not hold what was just written")
+
+    def finding(self, error: Exception) -> Finding:
+        if isinstance(error, Finding):
+            return error
+        for cause in (error, error.__context__):
+            if isinstance(cause, ssl.SSLError):
+                return tls.failure(self.settings, cause)
+            if isinstance(cause, socket.gaierror):
+                return no_connection(self.settings, cause)
+        code, text, otherwise = self.describe(error)
+        reason = f"while {self.attempt.stage}: {text}" + (f" ({code})" if code not in text else "")
+        return Finding(look_up(code, self.results) or otherwise, reason)
+
     def close(self) -> None:
         self.connection.close()
 
@@ -120,11 +183,16 @@ class Database(ABC):
         try:
             answer = found(Result.OK, _examine(database))
         except Exception as error:  # noqa: BLE001 - drivers raise anything at a broken answer
-            finding = _finding(database, error)
+            finding = database.finding(error)
             answer = found(finding.result, str(finding), _details(database))
         with suppress(Exception):
             database.close()
         return tls.with_expiry(answer, database.certificate, attempt.settings)
+
+
+def is_oracle_standby(database: Database) -> bool:
+    ((role,),) = database.run("SELECT SYS_CONTEXT('USERENV', 'DATABASE_ROLE') FROM dual")
+    return role in ("PHYSICAL STANDBY", "LOGICAL STANDBY")
 
 
 def _examine(database: Database) -> str:
@@ -134,16 +202,17 @@ def _examine(database: Database) -> str:
         return "the server answers"
     database.connect()
     attempt.stage = "asking for the state"
+    database = database.specialised()
     is_read_only, table, reason = database.is_read_only(), settings["table"], "connected"
     if settings["level"] == "write":
         # Do not even try: a privileged user can write to a replica, and so break it.
         if is_read_only:
             raise Finding(Result.READ_ONLY, "the database is read-only, or a replica")
-        attempt.stage, reason = f"writing to {table}", f"wrote to {table} and read it back"
-        _write(database, table, settings["row"])
+        attempt.stage = f"writing to {table}"
+        reason = database.write(table, settings["row"])
     elif settings["level"] == "read":
-        attempt.stage, reason = f"reading {table}", f"read {table}"
-        database.run(f"SELECT COUNT(*) FROM {table}")
+        attempt.stage = f"reading {table}"
+        reason = database.read(table)
     if limit_s := settings.get("max_lag"):
         attempt.stage = "asking for the replication lag"
         if (lag_s := _lag_s(database)) > limit_s:
@@ -157,51 +226,10 @@ def _lag_s(database: Database) -> float:
     try:
         return database.lag_s()
     except Exception as error:
-        finding = _finding(database, error)
+        finding = database.finding(error)
         if finding.result in (Result.ERROR, Result.BAD_ANSWER):
             raise Finding(Result.MISCONFIGURED, str(finding)) from None
         raise
-
-
-def _write(database: Database, table: str, row: str) -> None:
-    """Write a new token and read it back. A table without these columns is never changed."""
-    token, ours = os.urandom(16).hex(), f"clusterctl_probe = '{row}'"
-    select = f"SELECT clusterctl_token FROM {table} WHERE {ours}"
-    try:
-        rows = database.lock_row(select)
-    except Exception as error:
-        if database.describe(error)[0] not in database.no_table.split():
-            raise
-        rows = _create(database, table, select)
-    if rows:
-        database.run(f"UPDATE {table} SET clusterctl_token = '{token}' WHERE {ours}")
-    else:
-        database.run(f"INSERT INTO {table} VALUES ('{row}', '{token}')")
-    if [value for (value,) in database.run(select)] != [token]:
-        raise Finding(Result.UNEXPECTED, f"{table} does not hold what was just written")
-
-
-def _create(database: Database, table: str, select: str) -> Rows:
-    columns = "clusterctl_probe VARCHAR(140) NOT NULL PRIMARY KEY, clusterctl_token VARCHAR(32)"
-    try:
-        return database.run(f"CREATE TABLE {table} ({columns})")
-    except Exception:  # each driver has errors of its own; raised again below
-        with suppress(Exception):  # another monitor may have been faster
-            return database.run(select)
-        raise
-
-
-def _finding(database: Database, error: Exception) -> Finding:
-    if isinstance(error, Finding):
-        return error
-    for cause in (error, error.__context__):
-        if isinstance(cause, ssl.SSLError):
-            return tls.failure(database.settings, cause)
-        if isinstance(cause, socket.gaierror):
-            return no_connection(database.settings, cause)
-    code, text, otherwise = database.describe(error)
-    reason = f"while {database.attempt.stage}: {text}" + (f" ({code})" if code not in text else "")
-    return Finding(look_up(code, database.results) or otherwise, reason)
 
 
 def _details(database: Database) -> str:

@@ -69,7 +69,7 @@ async def test_postgresql(box: Box, watch: Watch, way: str) -> None:
         (
             "ALTER SYSTEM SET synchronous_standby_names = gone",
             "ALTER SYSTEM RESET ALL",
-            *("ok", "none"),
+            *("degraded", "warn"),
         ),
     ):
         box.run(f"{PSQL} -c '{change}' -c 'SELECT pg_reload_conf()' -c CHECKPOINT")

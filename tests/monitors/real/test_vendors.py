@@ -128,7 +128,7 @@ async def test_freetds(box: Box, watch: Watch, way: str) -> None:
 
 async def test_refusals_of_an_oracle_listener(watch: Watch) -> None:
     pytest.importorskip("oracledb")
-    cases = [(12514, "down", "restart"), (12528, "starting", "wait"), (12516, "busy", "warn")]
+    cases = [(12514, "starting", "wait"), (12528, "starting", "wait"), (12516, "busy", "warn")]
 
     async def refuse(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         await reader.read(4096)

@@ -1,0 +1,88 @@
+"""What a check of MySQL or MariaDB does with either driver, native or ODBC."""
+
+# ruff: noqa: S608 - the spec's model limits `table` to a plain name
+
+import math
+from abc import ABC
+
+from reconciler.probe.clients.sql import COLUMNS, Database
+from reconciler.probe.result import Finding, Result
+
+_SEMI_SYNC = "Rpl_semi_sync_"
+
+
+class MysqlDialect(Database, ABC):
+    """Commits no row where replication is possible, but rolls its write back.
+
+    A row in the binary log stops a replica that lacks the table, and waits for a semi-synchronous
+    one. A commit on a replica makes it diverge from its source.
+    """
+
+    create_table = f"CREATE TABLE IF NOT EXISTS {{table}} ({COLUMNS}) ENGINE=InnoDB"
+
+    def set_limits(self) -> None:
+        wait_s = max(1, math.floor(self.lock_wait_s))
+        self.run(
+            f"SET autocommit = 1, lock_wait_timeout = {wait_s}, innodb_lock_wait_timeout = {wait_s}"
+            f" /*M! , max_statement_time = {self.attempt.timeout_s:.3f} */"
+        )
+
+    def is_read_only(self) -> bool:
+        return str(self.run("SELECT @@read_only")[0][0]) not in ("0", "OFF")
+
+    def write(self, table: str, row: str) -> str:
+        if not int(self.run("SELECT @@log_bin")[0][0]) and self._is_replica() is False:
+            return super().write(table, row)
+        has_row = self.find_row(table, row)
+        self._require_transactions(table)
+        self.run("START TRANSACTION")
+        self.write_row(table, row, has_row=has_row)  # after an error, closing rolls back
+        self.run("ROLLBACK")
+        self._check_semi_sync()
+        return f"wrote to {table}, read it back and rolled back"
+
+    def create(self, table: str) -> None:
+        if self._is_replica():
+            raise Finding(
+                Result.READ_ONLY,
+                "this server is or was a replica, so the monitor creates no table; next, on the "
+                f"source: {self.create_table.format(table=table)}",
+            )
+        self._check_semi_sync()
+        super().create(table)
+
+    def _require_transactions(self, table: str) -> None:
+        schema, _, name = table.rpartition(".")
+        if not self.run(
+            "SELECT 1 FROM information_schema.tables "
+            "JOIN information_schema.engines USING (engine) "
+            f"WHERE table_schema = {repr(schema) if schema else 'DATABASE()'} "
+            f"AND table_name = '{name}' AND transactions = 'YES'"
+        ):
+            reason = f"{table} cannot roll back a write; next: ALTER TABLE {table} ENGINE=InnoDB"
+            raise Finding(Result.MISCONFIGURED, reason)
+
+    def _is_replica(self) -> bool | None:
+        """Replicas need not be `read_only`. None means that the user cannot find out."""
+        is_mariadb = "MariaDB" in self.run("SELECT @@version")[0][0]
+        try:
+            return bool(self.run("SHOW ALL SLAVES STATUS" if is_mariadb else "SHOW REPLICA STATUS"))
+        except Exception as error:
+            if self.finding(error).result is not Result.MISCONFIGURED:
+                raise
+        # Without the privilege, transactions of another server still give a replica away.
+        if is_mariadb:
+            is_running = self._status("Slaves_running").get("Slaves_running", "0") != "0"
+            return is_running or bool(self.run("SELECT @@gtid_slave_pos")[0][0]) or None
+        ((own, executed),) = self.run("SELECT @@server_uuid, @@global.gtid_executed")
+        return any(part and own not in part for part in executed.split(",")) or None
+
+    def _check_semi_sync(self) -> None:
+        status = self._status(f"{_SEMI_SYNC}%")
+        for role in (f"{_SEMI_SYNC}master", f"{_SEMI_SYNC}source"):
+            if (status.get(f"{role}_status"), status.get(f"{role}_clients")) == ("ON", "0"):
+                reason = "commits wait: no semi-synchronous replica is connected"
+                raise Finding(Result.DEGRADED, reason)
+
+    def _status(self, pattern: str) -> dict[str, str]:
+        return {row[0]: row[1] for row in self.run(f"SHOW GLOBAL STATUS LIKE '{pattern}'")}
