@@ -244,6 +244,12 @@ def _of_group(view: GroupView, in_specs: bool, records: StoredRecords) -> list[A
         for one in view.resources
         if view.phase is Phase.ONLINE and one.state == "unknown" and one.reason
     ]
+    # Its monitor is optional, and files that are not synchronised must not go unnoticed.
+    found += [
+        Attention(Severity.WARNING, subject, f"{one.name}: {one.reason}", look)
+        for one in view.resources
+        if (one.type, one.state) == ("config-sync", "active") and one.reason
+    ]
     stopped = [resource.name for resource in view.resources if resource.stopped]
     if stopped:
         gone = f"stopped by an operator: {', '.join(stopped)}"

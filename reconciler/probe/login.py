@@ -84,7 +84,8 @@ async def _with_login(
     if is_refused or account.first_try is not None:
         answer = await _answer(check, {**settings, "anonymous": True}, timeout_s)
         # MySQL picks a random login method for an unknown user, which may be one that is missing.
-        is_side_effect = is_refused and answer.get("result") == Result.MISCONFIGURED
+        may_be_mysql = settings.get("client") in ("mysql", "odbc")
+        is_side_effect = may_be_mysql and answer.get("result") == Result.MISCONFIGURED
         if answer.get("result") not in _ALIVE and not is_side_effect:
             return answer
         if is_refused:

@@ -59,7 +59,13 @@ async def test_a_refusal_is_not_replaced_by_an_error_about_the_made_up_user() ->
     async def check(settings: Settings, _: float) -> Answer:
         return found(Result.MISCONFIGURED if settings.get("anonymous") else Result.DENIED, "no")
 
-    settings = {"address": "127.0.0.1", "port": 1, "user": "outdated", "login_retry": 3600}
+    settings = {
+        "address": "127.0.0.1",
+        "port": 1,
+        "client": "mysql",
+        "user": "outdated",
+        "login_retry": 3600,
+    }
     for _ in range(2):
         assert (await login.guarded(check)(settings, 60))["result"] == "denied"
 
