@@ -101,7 +101,7 @@ missing_packages() {
   [ -e /usr/share/doc/rsyslog-gnutls ] || printf 'rsyslog-gnutls '
   # What the monitors are tried against.
   for package in vsftpd dovecot-imapd dovecot-pop3d postfix slapd bind9 clamav-daemon freeradius \
-    nfs-ganesha libsqliteodbc odbc-postgresql tdsodbc; do
+    nfs-ganesha libsqliteodbc odbc-mariadb odbc-postgresql tdsodbc; do
     dpkg -s $package >/dev/null 2>&1 || printf '%s ' $package
   done
   [ -d /usr/share/tomcat10 ] || printf 'tomcat10-common '
