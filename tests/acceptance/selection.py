@@ -27,4 +27,4 @@ DEFAULT = (
 
 # Long tests that run in addition to regressions/. Each entry holds the arguments of one pytest
 # process, such as "tests/faults/test_power.py" or "tests/mirror -m long".
-LONG_TESTS: tuple[str, ...] = ()
+LONG_TESTS: tuple[str, ...] = ("tests/simulation/test_guards.py",)

@@ -81,7 +81,7 @@ class Bmc:
             "passwordFrom": {"env": "BMC_PASSWORD"},
             "fingerprint": self.fingerprint,
             "guid": UUID,
-            "timeout": "5s",
+            "timeout": "60s",
             **changes,
         }
 

@@ -17,6 +17,7 @@ from reconciler.adapters.clock import MonotonicClock
 from reconciler.fences import agent
 from reconciler.fences.agent import Agent, AgentDevice
 from reconciler.ports.power import FenceError, PowerState
+from tests.fences import virtual_deadlines
 
 CLOCK = MonotonicClock()
 
@@ -37,7 +38,7 @@ class Fake:
             "program": "fence_fake",
             "options": {"state": str(self.state)},
             "secrets": {"passwd": {"env": "PDU_PASSWORD"}},
-            "timeout": "10s",
+            "timeout": "60s",
         }
         return Agent.model_validate({**level, **changes}).device(CLOCK)
 
@@ -111,10 +112,11 @@ async def test_a_pdu_that_somebody_is_logged_in_to_is_tried_again(
 
 @pytest.mark.parametrize("boots", [("b1",), ("b2",), ()])
 async def test_an_off_after_the_time_counts_at_the_next_attempt(
-    fake: Fake, boots: tuple[str, ...]
+    fake: Fake, boots: tuple[str, ...], monkeypatch
 ) -> None:
+    virtual_deadlines.for_agents(monkeypatch)
     fake.fault("ignores")
-    used = fake.device(timeout="3s")
+    used = fake.device(timeout="120s")
     with pytest.raises(FenceError, match="still reports power on"):
         await used.power_off(later(), ("b1",))
     fake.state.write_text("off")
@@ -168,20 +170,24 @@ async def test_any_other_exit_status_says_nothing(fake: Fake) -> None:
     assert not (await fake.device().self_test()).ok
 
 
-async def test_one_that_obeys_nothing_proves_nothing(fake: Fake) -> None:
+async def test_one_that_obeys_nothing_proves_nothing(fake: Fake, monkeypatch) -> None:
+    virtual_deadlines.for_agents(monkeypatch)
     fake.fault("ignores")
-    with pytest.raises(FenceError, match=r"still reports power on|took too long"):
-        await fake.device(timeout="2s").power_off(later())
+    with pytest.raises(FenceError, match="still reports power on"):
+        await fake.device(timeout="120s").power_off(later())
 
 
 @pytest.mark.parametrize("limit", ["timeout", "right to fence"])
 async def test_nothing_of_a_hanging_program_is_left(fake: Fake, limit: str) -> None:
     """This includes processes in a session of their own, which could still send a late command."""
     fake.fault("hangs")
-    device = fake.device(timeout="3s" if limit == "timeout" else "60s")
-    until = later() if limit == "timeout" else CLOCK.now() + 3.0
-    with pytest.raises(FenceError, match="was killed"):
-        await device.power_off(until)
+    for seconds in (1, 4, 16):  # until the machine had the time to start the child
+        device = fake.device(timeout=f"{seconds}s" if limit == "timeout" else "60s")
+        with pytest.raises(FenceError) as raised:
+            await device.power_off(later() if limit == "timeout" else CLOCK.now() + seconds)
+        if Path(f"{fake.state}.child").exists():
+            break
+    raised.match("was killed")
     child = fake.child()
     deadline = CLOCK.now() + 10
     while _lives(child):

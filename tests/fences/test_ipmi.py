@@ -9,6 +9,7 @@ from reconciler.adapters.clock import MonotonicClock
 from reconciler.fences import _bmc, _ipmi_session
 from reconciler.fences.ipmi import Ipmi, IpmiDevice
 from reconciler.ports.power import FenceError, PowerState
+from tests.fences import virtual_deadlines
 from tests.fences.ipmi_bmc import (
     APPLICATION,
     CHASSIS,
@@ -111,7 +112,8 @@ async def test_a_command_that_is_refused_for_good_is_an_error_at_once(bmc: Bmc) 
     assert bmc.commands == []
 
 
-async def test_what_was_last_in_the_way_is_told(bmc: Bmc) -> None:
+async def test_what_was_last_in_the_way_is_told(bmc: Bmc, monkeypatch) -> None:
+    virtual_deadlines.for_bmcs(monkeypatch)
     bmc.codes = {(CHASSIS, STATUS): [0, *[0xC0] * 1000]}
     with pytest.raises(FenceError, match="code 0xc0"):
         await device(bmc, timeout="1s").power_off(LATER)

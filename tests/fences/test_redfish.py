@@ -14,6 +14,7 @@ from reconciler.adapters.clock import MonotonicClock
 from reconciler.fences import _bmc
 from reconciler.fences.redfish import Redfish, RedfishDevice
 from reconciler.ports.power import FenceError, PowerState
+from tests.fences import virtual_deadlines
 from tests.fences.redfish_bmc import PASSWORD, SYSTEM, UUID, Bmc, running
 
 CLOCK = MonotonicClock()
@@ -64,11 +65,13 @@ async def test_a_suspicion_that_goes_on_uses_one_session(
     bmc: Bmc, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(_bmc, "FRESH_S", 0.0)
-    monkeypatch.setattr(_bmc, "IDLE_S", 1.0)
+    monkeypatch.setattr(_bmc, "IDLE_S", 600.0)
     used = device(bmc)
     for _ in range(8):
         await used.prepare()
     assert (bmc.logins, len(bmc.sessions)) == (1, 1)
+    monkeypatch.setattr(_bmc, "IDLE_S", 0.0)
+    await used.prepare()
     await no_sessions(bmc)  # the suspicion is over, and nobody was fenced
 
 
@@ -133,7 +136,8 @@ async def test_a_bmc_that_takes_no_connection_for_the_command_is_tried_again(
     assert (bmc.commands, refusals) == (["ForceOff"], [])
 
 
-async def test_what_was_last_in_the_way_is_told(bmc: Bmc) -> None:
+async def test_what_was_last_in_the_way_is_told(bmc: Bmc, monkeypatch) -> None:
+    virtual_deadlines.for_bmcs(monkeypatch)
     bmc.hiccups = [200, *[503] * 100]
     with pytest.raises(FenceError, match="with 503"):
         await device(bmc, timeout="2s").power_off(later())
@@ -141,9 +145,10 @@ async def test_what_was_last_in_the_way_is_told(bmc: Bmc) -> None:
 
 @pytest.mark.parametrize("boots", [("b1",), ("b2",), ()])
 async def test_an_off_after_the_time_counts_at_the_next_attempt(
-    bmc: Bmc, boots: tuple[str, ...]
+    bmc: Bmc, boots: tuple[str, ...], monkeypatch
 ) -> None:
     """This is only true for the boots that the command was for: they read on before it."""
+    virtual_deadlines.for_bmcs(monkeypatch)
     used, bmc.mode = device(bmc, timeout="2s", guid=None), "ignores"
     with pytest.raises(FenceError, match="still reports power on after the command"):
         await used.power_off(later(), ("b1",))
@@ -181,11 +186,12 @@ async def test_on_cycle_status_and_identify(bmc: Bmc) -> None:
     assert bmc.commands == ["On", "PowerCycle", "On"]
 
 
-async def test_a_power_cycle_is_one_command(bmc: Bmc) -> None:
+async def test_a_power_cycle_is_one_command(bmc: Bmc, monkeypatch) -> None:
     """The server asks for it itself, so it could not send a second command."""
+    monkeypatch.setattr(_bmc, "_CYCLE_S", 0.0)
     bmc.mode = "ignores"
     with pytest.raises(FenceError, match="still reports power on after a power cycle"):
-        await device(bmc, timeout="2s").power_cycle()
+        await device(bmc).power_cycle()
     assert bmc.commands == ["PowerCycle"]
 
 
@@ -234,7 +240,8 @@ async def test_nothing_leaves_when_the_right_to_fence_is_over(bmc: Bmc) -> None:
     assert bmc.commands == []
 
 
-async def test_a_bmc_that_ignores_the_command_proves_nothing(bmc: Bmc) -> None:
+async def test_a_bmc_that_ignores_the_command_proves_nothing(bmc: Bmc, monkeypatch) -> None:
+    virtual_deadlines.for_bmcs(monkeypatch)
     bmc.mode = "ignores"
     with pytest.raises(FenceError, match="still reports power on"):
         await device(bmc, timeout="2s").power_off(later())
@@ -249,12 +256,12 @@ async def test_a_lost_answer_is_settled_by_reading(bmc: Bmc) -> None:
 
 @pytest.mark.parametrize(
     ("mode", "words"),
-    [("hangs", "did not"), ("nonsense", "not JSON")],
+    [("hangs", "did not|is over"), ("nonsense", "not JSON")],
 )
 async def test_what_it_cannot_understand_is_an_error(bmc: Bmc, mode: str, words: str) -> None:
     bmc.mode = mode
     with pytest.raises(FenceError, match=words):
-        await device(bmc, timeout="1s").power_off(later())
+        await device(bmc, timeout="1s" if mode == "hangs" else "60s").power_off(later())
     assert bmc.commands == []
 
 

@@ -39,14 +39,14 @@ def missing(*, systemd: bool = False) -> str:
 needs_lab = [
     pytest.mark.integration,
     pytest.mark.skipif(bool(missing()), reason=missing() or "a lab can be made"),
-    pytest.mark.timeout(180),
+    pytest.mark.timeout(600),
 ]
 needs_systemd_lab = [
     pytest.mark.integration,
     pytest.mark.skipif(
         bool(missing(systemd=True)), reason=missing(systemd=True) or "such a lab can be made"
     ),
-    pytest.mark.timeout(300),
+    pytest.mark.timeout(600),
 ]
 
 

@@ -18,6 +18,7 @@ from clusterctl.lab.bmc import BmcMode, BmcSimulator
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.fences.ipmi import Ipmi, IpmiDevice
 from reconciler.ports.power import FenceError, PowerState
+from tests.fences import virtual_deadlines
 
 pytestmark = [
     pytest.mark.integration,
@@ -203,7 +204,8 @@ async def test_a_wrong_password_is_an_error_that_does_not_show_it(machine: Machi
     assert machine.is_running()
 
 
-async def test_a_bmc_that_never_confirms_proves_nothing(machine: Machine) -> None:
+async def test_a_bmc_that_never_confirms_proves_nothing(machine: Machine, monkeypatch) -> None:
+    virtual_deadlines.for_bmcs(monkeypatch)
     await machine.bmc.set_mode(BmcMode.SAYS_ON)
     with pytest.raises(FenceError, match="still reports power on"):
         await machine.device(timeout="2s").power_off(FAR)

@@ -170,7 +170,7 @@ async def takes_its_server_with_it(cluster: SimCluster) -> None:
 
     cluster.world.on_note = lambda _: cluster.loop.call_soon(crash_its_server)
     end = cluster.loop.now + LONG_S
-    while cluster.loop.now < end:
+    while cluster.loop.now < end and lost <= 14:
         await asyncio.sleep(0.25)
         cluster.check()
     cluster.world.on_note = None

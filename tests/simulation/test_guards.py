@@ -6,6 +6,8 @@ from tests.simulation.guards.table import GUARDS, STORIES, Guard, catch
 from tests.simulation.play import Story, play
 from tests.simulation.variants import Variant
 
+pytestmark = pytest.mark.long  # `make acceptance` runs it, while the labs mostly wait
+
 
 @pytest.mark.parametrize("guard", GUARDS, ids=lambda guard: guard.name.replace(" ", "_"))
 def test_without_its_guard_a_rule_breaks(guard: Guard) -> None:
