@@ -7,7 +7,8 @@ repeated until the group has arrived, an operator has taken over, or the step ti
 from reconciler.decide.actions import Write
 from reconciler.decide.maintenance.progress import Progress
 from reconciler.decide.maintenance.requests import request, requested_groups
-from reconciler.decide.maintenance.way_back import ways_back, why_not_home
+from reconciler.decide.maintenance.return_order import why_not_home
+from reconciler.decide.maintenance.way_back import ways_back
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records import OperationKind
 from reconciler.decide.servers.pause import pause_of_group

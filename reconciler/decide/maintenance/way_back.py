@@ -9,19 +9,20 @@ from collections.abc import Iterator, Mapping
 from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.maintenance.requests import AT_ONCE, request, requested_groups
+from reconciler.decide.maintenance.return_order import (
+    detour,
+    obstacle_to,
+    possible_servers,
+    why_not_home,
+)
 from reconciler.decide.mirrors.hybrid import followed, next_epoch
 from reconciler.decide.ownership.departures import (
-    departs,
     drain_expired,
-    followers_on,
     in_transit,
-    stop_partners,
 )
-from reconciler.decide.ownership.placement import Placing, candidates, choose
-from reconciler.decide.ownership.readiness import lacking
-from reconciler.decide.ownership.relations import left_behind, online_on, places_of
+from reconciler.decide.ownership.placement import choose
 from reconciler.decide.ownership.waits import runs, started_without
-from reconciler.decide.records import Candidate, OperationKind
+from reconciler.decide.records import OperationKind
 from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind, ProcedureState, WayBack
 from reconciler.decide.servers.membership import session_of
 from reconciler.decide.servers.pause import pause_of_group
@@ -78,7 +79,8 @@ def plan_returns(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterato
     requested = requested_groups(snapshot)
     for group, stored in sorted(snapshot.returns.items()):
         owned = snapshot.ownerships.get(group)
-        if owned and owned.record.epoch < stored.record.epoch and in_transit(snapshot, group):
+        is_moving = group in requested or in_transit(snapshot, group)
+        if owned and owned.record.epoch < stored.record.epoch and is_moving:
             continue
         is_current = owned is not None and owned.record.epoch == stored.record.epoch
         if not is_current or group not in snapshot.specs.groups:
@@ -89,6 +91,19 @@ def plan_returns(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterato
             yield _move(snapshot, keys, stored)
         elif barrier is None:
             yield _start(snapshot, keys, stored)
+    if not requested and (aside := detour(snapshot)) is not None:
+        yield _step_aside(snapshot, keys, *aside)
+
+
+def _step_aside(snapshot: Snapshot, keys: Keys, group: str, server: str) -> list[Write]:
+    """Move the group to a third server, and keep its move-back valid for afterwards."""
+    stored = snapshot.returns[group]
+    way = stored.record.model_copy(
+        update={"epoch": next_epoch(snapshot, group, stored.record.epoch)}
+    )
+    asked = {"to": server, "who": way.who, "why": "making room for a move back", "move_back": True}
+    move = request(snapshot, keys, OperationKind.MOVE, group, **asked)
+    return [move, Write(keys.way_back(group), way, stored.mod_revision)]
 
 
 def _is_busy(snapshot: Snapshot) -> bool:
@@ -105,8 +120,7 @@ def _move(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Write
     way = stored.record
     if not runs(snapshot, way.group) or snapshot.ownerships[way.group].record.owner == way.server:
         return [_end(keys, stored)]
-    party = _party(snapshot, way)
-    obstacle = next(filter(None, (_why_not_now(snapshot, one) for one in party)), "")
+    obstacle = obstacle_to(snapshot, way)
     if snapshot.wall >= way.since_wall + GIVE_UP_S:
         reason = obstacle or "its time is over"
         event = Reason.of("way_back_given_up", group=way.group, server=way.server, reason=reason)
@@ -115,36 +129,6 @@ def _move(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Write
         return []
     asked = {"to": way.server, "who": way.who, "why": "back after maintenance", "move_back": True}
     return [request(snapshot, keys, OperationKind.MOVE, way.group, **asked), _end(keys, stored)]
-
-
-def _party(snapshot: Snapshot, way: WayBack) -> list[WayBack]:
-    """Return the move-backs that begin together, because their groups stop in an order."""
-    relations, party = snapshot.specs.relations, [way]
-    for one in party:
-        bundle = (one.group, *relations.followers.get(one.group, ()))
-        for partner in (
-            other for name in bundle for other in stop_partners(snapshot).get(name, ())
-        ):
-            stored = snapshot.returns.get(relations.bundle_of(partner))
-            if stored and stored.record.server == way.server and stored.record not in party:
-                party.append(stored.record)
-    return party
-
-
-def _why_not_now(snapshot: Snapshot, way: WayBack) -> str:
-    """Explain why the move would be refused or leave a follower behind, or return ""."""
-    owner = online_on(snapshot, way.group)
-    if owner is None or in_transit(snapshot, way.group):
-        return f"group {way.group} is not online"
-    for other in followers_on(snapshot, way.group, owner):
-        if lack := lacking(snapshot, other).get(way.server):
-            return f"{way.server} is not ready for group {other}: {lack}"
-    for entry in snapshot.specs.groups[way.group].spec.after:
-        owned = snapshot.ownerships.get(entry.group)
-        if owned and owned.record.owner and departs(snapshot, entry.group, owned.record.owner):
-            return f"group {entry.group} is moving"
-    left = left_behind(snapshot, way.group, way.server, places_of(snapshot))
-    return why_not_home(snapshot, way.group, way.server) or left or ""
 
 
 def _start(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Write]:
@@ -156,24 +140,10 @@ def _start(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Writ
     if why_not_home(snapshot, way.group, way.server) or started_without(snapshot, way.group):
         session, to = session_of(snapshot, way.server), None
         is_early = session is not None and snapshot.now < session.seen_at + HOME_FIRST_S
-        if is_early or choose(_candidates(snapshot, way.group)) is None:
+        if is_early or choose(possible_servers(snapshot, way.group)) is None:
             return []
     asked = {"to": to, "who": way.who, "why": "start after the shutdown of the cluster"}
     return [request(snapshot, keys, OperationKind.START, way.group, **asked), _end(keys, stored)]
-
-
-def why_not_home(snapshot: Snapshot, group: str, home: str) -> str:
-    """Explain why the server could not start the group now, or return ""."""
-    for found in _candidates(snapshot, group):
-        if found.server == home:
-            is_fit = found.eligible and home not in lacking(snapshot, group)
-            return "" if is_fit else found.reason
-    return f"the group does not list {home} any more"
-
-
-def _candidates(snapshot: Snapshot, group: str) -> tuple[Candidate, ...]:
-    owner = snapshot.ownerships[group].record.owner
-    return candidates(snapshot, group, Placing(previous=owner, by_operator=True))
 
 
 def _end(keys: Keys, stored: Stored[WayBack], event: Reason | None = None) -> Write:

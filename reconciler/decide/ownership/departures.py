@@ -132,6 +132,8 @@ def stops_early(snapshot: Snapshot, group: str, server: str, places: Places) -> 
         in_transit(snapshot, leader) and _owner(snapshot, leader) == server
     ):
         return False
+    elif snapshot.ownerships[group].mod_revision > snapshot.ownerships[leader].mod_revision:
+        return False  # It has started here again while its leader waits, and would do so for ever.
     others = stop_partners(snapshot).get(group, ())
     return any(departs(snapshot, other, server) for other in others)
 
@@ -167,8 +169,17 @@ def about_to_stop(snapshot: Snapshot, record: Ownership | None) -> list[str]:
 
 def heads_for(snapshot: Snapshot, group: str) -> str | None:
     """Return the server that a group in transit would get now."""
-    chosen = choose(candidates(snapshot, group, Placing(previous=_owner(snapshot, group))))
+    stored = snapshot.operations.get(snapshot.ownerships[group].record.operation)
+    requested = stored.record.to if stored and stored.record.is_open else None
+    placing = Placing(previous=_owner(snapshot, group), by_operator=requested is not None)
+    chosen = choose(candidates(snapshot, group, placing), requested)
     return chosen.server if chosen else None
+
+
+def ahead_of_leader(snapshot: Snapshot, group: str) -> str | None:
+    """Return where the group's leader is moving to, so that the group need not move twice."""
+    leader = snapshot.specs.relations.leader.get(group, "")
+    return heads_for(snapshot, leader) if in_transit(snapshot, leader) else None
 
 
 def _owner(snapshot: Snapshot, group: str) -> str:

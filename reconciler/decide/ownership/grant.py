@@ -16,7 +16,7 @@ from reconciler.decide.ownership.case import (
     verdict_of,
     waiting,
 )
-from reconciler.decide.ownership.departures import about_to_stop
+from reconciler.decide.ownership.departures import about_to_stop, ahead_of_leader
 from reconciler.decide.ownership.placement import availability, candidates, choose
 from reconciler.decide.ownership.question import ask
 from reconciler.decide.ownership.relations import ruled_out
@@ -322,7 +322,7 @@ def _choose(
     case: GroupCase, record: Ownership, leaving: str | None, previous: str | None
 ) -> _Choice:
     snapshot, operation = case.snapshot, case.operation
-    destination = operation.to if operation else None
+    destination = operation.to if operation else ahead_of_leader(snapshot, case.name)
     placing = replace(
         case.placing(previous),
         leaving=leaving,

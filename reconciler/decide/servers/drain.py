@@ -103,7 +103,8 @@ def drain_result(snapshot: Snapshot, server: str) -> tuple[bool, str] | None:
         return False, f"{server} has no session and still owns {', '.join(left)}"
     verdicts = [snapshot.verdicts.get(name) for name in left]
     stuck = [v.record.group for v in verdicts if v is not None and v.record.stranded]
-    if stuck and len(stuck) == len(left):
+    # A shutdown stops stranded groups, too; their verdicts are left from an earlier drain.
+    if stuck and len(stuck) == len(left) and not is_leaving(snapshot, server):
         text = f"{server} takes no other groups, but keeps {', '.join(stuck)}"
         return False, f"{text}: no other server can take over"
     return None

@@ -1,0 +1,110 @@
+"""Decides when groups that are to move back can do so, given their relations to each other."""
+
+from collections.abc import Mapping
+
+from reconciler.decide.ownership.departures import (
+    departs,
+    followers_on,
+    in_transit,
+    stop_partners,
+)
+from reconciler.decide.ownership.placement import Placing, availability, candidates
+from reconciler.decide.ownership.readiness import lacking
+from reconciler.decide.ownership.relations import incompatible, left_behind, online_on, places_of
+from reconciler.decide.records import Candidate
+from reconciler.decide.records.maintenance import WayBack
+from reconciler.decide.servers.pause import pause_of_group
+from reconciler.decide.snapshot import Snapshot
+
+
+def obstacle_to(snapshot: Snapshot, way: WayBack) -> str:
+    """Explain why the move-back has to wait, or return ""."""
+    return next(filter(None, (_why_not_now(snapshot, one) for one in _party(snapshot, way))), "")
+
+
+def detour(snapshot: Snapshot) -> tuple[str, str] | None:
+    """Return a group and a third server for it, if groups that must be apart occupy each other's
+    homes. One of them has to step aside, or none could return."""
+    ways = {g: s.record for g, s in sorted(snapshot.returns.items()) if not s.record.stopped_by}
+    ways = {
+        g: way
+        for g, way in ways.items()
+        if g in snapshot.specs.groups and not pause_of_group(snapshot, g)
+    }
+    for group, way in ways.items():
+        rivals = sorted(_rivals(snapshot, group) & ways.keys())
+        if not rivals or not _waits_for_itself(snapshot, ways, group):
+            continue
+        taken = {online_on(snapshot, group), *(ways[rival].server for rival in rivals)}
+        for server in snapshot.specs.servers_of(group):
+            aside = way.model_copy(update={"server": server})
+            if server not in taken and not _why_not_now(snapshot, aside):
+                return group, server
+    return None
+
+
+def _waits_for_itself(snapshot: Snapshot, ways: Mapping[str, WayBack], group: str) -> bool:
+    def occupants(name: str) -> set[str]:
+        home = ways[name].server
+        if availability(snapshot, home) is not None:
+            return set()
+        rivals = (r for one in _party(snapshot, ways[name]) for r in _rivals(snapshot, one.group))
+        return {rival for rival in rivals if rival in ways and online_on(snapshot, rival) == home}
+
+    awaited = sorted(occupants(group))
+    for name in awaited:
+        awaited += sorted(occupants(name) - set(awaited))
+    return group in awaited
+
+
+def _rivals(snapshot: Snapshot, group: str) -> set[str]:
+    """Return the leaders of the groups that cannot share a server with this one or a follower."""
+    relations = snapshot.specs.relations
+    bundle = (group, *relations.followers.get(group, ()))
+    return {relations.bundle_of(rival) for name in bundle for rival in incompatible(snapshot, name)}
+
+
+def _party(snapshot: Snapshot, way: WayBack) -> list[WayBack]:
+    """Return the move-backs that begin together, because their groups stop in an order."""
+    relations, party = snapshot.specs.relations, [way]
+    for one in party:
+        bundle = (one.group, *relations.followers.get(one.group, ()))
+        for partner in (
+            other for name in bundle for other in stop_partners(snapshot).get(name, ())
+        ):
+            stored = snapshot.returns.get(relations.bundle_of(partner))
+            if stored is None or stored.record in party or stored.record.server != way.server:
+                continue
+            if online_on(snapshot, partner) in (None, online_on(snapshot, way.group)):
+                party.append(stored.record)
+    return party
+
+
+def _why_not_now(snapshot: Snapshot, way: WayBack) -> str:
+    """Explain why the move would be refused or leave a follower behind, or return ""."""
+    owner = online_on(snapshot, way.group)
+    if owner is None or in_transit(snapshot, way.group):
+        return f"group {way.group} is not online"
+    for other in followers_on(snapshot, way.group, owner):
+        if lack := lacking(snapshot, other).get(way.server):
+            return f"{way.server} is not ready for group {other}: {lack}"
+    for entry in snapshot.specs.groups[way.group].spec.after:
+        owned = snapshot.ownerships.get(entry.group)
+        if owned and owned.record.owner and departs(snapshot, entry.group, owned.record.owner):
+            return f"group {entry.group} is moving"
+    left = left_behind(snapshot, way.group, way.server, places_of(snapshot))
+    return why_not_home(snapshot, way.group, way.server) or left or ""
+
+
+def why_not_home(snapshot: Snapshot, group: str, home: str) -> str:
+    """Explain why the server could not start the group now, or return ""."""
+    for found in possible_servers(snapshot, group):
+        if found.server == home:
+            is_fit = found.eligible and home not in lacking(snapshot, group)
+            return "" if is_fit else found.reason
+    return f"the group does not list {home} any more"
+
+
+def possible_servers(snapshot: Snapshot, group: str) -> tuple[Candidate, ...]:
+    owner = snapshot.ownerships[group].record.owner
+    return candidates(snapshot, group, Placing(previous=owner, by_operator=True))
