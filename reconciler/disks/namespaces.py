@@ -36,10 +36,15 @@ class Mount:
     options: str
     peers: str
 
+    @property
+    def subtree(self) -> str:
+        """The part of its file system that it shows. NFS reports that in the source."""
+        return "/" + self.source.partition(":/")[2] if self.kind.startswith("nfs") else self.root
+
 
 @dataclass(slots=True)
 class Namespace:
-    """Another mount namespace. `paths` are files that refer to it, such as /proc/7/ns/mnt."""
+    """A mount namespace. `paths` are files that refer to it, such as /proc/7/ns/mnt."""
 
     inode: int
     paths: list[str] = field(default_factory=list)
@@ -49,6 +54,10 @@ class Namespace:
 
 def own_mounts() -> list[Mount]:
     return _read_table(os.open("/proc/self/mountinfo", os.O_RDONLY))
+
+
+def own_namespace() -> Namespace:
+    return Namespace(os.stat("/proc/self/ns/mnt").st_ino, ["/proc/self/ns/mnt"])
 
 
 def other_namespaces() -> list[Namespace]:
@@ -61,7 +70,7 @@ def other_namespaces() -> list[Namespace]:
             space = found.setdefault(inode, Namespace(inode))
             space.paths.append(path)
             space.pids += [pid] if pid else []
-    found.pop(os.stat("/proc/self/ns/mnt").st_ino, None)
+    found.pop(own_namespace().inode, None)
     with _opened("/proc/self") as me:
         for space in found.values():
             # The table of a process in a chroot is incomplete, so read it from the inside.

@@ -77,29 +77,35 @@ class Release:
             os.sync()  # a failed stop may reset the server
             raise StillHeld(f"{disk} is still in use on this server{_holders(is_copy)}")
 
-    def copies(self, directory: str) -> None:
+    def copies(self, directory: str, *, binds: bool) -> None:
         """Remove the copies of a mount of this namespace. The mount itself stays.
 
         Several mounts of one NFS export share a device number. A mount that may be a copy of
         another one of them is left alone. A hidden or locked copy stays, but its users are ended.
+
+        `binds` also removes its bind mounts in this namespace. It must not be a bind mount itself.
         """
         mounts = namespaces.own_mounts()
         ours = next((m for m in reversed(mounts) if m.directory == directory), None)
         if ours is None:
             return
         others = [m for m in mounts if m.device == ours.device and m.directory != directory]
+        bound = [m for m in others if binds and m.peers and m.peers == ours.peers]
+        others = [m for m in others if m not in bound]
 
         def is_copy(mount: Mount) -> bool:
-            if mount.device != ours.device or not _is_within(mount.root, ours.root):
+            if mount.device != ours.device or not _is_within(mount.subtree, ours.subtree):
                 return False
-            is_ambiguous = any(_is_within(mount.root, other.root) for other in others)
+            is_ambiguous = any(_is_within(mount.subtree, other.subtree) for other in others)
             return mount.directory == directory or not is_ambiguous
 
         # Detaching a peer may propagate to our own mount, whose users would then go on unseen.
         has_peer = ours.peers and any(m.peers == ours.peers for _, m in _copies(is_copy))
-        if has_peer:
-            self._end(lambda: namespaces.users(set(), {ours.id}))
+        if has_peer or bound:
+            self._end(lambda: namespaces.users(set(), {mount.id for mount in (ours, *bound)}))
         self._remove_copies(is_copy, set())
+        for mount in reversed(bound):
+            namespaces.detach(namespaces.own_namespace(), mount)
 
     def _remove_copies(self, is_copy: Callable[[Mount], bool], devices: set[int]) -> None:
         ids = {mount.id for _, mount in _copies(is_copy)}
@@ -229,7 +235,7 @@ def main(argument: str) -> int:
         if "disk" in request:
             release.disk(request["disk"], request["directories"], request["offset"])
         else:
-            release.copies(request["directory"])
+            release.copies(request["directory"], binds=request.get("binds", False))
     except (StillHeld, OSError) as error:
         sys.stdout.write(str(error))
         return 1

@@ -18,6 +18,7 @@ from reconciler.mirror.header import Header
 from reconciler.mirror.metadata import Geometry, Metadata, MetadataDamaged
 from reconciler.mirror.settings import SHARED_METADATA, Settings
 from reconciler.mirror.side import Disk
+from reconciler.mirror.signature_places import places_of
 
 DEVICES = "/dev/"
 """A regular file created here would be in memory: its writes would be acknowledged, and lost."""
@@ -144,11 +145,17 @@ def _refuse_lost_data(settings: Settings, file: OsBlockFile) -> None:
         raise DiskUnusable(f"{settings.data} has {found.st_size} bytes, its mirror {built}")
 
 
+def _has_traces(file: OsBlockFile) -> bool:
+    """Return whether there is data where a damaged file system would have left some."""
+    parts = (file.read(offset, length) for offset, length in places_of(file.size))
+    return any(part != bytes(len(part)) for part in parts)
+
+
 def _metadata(settings: Settings, file: OsBlockFile) -> Metadata:
     try:
         return Metadata.open(file)
     except MetadataDamaged as error:
-        if not file.is_blank():
+        if not file.is_blank() or (settings.shared and _has_traces(file)):
             raise DiskUnusable(f"{settings.metadata}: {error}") from None
         header = Header(settings.resource, settings.size, secrets.token_hex(8))
         return Metadata.format(file, header)

@@ -1,6 +1,7 @@
 """A disk is released only after its file system is written back and closed in every namespace."""
 
 import asyncio
+import shutil
 import signal
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
@@ -14,19 +15,21 @@ from reconciler.disks.device import is_taken
 from reconciler.ports.driver import ResourceError
 from reconciler.ports.host import HostError
 from reconciler.resources._release import releasing_ocf_mount
+from tests.integration import test_shared_disk
 from tests.integration.test_shared_disk import (
     device,
     driver,
     host,
     image,
-    pytestmark,
     resource,
     run,
 )
 from tests.integration.test_volumes import Disk, disk
 from tests.resources.places import driver_of, permit
 
-__all__ = ["device", "disk", "driver", "host", "image", "pytestmark"]
+__all__ = ["device", "disk", "driver", "host", "image"]
+
+pytestmark = [*test_shared_disk.pytestmark, pytest.mark.long]
 
 IDLE = "echo up; exec sleep 600"
 
@@ -124,7 +127,6 @@ async def test_closed_files_are_on_the_disk_even_if_the_stop_fails(
         assert b"paid in full" in await asyncio.to_thread(image.read_bytes)
 
 
-@pytest.mark.long
 async def test_a_holder_that_cannot_be_ended_fails_the_release(disk: Disk) -> None:
     with (disk.root / "last/held-by-the-agent").open("w"):
         run("umount", "--lazy", str(disk.root / "last"))
@@ -166,18 +168,50 @@ async def test_the_mount_of_an_ocf_agent_is_freed(
 async def test_a_remote_mount_goes_everywhere_and_its_sibling_stays(
     host: LinuxHost, tmp_path: Path
 ) -> None:
-    """The bind mount shares the device number, as a second mount of one NFS export does."""
+    """The sibling shares the device number, as a second mount of one NFS export does."""
     ours, sibling = str(tmp_path / "ours"), str(tmp_path / "sibling")
     run("mount", "--mkdir", "-t", "tmpfs", "export", ours)
-    run("mount", "--mkdir", "--bind", ours, sibling)
+    run("mount", "--mkdir", "--bind", "--make-private", ours, sibling)
+    run("mount", "--make-shared", ours)
+    run("mount", "--mkdir", "--bind", ours, f"{ours}-bound")
     try:
         async with (
             namespace(f"exec 3>{ours}/log; {IDLE}") as writer,
             namespace(f"cd {sibling}; {IDLE}") as daemon,
         ):
             assert await host.remote_mounts.unmount(ours, 120.0, lazy=False) == ""
-            assert ours not in table(daemon)
+            assert f"{ours} " not in table(daemon)
+            assert not run("findmnt", f"{ours}-bound")
             assert sibling in table(daemon)
             assert await writer.wait() == -signal.SIGTERM
     finally:
         run("umount", sibling)
+
+
+@pytest.mark.parametrize("kind", ["xfs", "btrfs"])
+async def test_other_file_systems_are_freed(host: LinuxHost, tmp_path: Path, kind: str) -> None:
+    if not shutil.which(f"mkfs.{kind}") or not run("grep", kind, "/proc/filesystems"):
+        pytest.skip(f"needs {kind}")
+    run("truncate", "--size=320M", f"{tmp_path}/disk.img")
+    run(f"mkfs.{kind}", "-q", f"{tmp_path}/disk.img")
+    bound = driver_of(resource(tmp_path, file_system=kind), host)
+    await bound.activate(permit())
+    async with namespace(IDLE) as daemon, namespace(f"cd {tmp_path}/mnt; {IDLE}") as user:
+        await bound.deactivate(1)
+        assert str(tmp_path) not in table(daemon)
+        assert await user.wait() == -signal.SIGTERM
+
+
+async def test_a_busy_copy_that_receives_our_unmounts_does_not_block_them(
+    driver: BoundDriver, tmp_path: Path, device: str
+) -> None:
+    """A container sees the host's tree under another path, with slave propagation."""
+    run("mount", "--bind", "--make-shared", str(tmp_path), str(tmp_path))
+    try:
+        await driver.activate(permit())
+        script = f"mount --rbind {tmp_path} /mnt; cd /mnt/mnt; {IDLE}"
+        async with namespace(script, "--propagation=slave"):
+            await driver.deactivate(1)
+            assert not is_taken(device)
+    finally:
+        run("umount", "--lazy", str(tmp_path))

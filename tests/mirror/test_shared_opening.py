@@ -66,12 +66,14 @@ def test_a_disk_that_is_not_there_is_not_made(settings: Settings, tmp_path: Path
     assert not (tmp_path / "other").exists()
 
 
-def test_a_disk_that_holds_something_else_is_left_alone(settings: Settings) -> None:
+@pytest.mark.parametrize("at", [0, 2 << 20])
+def test_a_disk_that_holds_something_else_is_left_alone(settings: Settings, at: int) -> None:
     with Path(settings.data).open("r+b") as opened:
+        opened.seek(at)
         opened.write(b"somebody's data")
     with pytest.raises(DiskUnusable, match="unreadable or missing"):
         open_disk(settings)
-    assert Path(settings.data).read_bytes()[:15] == b"somebody's data"
+    assert Path(settings.data).read_bytes()[at : at + 15] == b"somebody's data"
 
 
 def test_a_disk_that_is_too_small_is_refused(settings: Settings) -> None:

@@ -78,7 +78,7 @@ class LinuxRemoteMounts:
         clock = asyncio.get_running_loop().time
         deadline = clock() + limit_s
         # The copies go first: without our own mount, a repeated stop could not recognize them.
-        remover = mount_release.command(directory=directory, grace_s=limit_s * 0.15)
+        remover = mount_release.command(directory=directory, grace_s=limit_s * 0.15, binds=True)
         removed = await self._step(remover, limit_s * 0.6)
         if removed is None or removed[0]:
             await self._step(("sync", "--file-system", directory), deadline - clock())

@@ -23,7 +23,7 @@ metadata: {name: data}
 spec:
   group: db
   type: mirror-disk
-  file: /var/lib/data.img
+  file: /var/lib/clusterctl/data.img
   size: 64MiB
   mountPoint: /var/lib/data
   formatConsent: first-build
@@ -37,11 +37,11 @@ spec:
   group: db
   type: script
   start: {text: "#!/bin/sh\\ntrue\\n"}
-  stop: {text: "#!/bin/sh\\nhostname >/var/lib/data/stopped\\n"}
+  stop: {text: "#!/bin/sh\\nhostname >/var/lib/data/stopped || true\\n"}
 """
 # A small file system stands in for the system disk. The store's member keeps its own.
 SMALL_DISK = f"""
-mkdir /run/small; mount -t tmpfs -o size=16m,mode=700 small /run/small
+mkdir /run/small; mount -t tmpfs -o size=32m,mode=700 small /run/small
 tar -C {STATE} --exclude=etcd -c . | tar -C /run/small -x
 mkdir /run/small/etcd; mount --bind {STATE}/etcd /run/small/etcd
 mount --rbind /run/small {STATE}
@@ -71,6 +71,10 @@ def moves_with_an_unflushed_file(lab: LabUnderTest, name: str) -> None:
     clusterctl("move", "group/db", "--to", "n2")
     files = (f"/var/lib/data/{file}" for file in (name, "stopped"))
     assert lab.output("n2", "cat", *files).split() == ["paid", "n1"]
+    cost_no_server()
+
+
+def cost_no_server() -> None:
     events = clusterctl("events").stdout
     assert not [e for e in ("machine_reset", "fence_requested", "group_stop_failed") if e in events]
 
@@ -89,12 +93,17 @@ def test_a_disk_that_another_namespace_holds(lab: LabUnderTest) -> None:
     )
 
 
-def test_a_full_system_disk(lab: LabUnderTest) -> None:
+def test_a_full_system_disk_under_a_sparse_image(lab: LabUnderTest) -> None:
+    write = "dd if=/dev/urandom of=/var/lib/data/{} bs=1M count=4 conv=fsync"
+    lab.output("n1", "sh", "-c", write.format("acknowledged"))
+    digest = lab.output("n1", "sha256sum", "/var/lib/data/acknowledged")
     lab.run("n1", "sh", "-c", f"cat /dev/zero >{STATE}/filler")
     try:
         status_says(f"the disk of {STATE} is full")
-        moves_with_an_unflushed_file(lab, "full")
-        is_in("in-sync")
+        assert lab.run("n1", "sh", "-c", write.format("refused"))[0]
+        online("n2")
+        assert lab.output("n2", "sha256sum", "/var/lib/data/acknowledged") == digest
+        cost_no_server()
     finally:
         lab.output("n1", "rm", f"{STATE}/filler")
 
