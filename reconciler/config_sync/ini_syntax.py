@@ -44,7 +44,8 @@ def is_mysql(text: str) -> bool:
 
 def parse(text: str, *, mysql: bool) -> list[Option]:
     options: list[Option] = []
-    section, value, previous, open_quote = "", "", 0, None
+    open_quote: int | None = None
+    section, value, previous = "", "", 0
     for number, line in enumerate(_LINE.finditer(text), start=1):
         indent, bare = line[1], line[2].rstrip(" \t")
         if not bare.strip() or bare[0] in "#;!":

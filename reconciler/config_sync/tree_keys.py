@@ -223,8 +223,10 @@ def _removed(text: str, node: Node, member: _Member) -> str:
         return text[:start] + "{}" + text[end:]  # or the mapping would become null
     if not node.is_flow:
         return text[: _line_start(text, start)] + text[_skip(NEWLINE, text, _line_end(text, end)) :]
-    if comma := re.compile(r"\s*,\s*").match(text, end):
-        end = comma.end()
+    if comma := re.compile(r"\s*,[ \t]*").match(text, end):
+        end, line_start = comma.end(), _line_start(text, start)
+        if NEWLINE.match(text, end) and not text[line_start:start].strip():
+            start, end = line_start, _skip(NEWLINE, text, end)
     elif len(node.members) > 1 and text[node.children[-3].end : start].strip() == ",":
         start = node.children[-3].end
     return text[:start] + text[end:]

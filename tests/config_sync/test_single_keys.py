@@ -29,6 +29,7 @@ from reconciler.config_sync.single_keys import read_keys, write_keys
         ("yaml", "80", "80: 0644", "---\n80: 1\nb: 2 # c\n", "---\n80: 0644\nb: 2 # c\n"),
         ("yaml", "a", "a: [1]", "# only\n", "# only\na: [1]\n"),
         ("json", "a~1b", '{"a/b": null}', '{\n\t"ä": 1\n}', '{\n\t"ä": 1,\n\t"a/b": null\n}'),
+        ("json", "a", "{}", '{\n "a": 1,\n\n "b": 2}', '{\n\n "b": 2}'),
         ("json", "a/b", "{}", '{"a": {"b": 1}}', '{"a": {}}'),
         (
             "ini",
