@@ -5,7 +5,7 @@ These are forecasts. The guards are in the agents, right before each write.
 
 from collections.abc import Iterator, Mapping
 
-from clusterctl.admission.rule import Change
+from clusterctl.admission.rule import Change, Hold
 from reconciler.decide.mirrors.identity import disks_of
 from reconciler.decide.records.readiness import ExistingData
 from specs.errors import SpecProblem
@@ -43,7 +43,7 @@ def with_data(change: Change) -> set[str]:
     }
 
 
-def check_existing_data(change: Change) -> Iterator[SpecProblem]:
+def check_existing_data(change: Change) -> Iterator[SpecProblem | Hold]:
     """Yield the effects of new mount points, and of disks that are new to their mirror."""
     old, new = change.proposal.old, change.proposal.new
     for resource in change.survey.resources:
@@ -63,8 +63,22 @@ def check_existing_data(change: Change) -> Iterator[SpecProblem]:
         for server, data in found.items():
             if data is not None and data.refusal:
                 yield item.problem(path, f"on {server}, {data.refusal}", "E0331")
-        if any(found.values()) and (effect := _first_copy(change, name, found)):
+        if older := _unguarded(change, mirror.engine, list(found)):
+            text = (
+                f"mirror {name} may overwrite existing data on {' or '.join(older)}, where an "
+                "older agent does not check the disk; upgrade first, unless the disks are blank"
+            )
+            yield Hold("unchecked-disks", f"resource/{name}", text)
+        elif any(found.values()) and (effect := _first_copy(change, name, found)):
             yield item.problem(path, effect, "W0640")
+
+
+def _unguarded(change: Change, engine: str, servers: list[str]) -> list[str]:
+    """Return the servers whose data no agent protects. One new own engine protects both sides."""
+    sessions = change.records.sessions
+    # Both releases without the guard report this version.
+    older = [one for one in servers if one in sessions and sessions[one].version == "0.1.0"]
+    return older if engine == "drbd" or older == servers else []
 
 
 def _mounts(specs: SpecSet, name: str, server: str, directory: str) -> bool:

@@ -182,6 +182,12 @@ class ServingSide:
         refusal = refusal or self._misfit(view, self.plan(place))
         if refusal is not None:
             raise ResourceError(refusal, retry=False)
+        if (seen := max(view.header.floor, current.epoch if current else 0)) > permit.epoch:
+            raise ResourceError(
+                f"it was served at the newer epoch {seen}; if it came from another group, stop and "
+                f"start group/{place.group}",
+                retry=False,
+            )
         if view.header.fresh:
             await self._note_new(place, permit)
         permit.check()

@@ -8,7 +8,7 @@ import pytest
 from clusterctl import readiness_rules
 from clusterctl.engine_rules import engine_of
 from reconciler.adapters.linux.existing_data import inspect
-from reconciler.decide.records import MirrorRecord
+from reconciler.decide.records import MirrorRecord, Session
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.readiness import ExistingData, Findings
 from specs.spec_set import SpecSet
@@ -153,3 +153,14 @@ def test_plan_says_what_a_shared_disk_hides(cluster: FakeCluster, tmp_path: Path
     answer(cluster, n2=inspect(resource_from(text), "n2"))
     shown = cluster.run("plan", "-f", cluster.file("data.yaml", text))
     assert f"hide existing files in {tmp_path}/point on n2, such as 'base'" in shown.err + shown.out
+
+
+def test_a_new_mirror_between_older_agents_needs_a_confirmation(cluster: FakeCluster) -> None:
+    cluster.online()
+    for name in ("n1", "n2"):
+        old = Session(
+            server=name, boot_id=f"boot-{name}", incarnation="i", lease=1, version="0.1.0"
+        )
+        cluster.put(KEYS.session(name), old)
+    result = cluster.run("apply", "-f", cluster.file("data.yaml", DATA))
+    assert (result.code, "may overwrite existing data on n1 or n2" in result.err) == (5, True)

@@ -215,6 +215,7 @@ def test_what_devices_had_behind_the_old_end_is_equal_afterwards(tmp_path: Path,
         devices(tmp_path, NEW, NEW) as (one, two),
         pair(tmp_path, size=OLD, devices=(one, two)) as (a, b),
     ):
+        assert b.call(do="discard", confirm="md")["ok"]
         a.promote()
         a.wait(stage="both", suspended=False)
         assert a.status()["room"] == NEW
@@ -240,6 +241,7 @@ def test_a_device_that_is_too_small_is_not_followed_on_and_says_so(tmp_path: Pat
         devices(tmp_path, NEW, OLD) as (one, two),
         pair(tmp_path, size=OLD, devices=(one, two)) as (a, b),
     ):
+        assert b.call(do="discard", confirm="md")["ok"]
         a.promote()
         a.wait(stage="both", suspended=False)
         assert "67108864 bytes, 100663296 are needed" in b.call(do="grow", size=NEW)["error"]
