@@ -23,4 +23,5 @@ async def test_members_are_on_the_kill_list(
     async with LinuxHost(tmp_path) as host:
         monkeypatch.setattr(host.network, "followed_addresses", no_addresses)
         found = await kill_list(host, lambda _: {})
-    assert found == [kill_cgroup("/cgroup/db"), kill_cgroup("/cgroup/a")]
+    block = {"block": str(claims.start_block("db"))}
+    assert found == [{**kill_cgroup(place), **block} for place in ("/cgroup/db", "/cgroup/a")]

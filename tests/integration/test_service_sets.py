@@ -13,6 +13,7 @@ from reconciler.adapters.linux.units import LinuxUnits
 from reconciler.binding import BoundDriver
 from reconciler.ports.driver import ResourceError, ResourceState
 from reconciler.ports.units import OWN_TIMEOUTS, Gap, UnitTimeouts
+from reconciler.pulse.emergency import end_all
 from tests.integration.systemd_server import SystemdServer, eventually, missing
 from tests.integration.test_service import SLEEP, SYSTEM, reaches, service
 from tests.resources.memory_host import MemoryHost
@@ -140,6 +141,22 @@ async def test_a_member_is_watched(server: SystemdServer, host: MemoryHost) -> N
     driver = await started(host, "db")
     server.run("systemctl", "stop", "db@a")
     assert (await reaches(driver, ResourceState.INACTIVE)).reason == "somebody stopped db@a.service"
+
+
+async def test_nothing_starts_again_after_the_dead_man(
+    server: SystemdServer, host: MemoryHost
+) -> None:
+    driver = await started(host, "db")
+    server.run("systemctl", "start", "db@extra")  # it keeps its Restart=always
+    await host.units.track("db", OWN_TIMEOUTS)
+    entry = {"kind": "cgroup", "block": str(host.units.start_block("db"))}
+    end_all([{**entry, "path": place} for place in host.units.claims()["db"].cgroups])
+    down = {"inactive", "failed"}
+    eventually(lambda: states(server, "db@a", "db@extra") <= down, "the members stay down")
+    server.run("systemctl", "start", "db@a")  # as a timer would
+    assert states(server, "db@a") <= down
+    assert (await driver.observe()).state is ResourceState.FAILED
+    assert (await (await started(host, "db")).observe()).state is ResourceState.ACTIVE
 
 
 async def test_a_member_that_fails_to_start_fails_the_start(host: MemoryHost) -> None:

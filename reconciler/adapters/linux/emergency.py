@@ -39,7 +39,8 @@ async def kill_list(
             main = kill_process(record.main.pid, record.main.start)
             entries.append({**main, **terms, "freeze": False})
     for resource, claim in host.units.claims().items():
-        entries += [{**kill_cgroup(place), **terms_of(resource)} for place in claim.cgroups]
+        block = {"block": str(host.units.start_block(resource))} if claim.members else {}
+        entries += [{**kill_cgroup(one), **block, **terms_of(resource)} for one in claim.cgroups]
     domains = host.virtual_machines.domains
     for resource, machine in domains.claims().items():
         if (pid := domains.pid(machine.domain)) and (start := start_of(pid)):

@@ -61,7 +61,8 @@ class UnitClaims:
     ) -> None:
         try:
             write_json(self._directory / f"{resource}.json", asdict(claim))
-            if variables is not None:
+            if variables is not None:  # a new start
+                self.start_block(resource).unlink(missing_ok=True)
                 replace_file(self.variables(resource), _environment_file(variables))
         except OSError as error:
             raise _not_noted(error) from error
@@ -75,6 +76,7 @@ class UnitClaims:
                 path.unlink(missing_ok=True)
             if claim is not None:
                 self.drop_in(claim.unit).unlink(missing_ok=True)
+            self.start_block(resource).unlink(missing_ok=True)
             self.variables(resource).unlink(missing_ok=True)
             (self._directory / f"{resource}.json").unlink(missing_ok=True)
         except OSError as error:
@@ -83,6 +85,13 @@ class UnitClaims:
 
     def variables(self, resource: str) -> Path:
         return self._directory / f"{resource}.env"
+
+    def start_block(self, resource: str) -> Path:
+        """Return the file that the dead-man creates. While it exists, the units do not start."""
+        return self._directory / f"{resource}.blocked"
+
+    def is_blocked(self, unit: str) -> bool:
+        return any(self.start_block(n).exists() for n, c in self.all().items() if c.unit == unit)
 
     def drop_in(self, unit: str) -> Path:
         return self._units / f"{unit}.d" / DROP_IN
@@ -99,7 +108,7 @@ class UnitClaims:
         changed = False
         for name in _member_services(units):
             is_worker = name in units.started_workers
-            text = self._text(resource, timeouts) if is_worker else f"[Unit]\nBefore={DRAIN}\n"
+            text = self._text(resource, timeouts) if is_worker else self._unit_section(resource)
             path = self.drop_in(name).with_name(MEMBER_DROP_IN.format(resource=resource))
             changed |= _write(path, text)
         return changed
@@ -108,7 +117,16 @@ class UnitClaims:
         """Return the units whose current drop-in systemd has not read."""
         managed = (units.root, *units.started_workers)
         found = [n for n in managed if not self._is_applied(resource, units.facts[n], timeouts)]
-        return found + [n for n in _member_services(units) if DRAIN not in units.facts[n]["Before"]]
+        block = str(self.start_block(resource))
+        return found + [
+            name
+            for name in (units.root, *_member_services(units))
+            if block not in (condition[3] for condition in units.facts[name]["Conditions"])
+        ]
+
+    def _unit_section(self, resource: str) -> str:
+        # At a shutdown the unit runs until its group was given away.
+        return f"[Unit]\nBefore={DRAIN}\nConditionPathExists=!{self.start_block(resource)}\n"
 
     def _is_applied(self, resource: str, facts: Facts, timeouts: UnitTimeouts) -> bool:
         files = [name for name, _ in facts["EnvironmentFiles"]]
@@ -121,10 +139,8 @@ class UnitClaims:
         return (
             f"# The cluster manages this unit, as resource {resource}. "
             "This file goes when it stops.\n"
-            "[Unit]\n"
+            f"{self._unit_section(resource)}"
             "StartLimitIntervalSec=0\n"
-            # At a shutdown it runs until its group was given away.
-            f"Before={DRAIN}\n"
             "[Service]\n"
             "Restart=no\n"
             f"EnvironmentFile=-{self.variables(resource)}\n"

@@ -137,6 +137,10 @@ class LinuxUnits:
         """Return the file with the variables of what the resource starts."""
         return self._claims.variables(resource)
 
+    def start_block(self, resource: str) -> Path:
+        """Return the file that keeps systemd from starting the resource's units."""
+        return self._claims.start_block(resource)
+
     # -- looking ---------------------------------------------------------------------------------
 
     async def look(self, unit: str) -> UnitView:
@@ -145,6 +149,8 @@ class LinuxUnits:
         view = await self._look_at_one(unit)
         if view.state is not UnitState.ACTIVE:
             return view
+        if self._claims.is_blocked(unit):
+            return UnitView(UnitState.INACTIVE, ended="was killed by the dead-man")
         found = [
             replace(await self._look_at_one(name, is_member=True), member=name)
             for name in self._watched(unit)
