@@ -41,6 +41,7 @@ async def test_the_secret_is_applied_once(
         await world.engine.ensure(plan(tmp_path))
     assert world.kernel.told == [command]
     secret = drbd_side._secret(tmp_path / "key", plan(tmp_path))
+    assert command == "connect" or f"--shared-secret={secret}" in world.kernel.arguments
     assert f'shared-secret "{secret}";' in (tmp_path / "clusterctl-data.res").read_text()
 
 
@@ -52,3 +53,9 @@ async def test_a_failure_is_retried_and_blocks_no_takeover(world: World, tmp_pat
         await world.engine.ensure(plan(tmp_path))
     await world.engine.ensure(plan(tmp_path))
     assert world.kernel.told == ["net-options"] * 3
+
+
+async def test_an_error_does_not_show_the_secret(world: World) -> None:
+    with pytest.raises(HostError) as caught:
+        await world.side._run("sh", "-c", 'echo "$0"; echo "$0"; false', "--shared-secret=c0ffee")
+    assert "c0ffee" not in f"{caught.value} {caught.value.output}"

@@ -30,6 +30,7 @@ class Kernel:
     def __init__(self) -> None:
         self.state, self.ids = FOLLOWS, Generations(A, consistent=True)
         self.told: list[str] = []
+        self.arguments: list[str] = []
         self.marked: dict[str, bool] = {}
         self.failures: list[str] = []
 
@@ -79,6 +80,7 @@ class World:
                 (word,) = (one for one in words if not one.startswith("-"))
                 assert ("--force" in words) == (word == "disconnect")
                 kernel.marked[word] = self.alone.exists()
+                kernel.arguments += words
                 kernel.tell(word)
                 await asyncio.sleep(0)
                 return ""

@@ -148,7 +148,8 @@ class DrbdSide:
     async def _run(self, *command: str) -> str:
         code, output = await run(command, COMMAND_TIMEOUT_S, limit=OUTPUT_LIMIT)
         if code:
-            raise failed(" ".join(command), _SECRET.sub("(secret)", output) or f"exit code {code}")
+            what, output = (_SECRET.sub("(secret)", text) for text in (" ".join(command), output))
+            raise failed(what, output or f"exit code {code}")
         return output
 
     async def set_up(self, plan: MirrorPlan, key: Path | None) -> None:
@@ -194,7 +195,9 @@ class DrbdSide:
         if self.notes().get("secret_pending"):
             # Version 8 has no network options while it stands alone; `connect` reads the file.
             if state.connection != "StandAlone" or await self._version() >= (9, 0):
-                await self.admin("net-options")
+                # This command takes no options from the file. DRBD's tools accept a secret only as
+                # an argument, and `adjust` could attach a failed disk again.
+                await self.admin("--", f"--shared-secret={_secret(key, plan)}", "net-options")
             self.note(secret_pending=False)
 
     async def begin(self, generation: str, key: Path | None) -> None:
