@@ -51,7 +51,7 @@ def command(
     is_file = os.path.isfile(wanted)  # noqa: PTH113
     recording = _read(Path(wanted)) if is_file else asyncio.run(_fetch(cli, wanted))
     if save:
-        save_file(save, json.dumps(recording.model_dump(), indent=1), Recording)
+        save_file(Path(save), json.dumps(recording.model_dump(), indent=1), Recording)
     types, stored = cli.types(), StoredSet(recording.revision, recording.specs)
     if paths:
         given = load(read_sources(paths, sys.stdin.buffer), types)
