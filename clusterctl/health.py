@@ -20,6 +20,7 @@ from clusterctl.views.mirror import MirrorState, mirror_view
 from clusterctl.views.notices import STATUS_OF
 from clusterctl.views.server import ServerView, server_view
 from clusterctl.views.stored import StoredRecords
+from clusterctl.views.strays import stray_notes
 from clusterctl.views.sync import sync_warnings
 from reconciler.decide.records import MonitorState, OperationPhase, Phase
 from reconciler.ports.store import MemberHealth, way_out
@@ -140,6 +141,10 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
         *(Attention(Severity.WARNING, *note) for note in maintenance_notes(records)),
         *(Attention(Severity.WARNING, *note) for note in job_notes(records, cluster.wall)),
         *(Attention(Severity.WARNING, *one) for one in sync_warnings(records, cluster.wall)),
+        *(
+            Attention(Severity.CRITICAL if is_critical else Severity.WARNING, subject, text, step)
+            for is_critical, subject, text, step in stray_notes(records)
+        ),
         *_of_operations(records),
         *(item for ref in cluster.refs("Monitor") for item in _of_monitor(cluster, ref.name)),
         *_of_notifiers_and_listeners(cluster),

@@ -67,6 +67,7 @@ from reconciler.loops.readiness import StartChecks
 from reconciler.loops.sidecars import Sidecars
 from reconciler.loops.specs import RepositorySpecs
 from reconciler.loops.state import AgentState
+from reconciler.loops.strays import StrayLoop
 from reconciler.loops.vocabulary import publish_vocabulary
 from reconciler.plugin import MonitorType, Place, Registry, ResourceType, Site
 from reconciler.ports.driver import Driver
@@ -149,7 +150,7 @@ class Agent:
         ports = AgentPorts(
             version=VERSION,
             specs=RepositorySpecs(self.store, self.keys, self.clock, self.events, self._read_head),
-            on_specs=self._configure_pulse,
+            on_specs=self._use_specs,
             make_driver=self._driver,
             read_resource=self._read_resource,
             follow=Follow(self._follow, self._unfollow),
@@ -170,6 +171,7 @@ class Agent:
         self.decisions = DecisionLog(config.state_directory, self.clock, VERSION)
         self.state.on_decision = self.decisions.note
         self.loops = AgentLoops(self.state, ports)
+        self.strays = StrayLoop(self.state, self._place, self._started, VERSION)
         self.pulse_setup = PulseSetup(
             config, self.state, self.peers, self.host, self.loops.group_of, self.loops.adopted
         )
@@ -193,14 +195,20 @@ class Agent:
                 tasks.create_task(LogsLoop(self.state, reader).run())
                 tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
                 tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())
+                tasks.create_task(self.strays.run())
                 tasks.create_task(self.loops.run())
 
     async def _take_part_in_procedures(self) -> None:
         with closing(LinuxRunners(self.config.run_directory / "update")) as runners:
             await ProcedureLoop(self.state, runners, partial(shut_down, self.state.machine)).run()
 
-    def _configure_pulse(self, specs: Specs) -> None:
+    def _use_specs(self, specs: Specs) -> None:
         self.pulse_setup.configure(specs)
+        self.strays.use_specs(specs)
+
+    def _started(self, group: str) -> Mapping[str, object]:
+        runner = self.loops.runners.get(group)
+        return runner.slots if runner is not None else {}
 
     def _facts(self) -> FactsLoop:
         gauges = LinuxGauges(

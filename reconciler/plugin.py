@@ -32,6 +32,7 @@ from reconciler.ports.jobs import JobRecords
 from reconciler.ports.mirrors import MirrorRecords, NoRecords
 from reconciler.ports.power import FenceDevice
 from reconciler.ports.probes import Probes, Sample
+from reconciler.ports.strays import Stray
 from specs.declaration import field, live_field
 from specs.document import Model
 from specs.monitor import MonitorSpec
@@ -164,6 +165,24 @@ class ResourceType(_Typed, ResourceSpec):
     async def unfollow(self, place: Place) -> None:
         """The specs do not have it any more, or this server may not run the group any more: end
         what `follow` started. Raises `HostError`; then it is called again."""
+
+    async def find_stray(self, place: Place) -> Stray | None:  # noqa: ARG002 - not all can have one
+        """Look for an instance on a server where the cluster has not started the group. Changes
+        nothing. Raises `HostError` if that is unknown."""
+        return None
+
+    async def stop_stray(self, place: Place, permit: Permit) -> None:
+        """Stop what `find_stray` is certain of, and nothing else. Check the permit right before."""
+
+    @property
+    def stray_check_id(self) -> str:
+        """Identifies a user's check that might also see another server's instance; "" for a check
+        that surely describes only this server."""
+        return ""
+
+    def shares_instance_with(self, other: ResourceSpec) -> bool:  # noqa: ARG002 - most do not
+        """Whether `find_stray` would also find the instance of this other resource."""
+        return False
 
     @property
     def has_standby(self) -> bool:

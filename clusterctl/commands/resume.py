@@ -20,6 +20,7 @@ from clusterctl.maintenance.records import change, effective, snapshot_of, until
 from clusterctl.operations import require, who
 from clusterctl.render.table import clean
 from clusterctl.views.maintenance import pause_json, unconfirmed
+from clusterctl.views.strays import after_resume, unchecked
 from reconciler.decide.records.maintenance import (
     CLUSTER,
     Pause,
@@ -31,6 +32,7 @@ from reconciler.ports.store import Delete, Transaction, Unchanged
 from reconciler.spec_revisions import UnknownRevision
 
 ENDS_WITHIN_S = 5.0
+STRAY_CHECK_S = 30.0
 _T = TypeVar("_T")
 
 
@@ -95,10 +97,12 @@ async def look(
             await require(connection, ref)
         return None, [], others
     cluster = await _confirmed_anew(connection, target)
+    cluster, slow = await _checked_for_strays(connection, cluster, target)
     records = cluster.records
     specs = earlier = effective(cli, cluster.stored)
     late = unconfirmed(records, target)
     unknown = [f"server/{server}: unknown, because its agent does not answer" for server in late]
+    unknown += [f"server/{server}: has not finished its check for strays" for server in slow]
     try:
         if pause.revision != cluster.revision:
             earlier = effective(cli, await connection.repository.read(pause.revision))
@@ -106,7 +110,24 @@ async def look(
         unknown += [f"resources that have changed since revision {pause.revision} restart"]
     paused = await snapshot_of(connection, specs, records)
     resumed = replace(paused, pauses={k: one for k, one in paused.pauses.items() if k != name})
-    return pause, [*after_pause(records, paused, resumed, earlier), *unknown], others
+    strays = after_resume(records, paused, resumed)
+    return pause, [*strays, *after_pause(records, paused, resumed, earlier), *unknown], others
+
+
+async def _checked_for_strays(
+    connection: Connection, cluster: ClusterState, target: str
+) -> tuple[ClusterState, list[str]]:
+    """Wait for the checks that the new confirmations have caused. Also return who is late."""
+    stored = await connection.store.get(connection.keys.pause(pause_name(target)))
+    silent = unconfirmed(cluster.records, target)
+
+    def slow(now: ClusterState) -> list[str]:
+        found = unchecked(now.records, stored.mod_revision if stored else 0)
+        return [server for server in found if server not in silent]
+
+    if slow(cluster):
+        cluster = await until(connection, lambda now: not slow(now), STRAY_CHECK_S)
+    return cluster, slow(cluster)
 
 
 async def _confirmed_anew(connection: Connection, target: str) -> ClusterState:

@@ -39,6 +39,7 @@ from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.notices import Delivery, ListenerStatus, PostedFailure
 from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, Lack, ReadinessWarning, ServerReadiness
+from reconciler.decide.records.strays import StrayReport
 from reconciler.decide.records.sync import SyncControl, Syncer, SyncStatus
 from reconciler.decide.records.table import OF_SERVERS, ON_SERVERS, RUN
 from reconciler.decide.records.vocabulary import PublishedVocabulary
@@ -89,6 +90,7 @@ class StoredRecords:
     server_facts: Mapping[str, ServerFacts] = field(default_factory=dict)
     server_vocabulary: Mapping[str, PublishedVocabulary] = field(default_factory=dict)
     server_readiness: Mapping[str, ServerReadiness] = field(default_factory=dict)
+    server_strays: Mapping[str, StrayReport] = field(default_factory=dict)
     group_status: Mapping[tuple[str, str], GroupStatus] = field(default_factory=dict)
     listener_status: Mapping[tuple[str, str], ListenerStatus] = field(default_factory=dict)
     monitor_status: Mapping[tuple[str, str], MonitorStatus] = field(default_factory=dict)

@@ -59,6 +59,8 @@ from reconciler.decide.records import (
     FenceIntent,
     FenceRecord,
     Hold,
+    OperationKind,
+    OperationPhase,
     Ownership,
     Phase,
     Verdict,
@@ -402,6 +404,8 @@ def _loss_warning(verdict: Verdict, stored: Stored[Verdict] | None) -> Reason | 
 def barrier_reason(snapshot: Snapshot) -> str | None:
     """Explain why nothing starts yet after a cold start: servers are missing, and the time is not
     over."""
+    if _is_bypassed(snapshot):
+        return None
     for stored in snapshot.ownerships.values():
         if _is_here(snapshot, stored.record) and proof_of_stop(snapshot, stored.record) is None:
             return None
@@ -414,6 +418,18 @@ def barrier_reason(snapshot: Snapshot) -> str | None:
     if not missing or snapshot.now >= _barrier_end(snapshot):
         return None
     return f"startup barrier: waiting for {', '.join(missing)}"
+
+
+def _is_bypassed(snapshot: Snapshot) -> bool:
+    """Return whether an operator has lifted the barrier during this session. That must outlast one
+    decision, because a missing owner is challenged and fenced before its groups can start."""
+    own = snapshot.own_session
+    return own is not None and any(
+        stored.record.kind is OperationKind.BYPASS_BARRIER
+        and stored.record.phase is OperationPhase.DONE
+        and stored.mod_revision > own.mod_revision
+        for stored in snapshot.operations.values()
+    )
 
 
 def _is_here(snapshot: Snapshot, record: Ownership) -> bool:

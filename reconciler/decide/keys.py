@@ -164,6 +164,9 @@ class Keys:
     def server_readiness(self, server: str) -> str:
         return f"{self.root}status/{server}/readiness"
 
+    def server_strays(self, server: str) -> str:
+        return f"{self.root}status/{server}/strays"
+
     def agent_answer(self, server: str, inquiry: str) -> str:
         return f"{self.root}status/{server}/agents/{inquiry}"
 

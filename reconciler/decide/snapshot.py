@@ -43,6 +43,7 @@ from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.notices import Delivery, PostedFailure
 from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
+from reconciler.decide.records.strays import StrayReport
 from specs.cluster import Cluster, Timing
 from specs.group import Group
 from specs.listener import Listener
@@ -310,6 +311,7 @@ class Snapshot:
     mirror_status: Mapping[tuple[str, str], MirrorStatus] = field(default_factory=dict)
     awaits_disks: bool = False  # False in forecasts, where no report on a new mirror will arrive
     readiness: Mapping[str, ServerReadiness] = field(default_factory=dict)
+    strays: Mapping[str, StrayReport] = field(default_factory=dict)
     machine_actions: tuple[PastAction, ...] = ()
     system_uuid: str = ""
     memo: dict[object, Any] | None = field(default=None, init=False, compare=False, repr=False)

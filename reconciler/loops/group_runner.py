@@ -24,6 +24,7 @@ from reconciler.loops.group_start import GroupStart
 from reconciler.loops.resource_slot import UNKNOWN_PAUSE_S, ResourceSlot, first_change
 from reconciler.loops.start_order import wanted, with_dependents
 from reconciler.loops.state import AgentState
+from reconciler.loops.stray_gate import StrayGate
 from reconciler.ports.driver import Permit, PermitExpired, ResourceError, ResourceState
 from specs.diff import disturbs
 from specs.group import GroupSpec
@@ -67,6 +68,7 @@ class GroupRunner:
         self._start = GroupStart(state, self._here, self.permit)
         self._start.adopt(came_up or {})
         self._pause = GroupPause(self._here, self._freeze, self.permit)
+        self._gate = StrayGate(state, self._here)
         self._later: tuple[str, ...] = ()  # new resources that start while the others run
         self._beside: asyncio.Task[None] | None = None  # the task that starts them
         self._alarm = asyncio.Event()  # that task is done, or a retry is due
@@ -92,6 +94,7 @@ class GroupRunner:
             if self._want is not None and want.cleared > self._want.cleared:
                 self._start.retries.clear()
             self._stop_tries = 0
+            self._gate.reset()
             self._want, self._revision = want, revision
             (self._resumed.clear if want.paused else self._resumed.set)()
             self._kick.set()
@@ -284,6 +287,7 @@ class GroupRunner:
             # The grant arrived before the specs. An unknown group must not count as one that is up.
             raise PermitExpired("the group's specs are not read here yet")
         resources = wanted(self._specified(), want.stopped_resources)
+        await self._gate.require_open(resources)
         known = {**resources, **self._here.rested}
         self._here.hold({n: r for n, r in self._specified().items() if n not in known})
         changed = [
@@ -601,7 +605,7 @@ class GroupRunner:
             f"{r.resource} cannot start: {r.reason}; tried again at {clock_time(r.next_wall)}"
             for r in retries
         ]
-        still = FROZEN if self._freeze.is_on else ""
+        still = FROZEN if self._freeze.is_on else self._gate.reason
         reasons = tuple(text for text in (self.failure, self.stuck, still, *left, *waits) if text)
         slots = self._here.shown(self._specified())
         specs = self._state.specs

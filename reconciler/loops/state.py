@@ -14,6 +14,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.records import MonitorStatus
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.readiness import ServerReadiness
+from reconciler.decide.records.strays import StrayReport
 from reconciler.decide.records.table import RUN, in_snapshot
 from reconciler.decide.snapshot import (
     KnownStore,
@@ -97,6 +98,7 @@ class AgentState:
         self.mirror_sides: dict[str, MirrorStatus] = {}
         self.mirror_sides_known = False  # whether `mirror_sides` is complete
         self.readiness: ServerReadiness | None = None
+        self.strays: StrayReport | None = None
         self.local_fences: dict[str, LocalFence] = {}
         self.local_probes: dict[str, LocalProbe] = {}
         self.local_power_ons: dict[str, float] = {}
@@ -229,6 +231,7 @@ class AgentState:
             "monitor_status": mirror.monitor_status,
             "mirror_status": mirror.mirror_status,
             "readiness": mirror.readiness,
+            "strays": mirror.strays,
             "local_groups": self.local_groups,
             "dropped_epochs": self.dropped,
             "local_fences": self.local_fences,

@@ -192,6 +192,8 @@ class StatusLoop:
         }
         for name, side in sorted(state.mirror_sides.items()):
             records[keys.mirror_status(state.me, name)] = side
+        if state.strays is not None and state.cache.status_synced.is_set():
+            records[keys.server_strays(state.me)] = state.strays
         if state.readiness is not None:
             records[keys.server_readiness(state.me)] = state.readiness
         snapshot = state.snapshot()

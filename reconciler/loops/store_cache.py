@@ -14,6 +14,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.records import GroupStatus, MonitorStatus, Record, ServerFacts
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.readiness import ServerReadiness
+from reconciler.decide.records.strays import StrayReport
 from reconciler.decide.records.table import ON_SERVERS, RUN, SINGLES
 from reconciler.decide.snapshot import Stored
 from reconciler.ports.clock import Clock
@@ -45,6 +46,7 @@ class StoreCache:
         self.monitor_status: dict[tuple[str, str], MonitorStatus] = {}
         self.mirror_status: dict[tuple[str, str], MirrorStatus] = {}
         self.readiness: dict[str, ServerReadiness] = {}
+        self.strays: dict[str, StrayReport] = {}
         self._of_servers: dict[str, dict[tuple[str, str], Any]] = {
             "groups": self.group_status,
             "monitors": self.monitor_status,
@@ -176,6 +178,8 @@ class StoreCache:
             return
         if len(path) == 3 and path[2] == "readiness":
             self._put_report(key, item, ServerReadiness, self.readiness, path[1])
+        if len(path) == 3 and path[2] == "strays":
+            self._put_report(key, item, StrayReport, self.strays, path[1])
         if len(path) == 4 and path[2] in ON_SERVERS:
             table = self._of_servers[path[2]]
             self._put_report(key, item, ON_SERVERS[path[2]], table, (path[1], path[3]))

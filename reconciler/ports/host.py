@@ -18,6 +18,7 @@ from reconciler.ports.driver import Permit
 from reconciler.ports.inventory import Inventory
 from reconciler.ports.mirrors import Mirrors
 from reconciler.ports.names import Names
+from reconciler.ports.processes import Processes
 from reconciler.ports.remote_mounts import RemoteMounts
 from reconciler.ports.resource_agents import ResourceAgents
 from reconciler.ports.routing import Routing
@@ -265,6 +266,9 @@ class Host(Protocol):
     def unit_runners(self) -> Runners:
         """Runners that keep each program in a unit of systemd."""
         ...
+
+    @property
+    def processes(self) -> Processes: ...
 
     @property
     def scripts(self) -> Scripts: ...

@@ -19,9 +19,12 @@ from reconciler.ports.driver import Observation, Permit, PermitExpired, Resource
 from reconciler.ports.host import Host, HostError, RunnerState, RunnerView, StopPlan, Workload
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.probes import Sample
+from reconciler.ports.processes import FoundProcess
+from reconciler.ports.strays import Stray
 from reconciler.resources._checks import OwnPath, refuse_newer
 from reconciler.resources._ports import look_for_with_ports
 from reconciler.resources._program import ended, last_words
+from reconciler.resources._strays import end_processes, stray_of
 from specs.declaration import resource_field
 from specs.program import DEFAULT_PATH
 from specs.resource import Use
@@ -148,6 +151,19 @@ class Daemon(ResourceType):
         if view.state is RunnerState.RUNNING:
             await self._close(place, place.host.daemons.directory(place.name))
         await place.host.runners.stop(place.name, epoch, StopPlan(grace_s=self.stop_timeout * 0.4))
+
+    async def find_stray(self, place: Place) -> Stray | None:
+        return stray_of(await self._unheld(place))
+
+    async def stop_stray(self, place: Place, permit: Permit) -> None:
+        found = await self._unheld(place)
+        permit.check()
+        await end_processes(place, found, self.stop_timeout * 0.4)
+
+    async def _unheld(self, place: Place) -> tuple[FoundProcess, ...]:
+        """Return daemons with this resource's configuration. The system's own is not one."""
+        command = self._command(place.host.daemons.directory(place.name))
+        return await place.host.processes.running(command)
 
     async def changed(self, place: Place) -> None:
         await place.host.runners.changed(place.name)

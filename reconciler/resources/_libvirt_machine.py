@@ -16,6 +16,7 @@ from reconciler.ports.domains import Definition, DomainClaim, Domains, DomainSta
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import HostError
 from reconciler.ports.inventory import Need, StartCheck
+from reconciler.ports.strays import Stray
 from reconciler.resources._elsewhere import see_it_nowhere_else
 from reconciler.resources._hardware import (
     END_SHARE,
@@ -228,6 +229,27 @@ class LibvirtMachine:
                 await self._wait(self.domain, LOOK_EVERY_S)
             except HostError:
                 await place.clock.sleep(LOOK_EVERY_S)  # `readiness` reports it
+
+    async def find_stray(self) -> Stray | None:
+        if not await self._runs_unclaimed():
+            return None
+        view, now = await self._domains.look(self.domain), self.place.circumstances()
+        if now.owner == self.place.server or now.receives:
+            return None  # the start adopts it
+        # A guest that was migrated here is the only one, and its owner does not boot another.
+        return Stray(f"domain {self.domain} is running", certain=not view.arrived)
+
+    async def stop_stray(self, permit: Permit) -> None:
+        """Shut the guest down gracefully, unless the owner's is writing to the same disks."""
+        permit.check()
+        if not self.place.circumstances().active_on:
+            with suppress(TimeoutError):
+                async with asyncio.timeout(self.stop_timeout * GRACE_SHARE):
+                    await self._shut_down(self.domain)
+        if self._domains.pid(self.domain) is not None:
+            view = await self._domains.look(self.domain)
+            permit.check()
+            await self._end_stray(view)
 
     async def _stray(self) -> DomainView | None:
         """Return the domain if it is on this server, and should not be."""

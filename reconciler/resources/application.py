@@ -1,6 +1,7 @@
 """A program that runs where its group runs: a server process, or a command that is run once."""
 
 import asyncio
+import re
 import signal
 from contextlib import suppress
 from typing import Annotated, ClassVar, Literal
@@ -12,8 +13,11 @@ from reconciler.plugin import Place, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import HostError, Runners, RunnerState, RunnerView, StopPlan, Workload
 from reconciler.ports.inventory import Need, StartCheck
+from reconciler.ports.processes import FoundProcess
+from reconciler.ports.strays import Stray
 from reconciler.resources._ports import look_for_with_ports
 from reconciler.resources._program import Program, ended, last_line
+from reconciler.resources._strays import end_processes, stray_of
 from specs.declaration import live_field, resource_field
 from specs.document import Model
 from specs.program import DEFAULT_PATH, Command, ExitCodes
@@ -34,6 +38,10 @@ def _signal_name(text: str) -> str:
     if name not in signal.Signals.__members__:
         raise ValueError(f"{text!r} is not a signal such as SIGTERM")
     return name
+
+
+_SYSTEM_DIRECTORIES = ("/bin/", "/usr/bin/", "/sbin/", "/usr/sbin/")
+_ABSOLUTE_PATH = re.compile(r"(?:^|[\s=>])/(?!dev/)\w")
 
 
 class Readiness(Model):
@@ -202,6 +210,31 @@ class Application(Program):
         if not view.is_held and self.mode == "one-shot" and self.stop_command:
             await self._undo(place, view.epoch)
         await runners.stop(place.name, epoch, self._plan())
+
+    async def find_stray(self, place: Place) -> Stray | None:
+        found = await self._unheld(place)
+        return stray_of(found, certain=any(map(self._is_instance, found)))
+
+    async def stop_stray(self, place: Place, permit: Permit) -> None:
+        found = list(filter(self._is_instance, await self._unheld(place)))
+        permit.check()
+        plan = self._plan()
+        await end_processes(place, found, plan.grace_s, plan.signal)
+
+    async def _unheld(self, place: Place) -> tuple[FoundProcess, ...]:
+        return () if self.mode == "one-shot" else await place.host.processes.running(self.command)
+
+    def _is_instance(self, found: FoundProcess) -> bool:
+        """Return whether more than a command like `sleep 600` ties the process to the resource."""
+        program, *arguments = self.command
+        is_custom = program.startswith("/") and not program.startswith(_SYSTEM_DIRECTORIES)
+        names_file = any(_ABSOLUTE_PATH.search(word) for word in arguments)
+        served = self.started_when
+        names_port = served is not None and any(str(served.port) in word for word in arguments)
+        if self.cwd != "/" and found.cwd == self.cwd.rstrip("/"):
+            return True
+        # Variables may be all that tells two instances of one program apart.
+        return names_port or names_file or (is_custom and not self.env)
 
     async def changed(self, place: Place) -> None:
         await self._runners(place).changed(place.name)

@@ -13,6 +13,8 @@ from reconciler.plugin import Place, ResourceType, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import HeldAddress, HostError
 from reconciler.ports.inventory import Need, StartCheck
+from reconciler.ports.strays import Stray
+from reconciler.resources._strays import find_address, remove_address
 from specs.declaration import live_field, resource_field
 from specs.scalars import Duration, parse_address, parse_interface_address
 from specs.yaml_text import Path
@@ -164,6 +166,12 @@ class FloatingIp(ResourceType):
         for held in self._ours(await place.host.network.addresses(), place):
             if held.epoch is None or held.epoch <= epoch:
                 await place.host.network.remove_address(held)
+
+    async def find_stray(self, place: Place) -> Stray | None:
+        return await find_address(place, self.plain, on_loopback=False)
+
+    async def stop_stray(self, place: Place, permit: Permit) -> None:
+        await remove_address(place, self.plain, permit, on_loopback=False)
 
     async def changed(self, place: Place) -> None:
         await place.host.network.changed()

@@ -16,6 +16,7 @@ from reconciler.ports.host import HostError, RunnerState, StopPlan, Workload
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.probes import Sample
 from reconciler.ports.remote_mounts import MountAnswer
+from reconciler.ports.strays import Stray
 from reconciler.resources._checks import (
     Line,
     OwnPath,
@@ -29,7 +30,7 @@ from reconciler.resources._program import ended
 from reconciler.secret_source import SecretSource
 from specs.declaration import live_field, resource_field
 from specs.program import DEFAULT_PATH, VariableName
-from specs.resource import Use
+from specs.resource import ResourceSpec, Use
 
 CONNECT_S = 3.0
 LOOK_EVERY_S = 10.0
@@ -209,6 +210,22 @@ class NasMount(Claimed):
         plan = StopPlan(grace_s=0.0 if reason else self.stop_timeout * 0.2)
         await host.runners.stop(place.name, epoch, plan)
         await host.claims.drop(place.name)
+
+    async def find_stray(self, place: Place) -> Stray | None:
+        """Only an `exclusive` share is a stray: any other may be mounted on many servers."""
+        source = place.host.remote_mounts.mounted(self.mount_point) or ""
+        if not self.exclusive or source.rstrip("/") != self.source.rstrip("/"):
+            return None
+        return Stray(f"{source} is mounted on {self.mount_point}")
+
+    async def stop_stray(self, place: Place, permit: Permit) -> None:
+        if await self.find_stray(place) is not None:
+            permit.check()
+            limit_s = self.stop_timeout * 0.7
+            await place.host.remote_mounts.unmount(self.mount_point, limit_s, lazy=False)
+
+    def shares_instance_with(self, other: ResourceSpec) -> bool:
+        return isinstance(other, NasMount) and other.mount_point == self.mount_point
 
     async def changed(self, place: Place) -> None:
         await first_of(place.host.volumes.changed(), place.host.claims.changed())

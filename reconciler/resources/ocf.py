@@ -17,6 +17,7 @@ from reconciler.ports.host import HostError, RunnerState, RunnerView, StopPlan
 from reconciler.ports.inventory import StartCheck
 from reconciler.ports.probes import Sample
 from reconciler.ports.resource_agents import AgentCall, Heard
+from reconciler.ports.strays import Stray
 from reconciler.resources._elsewhere import see_it_nowhere_else
 from reconciler.resources._ocf_answers import (
     NOT_IMPLEMENTED,
@@ -58,6 +59,9 @@ _LEVELS: dict[str, int] = {
 }
 """Agents that others build on. All others start last."""
 
+
+_ONE_PER_SERVER = ("heartbeat:nfsserver", "heartbeat:nginx", "heartbeat:apache")
+"""Agents whose monitor may find the server's one daemon, whichever resource started it."""
 
 _ADVISED = "by the agent's metadata"
 _RELOADS = ("reload-agent", "reload")
@@ -283,6 +287,28 @@ class Ocf(ResourceType):
         # If an earlier agent of the cluster has started it, the next monitor will tell. Asking for
         # all resources at once would keep a busy server from anything else.
         return Observation(state, reason, view.epoch)
+
+    async def find_stray(self, place: Place) -> Stray | None:
+        if (await place.host.agents.find(self.agent)).lacks:
+            return None
+        said = await self._ask(place)
+        if said.exit_code is None:
+            raise HostError(f"its monitor: {said.reason}")
+        # Many agents answer with an error on a standby, which lacks the disk with their files.
+        return Stray("its agent's monitor says so") if is_running(said) else None
+
+    async def stop_stray(self, place: Place, permit: Permit) -> None:
+        limit = await self.stop_limit(place)
+        permit.check()
+        said = await place.host.agents.run(self._call(place, "stop", limit * OWN_SHARE))
+        if said.exit_code != SUCCESS:
+            raise ResourceError(f"its stop: {explained(said.exit_code, said.output)}")
+
+    def shares_instance_with(self, other: ResourceSpec) -> bool:
+        if not isinstance(other, Ocf):
+            return False
+        is_same = bool(self.parameters) and other.parameters == self.parameters
+        return other.agent == self.agent and (is_same or self.agent in _ONE_PER_SERVER)
 
     async def changed(self, place: Place) -> None:
         await place.host.agents.changed(place.name)

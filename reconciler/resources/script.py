@@ -13,10 +13,12 @@ from reconciler.ports.driver import Observation, Permit, ResourceError, Resource
 from reconciler.ports.host import HostError, RunnerState, RunnerView, StopPlan, Workload
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.probes import ProbeUnavailable, Sample
+from reconciler.ports.strays import Stray
 from reconciler.resources._program import Program, ended, last_line, last_words
 from reconciler.resources._shell_text import programs_of, surely_called
 from specs.declaration import live_field, resource_field
 from specs.program import DEFAULT_PATH, ExitCodes
+from specs.resource import ResourceSpec
 from specs.scalars import Duration
 from specs.script import QuietScript
 from specs.script import Script as ScriptText
@@ -219,6 +221,34 @@ class Script(Program):
         if said.exit_code in self.stopped_exit_codes:
             return False, f"its status script says that it does not run ({said.reason})"
         return None, f"its status script: {said.reason}{last_line(said.output)}"
+
+    async def find_stray(self, place: Place) -> Stray | None:
+        """Ask the status script, unless `standbyStart` runs something here on purpose."""
+        if self.status is None or self.standby_start is not None:
+            return None
+        runs, reason = await self._ask(place, 0)
+        if runs is None:
+            raise HostError(reason)
+        return Stray("its status script says so", self.stop is not None) if runs else None
+
+    async def stop_stray(self, place: Place, permit: Permit) -> None:
+        if self.stop is None:
+            return
+        permit.check()
+        said = await self._run(place, self.stop, "stop", 0, self.stop_timeout * OWN_SHARE)
+        if said.exit_code not in self.stop_exit_codes:
+            raise ResourceError(f"its stop script: {said.reason}{last_line(said.output)}")
+
+    @property
+    def stray_check_id(self) -> str:
+        return self.status.digest[:16] if self.status is not None else ""
+
+    def shares_instance_with(self, other: ResourceSpec) -> bool:
+        if not isinstance(other, Script) or self.status is None:
+            return False
+        is_by_name = "_RESOURCE" in self.status.text or "_GROUP" in self.status.text
+        is_same = (self.stray_check_id, self.env) == (other.stray_check_id, other.env)
+        return is_same and not is_by_name
 
     async def changed(self, place: Place) -> None:
         await place.host.runners.changed(place.name)

@@ -18,6 +18,7 @@ from reconciler.plugin import Place, ResourceType, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import HostError
 from reconciler.ports.inventory import Need, StartCheck
+from reconciler.ports.strays import Stray
 from reconciler.ports.units import (
     Obstacle,
     UnitClaim,
@@ -29,7 +30,7 @@ from reconciler.ports.units import (
 )
 from reconciler.resources._unit_advice import gap_warning, refusal
 from specs.declaration import live_field, resource_field
-from specs.resource import DriftRule, Use
+from specs.resource import DriftRule, ResourceSpec, Use
 from specs.scalars import Duration
 from specs.unit import unit_name
 
@@ -260,6 +261,18 @@ class Service(ResourceType):
                 return not await self._refused(place)
         except (HostError, TimeoutError):
             return not units.is_absent(self.unit)  # in doubt, do what is safe for the data
+
+    async def find_stray(self, place: Place) -> Stray | None:
+        units = place.host.units
+        parts = () if place.name in units.claims() else await units.active_parts(self.unit)
+        return Stray(f"active: {', '.join(parts)}") if parts else None
+
+    async def stop_stray(self, place: Place, permit: Permit) -> None:
+        permit.check()
+        await self._stop(place, self.unit, min(self.stop_timeout or math.inf, STRAY_GRACE_S))
+
+    def shares_instance_with(self, other: ResourceSpec) -> bool:
+        return isinstance(other, Service) and other.unit == self.unit
 
     async def changed(self, place: Place) -> None:
         claim = place.host.units.claims().get(place.name)

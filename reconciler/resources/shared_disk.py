@@ -17,6 +17,7 @@ from reconciler.ports.driver import (
     ResourceState,
 )
 from reconciler.ports.inventory import Need, StartCheck
+from reconciler.ports.strays import Stray
 from reconciler.ports.volumes import FileSystem, Mounted
 from reconciler.resources._consents import spend_consent, use_consent
 from reconciler.resources._disk_fields import AbsolutePath, MountedDisk, MountPoint, is_stable
@@ -310,6 +311,18 @@ class SharedDisk(MountedDisk):
             await release_disk(place, claim.device, (claim.directory,), *times)
             await volumes.until_free(claim.device)
         disks.disclaim(place.name)
+
+    async def find_stray(self, place: Place) -> Stray | None:
+        """A mount on another directory may be a local disk that has the same name here."""
+        mounts = await place.host.volumes.mounts_of(self.disk)
+        certain = any(mount.directory == self.mount_point for mount in mounts)
+        return Stray(_where(mounts), certain) if mounts else None
+
+    async def stop_stray(self, place: Place, permit: Permit) -> None:
+        stray = await self.find_stray(place)
+        if stray is not None and stray.certain:
+            permit.check()
+            await self._end(place, None)
 
     async def changed(self, place: Place) -> None:
         """Return when the mounts of this disk have changed.

@@ -15,7 +15,9 @@ from reconciler.ports.host import HeldAddress, Host, HostError
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.probes import Sample
 from reconciler.ports.routing import RoutingDaemon
+from reconciler.ports.strays import Stray
 from reconciler.resources._checks import OwnPath, lacking, refuse_newer
+from reconciler.resources._strays import find_address, remove_address
 from specs.declaration import live_field, resource_field
 from specs.scalars import Duration, parse_address
 from specs.yaml_text import Path
@@ -162,6 +164,12 @@ class VirtualIp(ResourceType):
             # Nothing answers here without the address, so this is not worth a server.
             reason = str(error) or f"{self.daemon} still announces {self._route}"
             place.events.emit("route_not_withdrawn", resource=place.name, reason=reason)
+
+    async def find_stray(self, place: Place) -> Stray | None:
+        return await find_address(place, self.address, on_loopback=self.interface == "lo")
+
+    async def stop_stray(self, place: Place, permit: Permit) -> None:
+        await remove_address(place, self.address, permit, on_loopback=self.interface == "lo")
 
     async def changed(self, place: Place) -> None:
         await place.host.network.changed()

@@ -11,6 +11,7 @@ from reconciler.ports.driver import (
     Permit,
 )
 from reconciler.ports.inventory import StartCheck
+from reconciler.ports.strays import Stray
 from reconciler.resources._hardware import Hardware
 from reconciler.resources._libvirt_machine import LibvirtMachine
 from reconciler.resources._live_migration import Migration
@@ -136,6 +137,15 @@ class VirtualMachine(Hardware):
 
     async def deactivate(self, place: Place, epoch: int) -> None:
         await self._at(place).deactivate(epoch)
+
+    async def find_stray(self, place: Place) -> Stray | None:
+        """A QEMU of the cluster's own has no definition that anybody else could start."""
+        machine = self._at(place)
+        return await machine.find_stray() if isinstance(machine, LibvirtMachine) else None
+
+    async def stop_stray(self, place: Place, permit: Permit) -> None:
+        if isinstance(machine := self._at(place), LibvirtMachine):
+            await machine.stop_stray(permit)
 
     async def changed(self, place: Place) -> None:
         await self._at(place).changed()

@@ -26,6 +26,7 @@ from reconciler.ports.host import (
 )
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.probes import Sample
+from reconciler.ports.processes import FoundProcess
 from reconciler.ports.resource_agents import AgentCall, Heard
 from reconciler.ports.units import (
     OWN_TIMEOUTS,
@@ -362,6 +363,20 @@ class MemoryUnits:
         await self.changes.wait()
 
 
+class MemoryProcesses:
+    """Processes that somebody started by hand, by their command."""
+
+    def __init__(self) -> None:
+        self.by_hand: dict[tuple[str, ...], FoundProcess] = {}
+
+    async def running(self, command: Sequence[str]) -> tuple[FoundProcess, ...]:
+        return tuple(one for key, one in self.by_hand.items() if key == tuple(command))
+
+    async def end(self, found: Sequence[FoundProcess], signal: int, grace_s: float) -> bool:
+        self.by_hand = {key: one for key, one in self.by_hand.items() if one not in found}
+        return False
+
+
 class MemoryScripts:
     def __init__(self) -> None:
         self.problem = ""
@@ -407,6 +422,7 @@ class MemoryHost:
         self.runners = MemoryRunners()
         self.units = MemoryUnits()
         self.unit_runners = MemoryRunners()
+        self.processes = MemoryProcesses()
         self.scripts = MemoryScripts()
         self.inventory = MemoryInventory()
         self.agents = MemoryAgents(self.runners, self.inventory)

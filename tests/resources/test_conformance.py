@@ -16,6 +16,7 @@ from reconciler.plugin import ResourceType
 from reconciler.ports.driver import PermitExpired, ResourceError, ResourceState
 from specs.diff import disturbs
 from specs.resource import Resource
+from tests.resources.by_hand import WITHOUT_STRAYS, start_by_hand
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import (
     REGISTRY,
@@ -226,3 +227,23 @@ async def test_a_stop_that_hangs_ends_with_a_sentence(example: Resource, host: M
     host.hang()
     with pytest.raises(ResourceError, match=r"longer than 0\.05 s"):
         await driver.deactivate(1)
+
+
+async def test_a_stray_is_found_and_stopped_only_under_a_permit(
+    example: Resource, host: MemoryHost
+) -> None:
+    """A new type fails here until `by_hand` starts a stray of it, or says why there is none."""
+    idle = driver_of(example, host)
+    assert await idle.spec.find_stray(idle.place) is None
+    if example.spec.type in WITHOUT_STRAYS:
+        return
+    driver = await start_by_hand(example, host)
+    spec, place = driver.spec, driver.place
+    with pytest.raises(PermitExpired):
+        await spec.stop_stray(place, expired())
+    for _ in range(2):
+        stray = await spec.find_stray(place)
+        assert stray is not None
+        assert stray.certain
+    await spec.stop_stray(place, permit())
+    assert await spec.find_stray(place) is None

@@ -8,7 +8,7 @@ import pytest
 from reconciler.decide.records import OperationKind
 from tests.simulation.cluster import SimCluster
 from tests.simulation.play import play, until
-from tests.simulation.scenarios import all_up, ownership, runs_on
+from tests.simulation.scenarios import all_up, expect, ownership, runs_on
 
 RECOVERY_S = 120.0
 
@@ -78,4 +78,29 @@ def test_every_event_is_survived_after_a_random_past(seed: int) -> None:
             await _recovered(cluster)
 
     outcome = play(seed, scenario)
+    assert outcome.violation is None, "\n".join(outcome.trace[-60:])
+
+
+def test_a_bypass_lifts_the_barrier_of_one_cold_start() -> None:
+    async def lose_owner(cluster: SimCluster) -> int:
+        owned = ownership(cluster)
+        for name in cluster.names:
+            cluster.set_power(name, False)
+        await asyncio.sleep(30.0)
+        for name in cluster.names:
+            cluster.set_power(name, name != owned.owner)
+        await asyncio.sleep(14.0)
+        expect(ownership(cluster).epoch == owned.epoch, "the barrier stands")
+        return owned.epoch
+
+    async def scenario(cluster: SimCluster) -> None:
+        await all_up(cluster)
+        epoch = await lose_owner(cluster)
+        cluster.operate(OperationKind.BYPASS_BARRIER, "")
+        await until(cluster, lambda: ownership(cluster).epoch > epoch, "a is taken over", 4.0)
+        await _recovered(cluster)
+        await lose_owner(cluster)
+        await _recovered(cluster)
+
+    outcome = play(1, scenario)
     assert outcome.violation is None, "\n".join(outcome.trace[-60:])

@@ -12,6 +12,7 @@ from reconciler.adapters.linux.inventory import LinuxInventory
 from reconciler.adapters.linux.names import LinuxNames
 from reconciler.adapters.linux.network import LinuxNetwork
 from reconciler.adapters.linux.probes import LinuxProbes
+from reconciler.adapters.linux.processes import LinuxProcesses
 from reconciler.adapters.linux.remote_mounts import LinuxRemoteMounts
 from reconciler.adapters.linux.resource_agents import LinuxResourceAgents
 from reconciler.adapters.linux.routing import LinuxRouting
@@ -49,6 +50,7 @@ class LinuxHost:
         )
         self.network = LinuxNetwork(run_directory)
         self.runners = LinuxRunners(run_directory)
+        self.processes = LinuxProcesses()
         self.inventory = LinuxInventory(self._probes)
         self.agents = LinuxResourceAgents(
             self.runners, self._probes, self.inventory, run_directory, state_directory

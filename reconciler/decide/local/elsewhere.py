@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from reconciler.decide.servers.membership import session_of
 from reconciler.decide.snapshot import Snapshot
+from specs.resource import Resource
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,14 +41,23 @@ def elsewhere(snapshot: Snapshot | None, resource: str) -> Elsewhere:
             silent.append(server)
         elif said.revision < snapshot.specs.revision:
             unknown.append(server)
-        elif resource in said.running:
+        elif resource in said.running and not _was_stopped(snapshot, server, found):
             runs.append(server)
-    if _has_run(snapshot, found.spec.group, resource):
+    if has_run(snapshot, found.spec.group, resource):
         return Elsewhere(is_new=False, strays=tuple(runs))
     return Elsewhere(tuple(runs), tuple(unknown), tuple(silent))
 
 
-def _has_run(snapshot: Snapshot, group: str, resource: str) -> bool:
+def _was_stopped(snapshot: Snapshot, server: str, resource: Resource) -> bool:
+    """Return whether the server's check for strays, which is more frequent, finds nothing."""
+    report, name, group = snapshot.strays.get(server), resource.metadata.name, resource.spec.group
+    if report is None or report.boot_id != snapshot.readiness[server].boot_id:
+        return False
+    is_clean = name not in report.found and group not in report.pending
+    return is_clean and has_run(snapshot, group, name)
+
+
+def has_run(snapshot: Snapshot, group: str, resource: str) -> bool:
     """Return whether the resource has come up once. An older coordinator does not say."""
     owned = snapshot.ownerships.get(group)
     if owned is None:

@@ -27,6 +27,7 @@ from reconciler.decide.records.servers import (
     StoreLife,
 )
 from reconciler.decide.records.status import GroupStatus, MonitorStatus, ServerFacts, ServerStatus
+from reconciler.decide.records.strays import StrayReport
 from reconciler.decide.records.vocabulary import PublishedVocabulary
 
 RUN: Mapping[str, type[Record]] = {
@@ -66,6 +67,7 @@ OF_SERVERS: Mapping[str, type[Record]] = {
     "server": ServerStatus,
     "facts": ServerFacts,
     "readiness": ServerReadiness,
+    "strays": StrayReport,
     "vocabulary": PublishedVocabulary,
 }
 """status/<server>/<area>"""

@@ -84,6 +84,30 @@ EVENTS: tuple[EventType, ...] = (
         retried=True,
     ),
     warning(
+        "stray_found",
+        "group resource detail",
+        "The resource appears to run on this server, where the cluster did not start it.",
+        "Find out who started it. `clusterctl status` shows it until it has stopped.",
+    ),
+    warning(
+        "stray_stopped",
+        "group resource detail",
+        "An instance that the cluster did not start was stopped in favour of the owner's.",
+        "Check whether it changed any data. Use `clusterctl move` to run a group elsewhere.",
+    ),
+    error(
+        "stray_stop_failed",
+        "group resource reason",
+        "A stray instance could not be stopped. The owner starts nothing of the group meanwhile.",
+        "Stop it by hand, or fence this server.",
+    ),
+    warning(
+        "stray_check_failed",
+        "group resource reason",
+        "This server could not check whether the resource runs here outside the cluster.",
+        "Make its status check work on standby servers, too.",
+    ),
+    warning(
         "stray_machine_ended",
         "resource domain state",
         "A domain of libvirt was ended on a server that does not own its group: it ran beside the "

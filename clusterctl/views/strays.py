@@ -1,0 +1,43 @@
+"""Shows instances of resources that run where the cluster did not start them."""
+
+from collections.abc import Iterator
+
+from clusterctl.views.stored import StoredRecords
+from reconciler.decide.local.strays import is_current, is_superseded
+from reconciler.decide.records.strays import FoundStray, StrayReport
+from reconciler.decide.servers.pause import pause_of_group
+from reconciler.decide.snapshot import Snapshot
+
+
+def _reports(records: StoredRecords) -> list[StrayReport]:
+    found = sorted(records.server_strays.items())
+    return [report for server, report in found if is_current(report, records.sessions.get(server))]
+
+
+def _strays(records: StoredRecords) -> Iterator[tuple[str, FoundStray, str]]:
+    for report in _reports(records):
+        for name, stray in sorted(report.found.items()):
+            verb = "runs" if stray.certain else "may be running"
+            yield name, stray, f"{verb} on {report.server} outside the cluster ({stray.detail})"
+
+
+def stray_notes(records: StoredRecords) -> Iterator[tuple[bool, str, str, str]]:
+    """Yield (whether it is critical, object, sentence, next step) for each stray."""
+    for name, stray, text in _strays(records):
+        failure = f", and cannot be stopped: {stray.error}" if stray.error else ""
+        yield bool(failure), f"resource/{name}", text + failure, "stop it on that server"
+
+
+def unchecked(records: StoredRecords, pause_revision: int) -> list[str]:
+    """Return the servers that have not checked the paused groups since this revision."""
+    return [one.server for one in _reports(records) if one.pause_revision < pause_revision]
+
+
+def after_resume(records: StoredRecords, paused: Snapshot, resumed: Snapshot) -> Iterator[str]:
+    """Yield what happens to each stray when the pause ends."""
+    for name, stray, text in _strays(records):
+        group = stray.group
+        if pause_of_group(paused, group) and not pause_of_group(resumed, group):
+            stops = stray.certain and is_superseded(resumed, group, name)
+            fate = "is stopped there" if stops else "is left running"
+            yield f"group/{group}: {name} {text}, and {fate}"

@@ -1,0 +1,57 @@
+"""Decides when a stray instance is stopped, and when a start must wait for that.
+
+Invariant: a stray is stopped only in favour of an instance that the cluster runs or is about to
+start. Otherwise it may be all that serves, or somebody's maintenance work.
+"""
+
+from collections.abc import Iterator
+
+from reconciler.decide.local.elsewhere import has_run
+from reconciler.decide.ownership.waits import runs
+from reconciler.decide.records import Session
+from reconciler.decide.records.strays import StrayReport
+from reconciler.decide.servers.membership import session_of, session_proven
+from reconciler.decide.servers.pause import pause_of_group
+from reconciler.decide.servers.store_life import doubt
+from reconciler.decide.snapshot import Snapshot
+
+
+def is_current(report: StrayReport, session: Session | None) -> bool:
+    """Return whether the report is from the boot and version in session. An agent that was
+    downgraded would never update it."""
+    made_by = (report.boot_id, report.version)
+    return session is not None and (session.boot_id, session.version) == made_by
+
+
+def is_superseded(snapshot: Snapshot, group: str, resource: str) -> bool:
+    """Return whether a live owner is to run the resource, which the cluster has run before."""
+    if not runs(snapshot, group) or pause_of_group(snapshot, group) is not None:
+        return False
+    owned = snapshot.ownerships[group].record
+    session = session_of(snapshot, owned.owner or "")
+    if session is None or session.record.boot_id != owned.boot_id or owned.releasing:
+        return False
+    return resource not in owned.stopped_resources and has_run(snapshot, group, resource)
+
+
+def may_stop_stray(snapshot: Snapshot, group: str, resource: str) -> bool:
+    """Return whether this server may stop its stray instance now."""
+    is_informed = session_proven(snapshot) and not snapshot.reread_due and doubt(snapshot) is None
+    return is_informed and is_superseded(snapshot, group, resource)
+
+
+def standby_reports(snapshot: Snapshot, group: str) -> Iterator[StrayReport]:
+    """Yield the reports of the group's other servers. One that is down holds up no failover."""
+    for server in snapshot.specs.servers_of(group):
+        report, session = snapshot.strays.get(server), session_of(snapshot, server)
+        if server != snapshot.me and report and session and is_current(report, session.record):
+            yield report
+
+
+def blocking_stray(snapshot: Snapshot, group: str, reports: list[StrayReport]) -> str:
+    """Describe a stray that must be stopped before the group starts; "" if there is none."""
+    for report in reports:
+        for name, stray in sorted(report.found.items()):
+            if stray.group == group and stray.certain and is_superseded(snapshot, group, name):
+                return f"{name} also runs on {report.server}, and must stop there first"
+    return ""

@@ -1,0 +1,256 @@
+"""Finds and stops stray instances of the groups that this server may run, but has not started.
+
+A group is checked when the agent starts, when its pause, owner or spec changes, and periodically.
+"""
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+
+from reconciler.decide.local.strays import may_stop_stray
+from reconciler.decide.ownership.relations import online_on
+from reconciler.decide.records.strays import FoundStray, StrayReport
+from reconciler.decide.servers.pause import pause_of_group
+from reconciler.decide.snapshot import Snapshot, Specs
+from reconciler.loops.act import until_next_look
+from reconciler.loops.start_order import levels
+from reconciler.loops.state import AgentState
+from reconciler.patience import limited
+from reconciler.plugin import Place, ResourceType
+from reconciler.ports.driver import Permit, PermitExpired
+from reconciler.ports.strays import Stray
+from specs.resource import Resource
+
+INTERVAL_S = 10.0
+MAX_CHECKS_PER_S = 5.0
+"""With many resources the interval grows, because a check may run a program."""
+CHECK_TIMEOUT_S = 45.0
+MAX_PARALLEL = 4
+SETTLE_S = 0.1
+SAMPLES_AFTER_RUNNING = 3
+"""A script that said "running" and then "stopped" may have seen the owner's instance fail. After
+this many checks the owner would have reported that."""
+
+
+@dataclass(slots=True)
+class _Group:
+    """The state of one group's checks. `cause` is what the last one was started for."""
+
+    cause: object = None
+    due: float = 0.0
+    pending: bool = True
+    pause_revision: int = 0
+    task: "asyncio.Task[None] | None" = None
+    found: dict[str, FoundStray] = field(default_factory=dict)
+
+
+class StrayLoop:
+    """`started` returns the resources of a group that its runner holds on this server."""
+
+    def __init__(
+        self,
+        state: AgentState,
+        place: Callable[[Resource], Place],
+        started: Callable[[str], Mapping[str, object]],
+        version: str,
+    ) -> None:
+        self._state, self._place, self._started, self._version = state, place, started, version
+        self._wake = state.new_wake()
+        self._groups: dict[str, _Group] = {}
+        self._local_checks: dict[str, str] = {}
+        self._samples_needed: Counter[str] = Counter()
+        self._errors: dict[str, str] = {}
+        self._free = asyncio.Semaphore(MAX_PARALLEL)
+        self._interval_s, self._pause_revision = INTERVAL_S, 0
+
+    def use_specs(self, specs: Specs) -> None:
+        """Call this before any loop acts on the specs: no start may precede the first check."""
+        groups = [
+            resource.spec.group
+            for resource in specs.resources.values()
+            if _searched(resource) and self._state.me in specs.servers_of(resource.spec.group)
+        ]
+        self._groups = {name: self._groups.get(name) or _Group() for name in sorted({*groups})}
+        self._local_checks = {n: c for n, c in self._local_checks.items() if n in specs.resources}
+        self._interval_s = max(INTERVAL_S, len(groups) / MAX_CHECKS_PER_S)
+        self._publish()
+
+    async def run(self) -> None:
+        """Run for ever. A check that fails ends nothing."""
+        state = self._state
+        await state.cache.status_synced.wait()
+        async with asyncio.TaskGroup() as tasks:
+            while True:
+                self._wake.clear()
+                if (snapshot := state.snapshot()) is not None:
+                    self._schedule(snapshot, tasks)
+                await until_next_look(state, self._wake, INTERVAL_S / 2)
+                await state.clock.sleep(SETTLE_S + len(self._groups) / 1000)
+
+    def _schedule(self, snapshot: Snapshot, tasks: asyncio.TaskGroup) -> None:
+        newest = max((stored.mod_revision for stored in snapshot.pauses.values()), default=0)
+        checked = [newest]
+        for name, group in self._groups.items():
+            is_busy = group.task is not None and not group.task.done()
+            if self._started(name):
+                group.found, group.pending, group.cause = {}, False, None
+                continue
+            pause = newest if pause_of_group(snapshot, name) is not None else 0
+            if pause:
+                group.pending = True
+                checked.append(group.pause_revision)
+            owned = snapshot.ownerships.get(name)
+            stoppable = [n for n in group.found if may_stop_stray(snapshot, name, n)]
+            online = owned and online_on(snapshot, name)
+            cause = (pause, stoppable, snapshot.specs.digest_of(name), online)
+            # Without a finding, a failover is no reason to compete with it for the processors.
+            is_urgent = cause != group.cause and bool(online or group.pending or group.found)
+            if not is_busy and (is_urgent or snapshot.now >= group.due):
+                group.cause = cause
+                group.task = tasks.create_task(self._sweep(snapshot.specs, name, group, pause))
+        self._pause_revision = min(checked)
+        self._publish()
+
+    async def _sweep(self, specs: Specs, name: str, group: _Group, pause: int) -> None:
+        """Check a whole group, then stop its strays in the group's stop order."""
+        resources = specs.resources_of(name)
+        order = [resources[each] for level in reversed(levels(resources)) for each in level]
+        group.found = {each: one for each, one in group.found.items() if each in resources}
+        async with self._free:
+            for resource in order:
+                await self._check(specs, resource, group)
+        now = self._state.snapshot()
+        group.pending = bool(pause) or now is None or pause_of_group(now, name) is not None
+        group.pause_revision = pause
+        if group.found:
+            self._publish()
+        for resource in order:
+            found = group.found.get(resource.metadata.name)
+            if found is not None and found.certain and not await self._stop(resource, group, found):
+                break  # it may still need the resources below it
+        group.due = self._state.clock.now() + self._interval_s * 0.9
+        self._wake.set()
+
+    async def _check(self, specs: Specs, resource: Resource, group: _Group) -> None:
+        spec, name = _searched(resource), resource.metadata.name
+        if spec is None or self._started(spec.group):
+            return
+        place = self._place(resource)
+        owner = place.circumstances().active_on if spec.stray_check_id else ""
+        try:
+            stray = await _find(spec, place)
+        except Exception as error:  # noqa: BLE001 - whatever a type raises must not end the agent
+            if self._errors.get(name) != (reason := str(error) or "the check timed out"):
+                self._errors[name] = reason
+                self._emit("stray_check_failed", resource, reason=reason)
+            return  # unknown: the last finding stands
+        self._errors.pop(name, None)
+        is_active = bool(owner) and owner == place.circumstances().active_on
+        is_local = self._is_local(name, spec, stray, owner_runs_it=is_active)
+        if stray is None or self._started(spec.group) or self._is_in_use(specs, spec):
+            group.found.pop(name, None)
+            return
+        if (before := group.found.get(name)) is None:
+            self._emit("stray_found", resource, detail=stray.detail)
+        group.found[name] = FoundStray(
+            group=spec.group,
+            detail=stray.detail,
+            certain=stray.certain and is_local,
+            error=before.error if before else "",
+        )
+
+    def _is_local(
+        self, name: str, spec: ResourceType, stray: Stray | None, *, owner_runs_it: bool
+    ) -> bool:
+        """Return whether the check is known to describe only this server.
+
+        A user's script may ask the service's address or shared storage, and so see the owner's
+        instance. It is trusted once it has said "stopped" on a standby while the owner was running.
+        """
+        if not (check := spec.stray_check_id):
+            return True
+        if stray is not None:
+            self._samples_needed[name] = SAMPLES_AFTER_RUNNING
+        elif owner_runs_it:
+            self._samples_needed[name] -= 1
+        is_proven = stray is None and owner_runs_it and self._samples_needed[name] <= 0
+        reports = self._state.cache.strays.values()
+        if is_proven or any(report.local_checks.get(name) == check for report in reports):
+            self._local_checks[name] = check
+        return self._local_checks.get(name) == check
+
+    def _is_in_use(self, specs: Specs, spec: ResourceType) -> bool:
+        """Return whether the finding may be the instance of another group that runs here."""
+        return any(
+            spec.shares_instance_with(other.spec)
+            for group in self._state.local_groups
+            if self._started(group)
+            for other in specs.resources_of(group).values()
+        )
+
+    async def _stop(self, resource: Resource, group: _Group, found: FoundStray) -> bool:
+        """Stop a stray if that is allowed. Return False if the stop failed."""
+        spec, name = _searched(resource), resource.metadata.name
+        if spec is None:
+            return True
+
+        def is_allowed() -> bool:
+            now = self._state.snapshot()
+            if now is None or self._started(spec.group) or name not in now.specs.resources:
+                return False
+            return may_stop_stray(now, spec.group, name) and not self._is_in_use(now.specs, spec)
+
+        place, permit = self._place(resource), Permit(0, is_allowed)
+        try:
+            permit.check()
+            async with limited(await spec.stop_limit(place)):
+                await spec.stop_stray(place, permit)
+            left = await _find(spec, place)
+            reason = "it still runs after its stop" if left and left.certain else ""
+        except PermitExpired:
+            return True
+        except Exception as error:  # noqa: BLE001 - whatever a type raises must not end the agent
+            reason = str(error) or "its stop timed out"
+        if not reason:
+            group.found.pop(name, None)
+            self._emit("stray_stopped", resource, detail=found.detail)
+        elif reason != found.error:
+            group.found[name] = found.model_copy(update={"error": reason})
+            self._emit("stray_stop_failed", resource, reason=reason)
+        return not reason
+
+    def _publish(self) -> None:
+        state, groups = self._state, self._groups
+        if state.cache.status_synced.is_set() and (stored := state.cache.strays.get(state.me)):
+            known = state.specs.resources if state.specs else {}
+            kept = {name: check for name, check in stored.local_checks.items() if name in known}
+            self._local_checks = kept | self._local_checks
+        report = StrayReport(
+            server=state.me,
+            boot_id=state.boot_id,
+            version=self._version,
+            found={name: one for group in groups.values() for name, one in group.found.items()},
+            pending=tuple(name for name, group in groups.items() if group.pending),
+            pause_revision=self._pause_revision,
+            local_checks=dict(self._local_checks),
+        )
+        if report != state.strays:
+            state.strays = report
+            state.wake()
+
+    def _emit(self, name: str, resource: Resource, **fields: object) -> None:
+        group = resource.spec.group
+        self._state.events.emit(name, group=group, resource=resource.metadata.name, **fields)
+
+
+def _searched(resource: Resource) -> ResourceType | None:
+    """Return the resource's spec if its type looks for strays."""
+    spec = resource.spec
+    is_own = isinstance(spec, ResourceType) and type(spec).find_stray is not ResourceType.find_stray
+    return spec if isinstance(spec, ResourceType) and is_own else None
+
+
+async def _find(spec: ResourceType, place: Place) -> Stray | None:
+    async with asyncio.timeout(CHECK_TIMEOUT_S):
+        return await spec.find_stray(place)

@@ -1,0 +1,12 @@
+"""An instance of a resource that the cluster did not start, as the resource's type sees it."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class Stray:
+    """`detail` says what was found. What may be something else is not `certain`: it is reported,
+    and never stopped."""
+
+    detail: str
+    certain: bool = True
