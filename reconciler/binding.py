@@ -5,12 +5,14 @@ Called by the group runner, once for each resource of a group that this server o
 
 import asyncio
 from collections.abc import Callable
+from signal import SIGTERM
 
 from reconciler.patience import limited
 from reconciler.plugin import Place, ResourceType
 from reconciler.ports.disks import Claim
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import DiskGone, Host, HostError, StopPlan
+from reconciler.ports.processes import Footprint
 from specs.resource import STANDBY_SUFFIX, Resource
 
 GIVE_UP_TIMEOUT_S = 6.0
@@ -283,6 +285,10 @@ async def clear(host: Host, name: str, epoch: int) -> None:
     ends, addresses go. Raises `HostError` when something does not go."""
     await _end_claim(host, name, epoch)
     await host.runners.stop(name, epoch, StopPlan())
+    if name not in host.runners.names():
+        outside = await host.processes.remaining(name, Footprint())
+        await host.processes.end(outside, SIGTERM, UNIT_GRACE_S)
+        host.processes.forget(name)
     started = host.units.claims().get(name)
     if started is not None and started.epoch <= epoch:
         await host.units.stop(started.unit, None)

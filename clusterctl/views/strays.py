@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from clusterctl.views.stored import StoredRecords
+from reconciler.decide.local.elsewhere import is_proven
 from reconciler.decide.local.strays import is_current, is_superseded
 from reconciler.decide.records.strays import FoundStray, StrayReport
 from reconciler.decide.servers.pause import pause_of_group
@@ -39,5 +40,5 @@ def after_resume(records: StoredRecords, paused: Snapshot, resumed: Snapshot) ->
         group = stray.group
         if pause_of_group(paused, group) and not pause_of_group(resumed, group):
             stops = stray.certain and is_superseded(resumed, group, name)
-            fate = "is stopped there" if stops else "is left running"
+            fate = "is stopped there" if stops and is_proven(resumed, name) else "is left running"
             yield f"group/{group}: {name} {text}, and {fate}"

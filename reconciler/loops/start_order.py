@@ -16,7 +16,12 @@ DEFAULT_LEVEL = 60
 def ordered(resource: Resource) -> Ordered:
     """Return what `decide.local.ordering` needs to know of a resource."""
     level = int(getattr(resource.spec, "level", DEFAULT_LEVEL))
-    return Ordered(level=level, depends_on=resource.spec.depends_on)
+    return Ordered(
+        level=level,
+        depends_on=resource.spec.depends_on,
+        precedes_addresses=getattr(resource.spec, "precedes_addresses", False),
+        binds_address=getattr(resource.spec, "binds_address", False),
+    )
 
 
 def wanted(resources: Mapping[str, Resource], stopped: Iterable[str]) -> dict[str, Resource]:

@@ -215,10 +215,11 @@ class Runners(Protocol):
         """
         ...
 
-    async def stop(self, name: str, epoch: int, plan: StopPlan) -> None:
+    async def stop(self, name: str, epoch: int, plan: StopPlan) -> bool:
         """End what was started at `epoch` or earlier, with everything it forked, and forget it.
 
-        Return when nothing is left. Otherwise `HostError` names the processes that remain.
+        Return when nothing is left: True if that took SIGKILL. Otherwise `HostError` names the
+        processes that remain.
         """
         ...
 

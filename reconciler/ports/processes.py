@@ -14,6 +14,17 @@ class FoundProcess:
     cwd: str = ""
 
 
+@dataclass(frozen=True, slots=True)
+class Footprint:
+    """The names under which a workload runs outside its runner. `containers` are (program, name),
+    and `domains` are those of libvirt."""
+
+    units: tuple[str, ...] = ()
+    containers: tuple[tuple[str, str], ...] = ()
+    domains: tuple[str, ...] = ()
+    pid_files: tuple[str, ...] = ()
+
+
 class Processes(Protocol):
     """Every method ends in bounded time, and raises `HostError`."""
 
@@ -27,4 +38,18 @@ class Processes(Protocol):
 
         Return when all are gone: True if any had to be killed.
         """
+        ...
+
+    async def track(
+        self, resource: str, footprint: Footprint, also: Sequence[FoundProcess] = ()
+    ) -> None:
+        """Record what runs under these names, for freeze and dead-man. That outlives the agent."""
+        ...
+
+    async def remaining(self, resource: str, footprint: Footprint) -> tuple[FoundProcess, ...]:
+        """Return the tracked processes that still run, and those of its containers and domains."""
+        ...
+
+    def forget(self, resource: str) -> None:
+        """End the tracking."""
         ...

@@ -24,7 +24,11 @@ from reconciler.ports.strays import Stray
 from reconciler.resources._checks import OwnPath, refuse_newer
 from reconciler.resources._ports import look_for_with_ports
 from reconciler.resources._program import ended, last_words
-from reconciler.resources._strays import end_processes, stray_of
+from reconciler.resources._stopping import (
+    end_processes,
+    stop_runner,
+)
+from reconciler.resources._strays import stray_of
 from specs.declaration import resource_field
 from specs.program import DEFAULT_PATH
 from specs.resource import Use
@@ -98,6 +102,11 @@ class Daemon(ResourceType):
     def data_directories(self) -> tuple[Use, ...]:
         return (Use("stateDirectory", self.state_directory),)
 
+    @property
+    def binds_address(self) -> bool:
+        """It may listen on an address of its group, which must start first."""
+        return True
+
     async def observe(self, place: Place) -> Observation:
         view = await place.host.runners.observe(place.name)
         if view.state is RunnerState.ABSENT:
@@ -150,7 +159,9 @@ class Daemon(ResourceType):
             return
         if view.state is RunnerState.RUNNING:
             await self._close(place, place.host.daemons.directory(place.name))
-        await place.host.runners.stop(place.name, epoch, StopPlan(grace_s=self.stop_timeout * 0.4))
+        plan = StopPlan(grace_s=self.stop_timeout * 0.4)
+        await stop_runner(place, place.host.runners, epoch, plan)
+        await end_processes(place, await self._unheld(place), plan.grace_s)
 
     async def find_stray(self, place: Place) -> Stray | None:
         return stray_of(await self._unheld(place))

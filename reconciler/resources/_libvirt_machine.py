@@ -26,6 +26,9 @@ from reconciler.resources._hardware import (
     image_need,
 )
 from reconciler.resources._live_migration import Migration
+from reconciler.resources._stopping import (
+    report_kill,
+)
 
 LOOK_EVERY_S = 5.0
 AGAIN_S = 0.1
@@ -174,6 +177,8 @@ class LibvirtMachine:
         with suppress(TimeoutError):
             async with asyncio.timeout(self.stop_timeout * GRACE_SHARE):
                 await self._shut_down(domain)
+        if self._domains.pid(domain) is not None:
+            report_kill(self.place)
         await self._domains.end(domain, self.stop_timeout * END_SHARE)
         self._domains.disclaim(self.place.name)
 

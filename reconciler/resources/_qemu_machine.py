@@ -26,6 +26,9 @@ from reconciler.resources._hardware import (
 )
 from reconciler.resources._live_migration import KILL, Migration, receive, send
 from reconciler.resources._program import ended, last_words
+from reconciler.resources._stopping import (
+    report_kill,
+)
 from specs.program import DEFAULT_PATH
 
 LOOK_EVERY_S = 0.02
@@ -182,8 +185,10 @@ class QemuMachine:
             return
         if view.state is RunnerState.RUNNING:
             with suppress(TimeoutError, HostError):
-                async with asyncio.timeout(self.hardware.stop_timeout * GRACE_SHARE):
+                async with asyncio.timeout(self.hardware.stop_timeout * GRACE_SHARE) as grace:
                     await self._shut_down()
+            if grace.expired():
+                report_kill(self.place)
         await self._runners.stop(self._name, epoch, self._end())
 
     async def _shut_down(self) -> None:

@@ -1,7 +1,6 @@
 """Stray checks that several types share: by address, and by command line."""
 
 from collections.abc import Sequence
-from signal import SIGTERM
 
 from reconciler.plugin import Place
 from reconciler.ports.driver import Permit
@@ -36,15 +35,3 @@ async def remove_address(place: Place, address: str, permit: Permit, *, on_loopb
 
 def stray_of(found: Sequence[FoundProcess], *, certain: bool = True) -> Stray | None:
     return Stray(f"process {found[0].pid} has its command line", certain) if found else None
-
-
-async def end_processes(
-    place: Place, found: Sequence[FoundProcess], grace_s: float, signal: int = SIGTERM
-) -> None:
-    if found and await place.host.processes.end(found, signal, grace_s):
-        report_kill(place, grace_s)
-
-
-def report_kill(place: Place, grace_s: float) -> None:
-    reason = f"it had not ended {grace_s:g} s after it was asked to; see stopTimeout"
-    place.events.emit("resource_killed", group=place.group, resource=place.name, reason=reason)

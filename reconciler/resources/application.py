@@ -13,11 +13,19 @@ from reconciler.plugin import Place, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import HostError, Runners, RunnerState, RunnerView, StopPlan, Workload
 from reconciler.ports.inventory import Need, StartCheck
-from reconciler.ports.processes import FoundProcess
+from reconciler.ports.processes import Footprint, FoundProcess
 from reconciler.ports.strays import Stray
+from reconciler.resources._footprint import gaps, of_scripts
 from reconciler.resources._ports import look_for_with_ports
 from reconciler.resources._program import Program, ended, last_line
-from reconciler.resources._strays import end_processes, stray_of
+from reconciler.resources._stopping import (
+    TRACK_INTERVAL_S,
+    end_outside,
+    end_processes,
+    stop_runner,
+    track,
+)
+from reconciler.resources._strays import stray_of
 from specs.declaration import live_field, resource_field
 from specs.document import Model
 from specs.program import DEFAULT_PATH, Command, ExitCodes
@@ -180,6 +188,7 @@ class Application(Program):
         served = self.started_when
         ports = [Need(LackCode.PORT, f"{served.address}:{served.port}")] if served else []
         found = await look_for_with_ports(place, self._runners(place), needs, ports)
+        found += StartCheck(warnings=gaps(" ".join(self.command)))
         try:
             await self._runners(place).prepare()
         except HostError as error:
@@ -194,7 +203,7 @@ class Application(Program):
             return
         if view.state is not RunnerState.ABSENT:
             permit.check()
-            await self._runners(place).stop(place.name, permit.epoch, self._plan())
+            await self._end(place, permit.epoch)
         await self._runners(place).start(place.name, self._workload(place, permit.epoch), permit)
         try:
             await self._wait_until_started(place)
@@ -209,14 +218,41 @@ class Application(Program):
             return
         if not view.is_held and self.mode == "one-shot" and self.stop_command:
             await self._undo(place, view.epoch)
-        await runners.stop(place.name, epoch, self._plan())
+        await self._end(place, epoch)
+
+    async def _end(self, place: Place, epoch: int) -> None:
+        plan = self._plan()
+        await stop_runner(place, self._runners(place), epoch, plan)
+        # What ran before the cluster's first start may be all that serves.
+        is_ours = place.elsewhere().is_proven
+        if is_ours:
+            await end_processes(place, await self._instances(place), plan.grace_s, plan.signal)
+        await end_outside(place, self._footprint if is_ours else Footprint(), plan.grace_s)
+
+    @property
+    def _footprint(self) -> Footprint:
+        stop = " ".join(self.stop_command) if self.stop_command else None
+        return of_scripts(" ".join(self.command), stop, self.env)
+
+    async def keep(self, place: Place, permit: Permit) -> None:  # noqa: ARG002 - it starts nothing
+        """Track its container, and an instance that somebody starts in place of the runner's."""
+        footprint = self._footprint
+        while True:
+            with suppress(HostError):  # `observe` reports it
+                view = await self._runners(place).observe(place.name)
+                by_hand = [] if view.state is RunnerState.RUNNING else await self._instances(place)
+                await track(place, footprint, by_hand)
+            await place.clock.sleep(TRACK_INTERVAL_S)
+
+    async def _instances(self, place: Place) -> list[FoundProcess]:
+        return list(filter(self._is_instance, await self._unheld(place)))
 
     async def find_stray(self, place: Place) -> Stray | None:
         found = await self._unheld(place)
         return stray_of(found, certain=any(map(self._is_instance, found)))
 
     async def stop_stray(self, place: Place, permit: Permit) -> None:
-        found = list(filter(self._is_instance, await self._unheld(place)))
+        found = await self._instances(place)
         permit.check()
         plan = self._plan()
         await end_processes(place, found, plan.grace_s, plan.signal)

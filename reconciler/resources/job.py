@@ -21,6 +21,9 @@ from reconciler.ports.host import HostError, RunnerState, StopPlan, Workload
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.jobs import JobRecords
 from reconciler.resources._program import Program, ended
+from reconciler.resources._stopping import (
+    stop_runner,
+)
 from specs.declaration import live_field
 from specs.program import DEFAULT_PATH, Command, ExitCodes
 from specs.scalars import Duration, format_duration
@@ -114,7 +117,7 @@ class Job(Program):
 
     async def deactivate(self, place: Place, epoch: int) -> None:
         plan = StopPlan(grace_s=self.stop_timeout * GRACE_SHARE)
-        await place.host.runners.stop(place.name, epoch, plan)
+        await stop_runner(place, place.host.runners, epoch, plan)
 
     async def changed(self, place: Place) -> None:
         await place.host.runners.changed(place.name)

@@ -1,6 +1,8 @@
 """Any OCF resource agent, as it was written for other cluster managers."""
 
+import asyncio
 import ipaddress
+import re
 import zlib
 from collections.abc import Mapping, Sequence
 from contextlib import AsyncExitStack
@@ -14,11 +16,13 @@ from reconciler.decide.records.readiness import Lack, LackCode
 from reconciler.plugin import Place, ResourceType, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import HostError, RunnerState, RunnerView, StopPlan
-from reconciler.ports.inventory import StartCheck
+from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.probes import Sample
-from reconciler.ports.resource_agents import AgentCall, Heard
+from reconciler.ports.processes import Footprint
+from reconciler.ports.resource_agents import ROOT, AgentCall, Heard
 from reconciler.ports.strays import Stray
 from reconciler.resources._elsewhere import see_it_nowhere_else
+from reconciler.resources._footprint import gaps, of_agent, of_scripts
 from reconciler.resources._ocf_answers import (
     NOT_IMPLEMENTED,
     SUCCESS,
@@ -30,6 +34,11 @@ from reconciler.resources._ocf_answers import (
 )
 from reconciler.resources._program import last_words
 from reconciler.resources._release import releasing_ocf_mount
+from reconciler.resources._stopping import (
+    end_outside,
+    keep_tracking,
+    stop_runner,
+)
 from reconciler.secret_source import SecretSource
 from specs.declaration import field
 from specs.resource import ResourceSpec, Use
@@ -43,7 +52,7 @@ SHORTEST_INTERVAL_S = 1.0
 
 OWN_SHARE = 0.8
 """The part of `stopTimeout` for the agent's own stop. The rest is for seeing that it worked, and
-for ending the processes that it left."""
+for ending the processes that it left. By default the agent gets all that its metadata advise."""
 
 GRACE_SHARE = 0.1
 LOOK_AGAIN_S = 0.5
@@ -51,7 +60,9 @@ LOOK_AGAIN_S = 0.5
 _LEVELS: dict[str, int] = {
     **dict.fromkeys(("IPaddr", "IPaddr2", "IPsrcaddr", "IPv6addr", "Route"), StartLevel.ADDRESS),
     **dict.fromkeys(("iscsi", "mdraid", "Raid1"), StartLevel.DISK - 4),
-    **dict.fromkeys(("LVM", "LVM-activate", "ZFS"), StartLevel.DISK - 2),
+    **dict.fromkeys(("LVM", "LVM-activate", "ZFS"), StartLevel.DISK - 3),
+    "crypt": StartLevel.DISK - 2,
+    "vdo-vol": StartLevel.DISK - 1,
     "Filesystem": StartLevel.DISK,
     **dict.fromkeys(("nfsserver", "iSCSITarget", "nvmet-subsystem"), StartLevel.SHARE),
     **dict.fromkeys(("exportfs", "iSCSILogicalUnit", "nvmet-namespace"), StartLevel.SHARE + 2),
@@ -62,6 +73,9 @@ _LEVELS: dict[str, int] = {
 
 _ONE_PER_SERVER = ("heartbeat:nfsserver", "heartbeat:nginx", "heartbeat:apache")
 """Agents whose monitor may find the server's one daemon, whichever resource started it."""
+
+_USERS = {"heartbeat:pgsql": "pgdba", "heartbeat:mysql": "user"}
+"""The parameter with the user who owns the data, and so needs the same number on every server."""
 
 _ADVISED = "by the agent's metadata"
 _RELOADS = ("reload-agent", "reload")
@@ -115,8 +129,9 @@ class Ocf(ResourceType):
 
     A resource has failed when its monitor says so, or takes longer than its time-out twice in a
     row. Processes that the agent leaves running belong to the resource, and are ended when it
-    stops. What it starts elsewhere (`systemctl start`), mounts or addresses only the agent itself
-    can end. So a server that has lost the cluster must be fenced before another one takes over: see
+    stops. So are the processes of its pid file, container or libvirt domain. Mounts, addresses and
+    kernel servers only the agent itself can end, and `apply` warns of the last two.
+    So a server that has lost the cluster must be fenced before another one takes over: see
     `writesSharedData`.
 
     The exit codes of the agent decide what comes next. After 1 the start is tried again, as the
@@ -137,7 +152,8 @@ class Ocf(ResourceType):
     agent. They reach it in its environment only.
 
     Agents start in the order of what they do: addresses, disks, file systems, shares, everything
-    else. `dependsOn` replaces that.
+    else. In a group with `exportfs` or `iSCSILogicalUnit`, addresses start after those and stop
+    before them, unless a share binds to an address. `dependsOn` replaces that.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -214,6 +230,17 @@ class Ocf(ResourceType):
         """Return its place in the order, by what the agent does."""
         return _LEVELS.get(self.agent.partition(":")[2], StartLevel.WORKLOAD)
 
+    @property
+    def precedes_addresses(self) -> bool:
+        """Clients wait for a server that is absent, but get errors from one without its export."""
+        return self.agent.endswith((":exportfs", ":iSCSILogicalUnit"))
+
+    @property
+    def binds_address(self) -> bool:
+        return self.agent.endswith(":nvmet-port") or bool(
+            {"portals", "nfs_ip"} & {*self.parameters}
+        )
+
     def uses(self) -> tuple[Use, ...]:
         directory = self.parameters.get("directory")
         if not self.agent.endswith(":Filesystem") or not isinstance(directory, str):
@@ -233,6 +260,13 @@ class Ocf(ResourceType):
         These say nothing on a server that lacks the disk with the files that they name.
         """
         found = await place.host.agents.find(self.agent)
+        if not found.lacks:
+            found += StartCheck(warnings=gaps(await self._custom_text(place), self.agent))
+        if not found.lacks and (key := _USERS.get(self.agent)):
+            user = (await self._settings(place)).get(key)
+            if user:
+                users = await place.look_for(Need(LackCode.USER, user, compared=True))
+                found += replace(users, lacks=())  # `validate-all` reports a missing one
         if not found.lacks and await self._runs_unasked(place):
             return replace(found, runs=True)
         if found.lacks or self._names_any_below(place.mount_points):
@@ -254,6 +288,35 @@ class Ocf(ResourceType):
         is_absent = (await runners.observe(place.name)).state is RunnerState.ABSENT
         return is_running(said) and is_absent
 
+    async def _custom_text(self, place: Place) -> str:
+        """Return the script of an agent that is not from the package, whose agents are known."""
+        if self.agent.startswith("heartbeat:"):
+            return ""
+        return await _read(place, f"{ROOT}/resource.d/{self.agent.replace(':', '/')}")
+
+    async def _settings(self, place: Place) -> dict[str, str]:
+        """Return the parameters that are no secrets, with the defaults of the metadata."""
+        given = {name: value for name, value in self.parameters.items() if isinstance(value, str)}
+        try:
+            known = (await place.host.agents.metadata(self.agent)).parameters
+        except HostError:
+            return given
+        return {each.name: each.default for each in known if each.default} | given
+
+    async def _footprint(self, place: Place) -> Footprint:
+        settings = await self._settings(place)
+        # A default pid file may be that of another instance, if a configuration file overrides it.
+        named = {k: v for k, v in settings.items() if k in self.parameters or k == "pgdata"}
+        found = of_agent(self.agent, named, place.name)
+        if self.agent == "heartbeat:VirtualDomain":
+            definition = await _read(place, settings.get("config", ""))
+            return Footprint(domains=tuple(re.findall(r"<name>([^</]+)</name>", definition)[:1]))
+        if text := await self._custom_text(place):
+            variables = {f"OCF_RESKEY_{name}": value for name, value in settings.items()}
+            variables["OCF_RESOURCE_INSTANCE"] = place.name
+            return replace(of_scripts(text, text, variables), pid_files=found.pid_files)
+        return found
+
     def _names_any_below(self, directories: Sequence[str]) -> bool:
         values = [value for value in self.parameters.values() if isinstance(value, str)]
         return any(
@@ -266,7 +329,7 @@ class Ocf(ResourceType):
         return self.start_timeout or await self._advised(place, "start")
 
     async def stop_limit(self, place: Place) -> float:
-        return self.stop_timeout or await self._advised(place, "stop")
+        return self.stop_timeout or await self._advised(place, "stop") / OWN_SHARE
 
     async def _advised(self, place: Place, action: str, depth: int = 0) -> float:
         """Return the time-out in the metadata; that of an agent that is gone is not known."""
@@ -303,6 +366,7 @@ class Ocf(ResourceType):
         said = await place.host.agents.run(self._call(place, "stop", limit * OWN_SHARE))
         if said.exit_code != SUCCESS:
             raise ResourceError(f"its stop: {explained(said.exit_code, said.output)}")
+        await end_outside(place, await self._footprint(place), limit)
 
     def shares_instance_with(self, other: ResourceSpec) -> bool:
         if not isinstance(other, Ocf):
@@ -314,6 +378,11 @@ class Ocf(ResourceType):
         await place.host.agents.changed(place.name)
 
     async def keep(self, place: Place, permit: Permit) -> None:
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._keep_monitoring(place, permit))
+            await keep_tracking(place, await self._footprint(place))
+
+    async def _keep_monitoring(self, place: Place, permit: Permit) -> None:
         """Run the monitor at its interval. What it says while the group stands still does not
         count."""
         every = self.monitor_interval or await self._interval(place)
@@ -457,8 +526,12 @@ class Ocf(ResourceType):
 
     async def deactivate(self, place: Place, epoch: int) -> None:
         view = await place.host.runners.observe(place.name)
-        if view.epoch is not None and view.epoch <= epoch:
+        if await self._was_started_by_hand(place) if view.epoch is None else view.epoch <= epoch:
             await self._end(place, epoch, view)
+
+    async def _was_started_by_hand(self, place: Place) -> bool:
+        is_ours = place.elsewhere().is_proven and self.agent not in _ONE_PER_SERVER
+        return is_ours and is_running(await self._ask(place))
 
     async def _end(self, place: Place, epoch: int, view: RunnerView) -> None:
         """Stop the resource.
@@ -482,9 +555,18 @@ class Ocf(ResourceType):
                 # The time-out of the stop ends this.
                 await place.clock.sleep(LOOK_AGAIN_S)
             await mounts.aclose()
+            await end_outside(place, await self._footprint(place), limit)
             place.host.agents.note(place.name, None)
             plan = StopPlan(grace_s=limit * GRACE_SHARE, settled=True)
-            await place.host.runners.stop(place.name, epoch, plan)
+            await stop_runner(place, place.host.runners, epoch, plan)
+
+
+async def _read(place: Place, path: str) -> str:
+    """Return a file's text, or "" for one that is missing or binary."""
+    try:
+        return await place.host.daemons.read(path) or ""
+    except (HostError, UnicodeDecodeError):
+        return ""
 
 
 async def _until_ended(place: Place) -> None:

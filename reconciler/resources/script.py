@@ -13,9 +13,16 @@ from reconciler.ports.driver import Observation, Permit, ResourceError, Resource
 from reconciler.ports.host import HostError, RunnerState, RunnerView, StopPlan, Workload
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.probes import ProbeUnavailable, Sample
+from reconciler.ports.processes import Footprint
 from reconciler.ports.strays import Stray
+from reconciler.resources._footprint import gaps, of_scripts
 from reconciler.resources._program import Program, ended, last_line, last_words
 from reconciler.resources._shell_text import programs_of, surely_called
+from reconciler.resources._stopping import (
+    end_outside,
+    keep_tracking,
+    stop_runner,
+)
 from specs.declaration import live_field, resource_field
 from specs.program import DEFAULT_PATH, ExitCodes
 from specs.resource import ResourceSpec
@@ -48,8 +55,8 @@ class Script(Program):
 
     With `mode: sync` (the default) the start script does its work and ends. If its exit code is in
     `successExitCodes`, the resource is active. Processes that it leaves running belong to the
-    resource, and are ended when it stops. Services that it starts elsewhere (`systemctl start`) do
-    not: only the stop script ends them, and a server that has lost the cluster cannot. With `mode:
+    resource, and are ended when it stops. So do units, containers and libvirt domains that the
+    start script starts and the stop script stops by name; `apply` warns of the limits. With `mode:
     resident` the start script stays and is the service. If it ends, the resource has failed, which
     is noticed at once.
 
@@ -62,7 +69,7 @@ class Script(Program):
     Without a `status` script a `sync` resource counts as active from its start to its stop. A
     `status` script is called every 10 seconds. Exit code 0 means that the resource runs, a code in
     `stoppedExitCodes` that it does not. Any other code means that this is unknown, and then nothing
-    is done.
+    is done. Standby servers call it too, and run the stop script to end a stray instance.
 
     Scripts must tolerate being run again: a start that was interrupted by the agent's end
     continues, and a stop begins again. A script that takes too long is killed, with everything that
@@ -238,6 +245,7 @@ class Script(Program):
         said = await self._run(place, self.stop, "stop", 0, self.stop_timeout * OWN_SHARE)
         if said.exit_code not in self.stop_exit_codes:
             raise ResourceError(f"its stop script: {said.reason}{last_line(said.output)}")
+        await end_outside(place, self._footprint, self.stop_timeout)
 
     @property
     def stray_check_id(self) -> str:
@@ -263,7 +271,7 @@ class Script(Program):
     async def readiness(self, place: Place) -> StartCheck:
         scripts = [script for script in (self.start, self.stop, self.status) if script is not None]
         runs = dict.fromkeys(" ".join(script.interpreter) for script in scripts)
-        return await place.look_for(
+        return StartCheck(warnings=gaps(self.start.text)) + await place.look_for(
             Need(LackCode.DIRECTORY, self.cwd),
             *(self._needs_program(line, LackCode.INTERPRETER) for line in runs),
             *(self._needs_program(name) for name in surely_called(self.start.text)),
@@ -380,7 +388,15 @@ class Script(Program):
                     reason=text,
                 )
         grace = self.stop_timeout * (1.0 - share) * GRACE_SHARE
-        await runners.stop(place.name, epoch, StopPlan(grace_s=grace))
+        await end_outside(place, self._footprint, self.stop_timeout)
+        await stop_runner(place, runners, epoch, StopPlan(grace_s=grace))
+
+    @property
+    def _footprint(self) -> Footprint:
+        return of_scripts(self.start.text, self.stop.text if self.stop else None, self.env)
+
+    async def keep(self, place: Place, permit: Permit) -> None:  # noqa: ARG002 - it starts nothing
+        await keep_tracking(place, self._footprint)
 
     async def _is_surely_stopped(self, place: Place, epoch: int, view: RunnerView) -> bool:
         """Return whether the failed stop script had nothing to stop.

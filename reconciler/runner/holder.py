@@ -258,7 +258,7 @@ class Holder:
         elif not _has_children():
             self._forget()
             self._end()
-            self._answer({"stopped": True})
+            self._answer({"stopped": True, "killed": stop.killing_since is not None})
         elif stop.killing_since is not None:
             self._kill()
             if now - stop.killing_since > tree.KILL_LIMIT_S:

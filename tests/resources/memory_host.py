@@ -26,7 +26,7 @@ from reconciler.ports.host import (
 )
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.probes import Sample
-from reconciler.ports.processes import FoundProcess
+from reconciler.ports.processes import Footprint, FoundProcess
 from reconciler.ports.resource_agents import AgentCall, Heard
 from reconciler.ports.units import (
     OWN_TIMEOUTS,
@@ -368,6 +368,7 @@ class MemoryProcesses:
 
     def __init__(self) -> None:
         self.by_hand: dict[tuple[str, ...], FoundProcess] = {}
+        self.tracked: dict[str, tuple[FoundProcess, ...]] = {}
 
     async def running(self, command: Sequence[str]) -> tuple[FoundProcess, ...]:
         return tuple(one for key, one in self.by_hand.items() if key == tuple(command))
@@ -375,6 +376,17 @@ class MemoryProcesses:
     async def end(self, found: Sequence[FoundProcess], signal: int, grace_s: float) -> bool:
         self.by_hand = {key: one for key, one in self.by_hand.items() if one not in found}
         return False
+
+    async def track(
+        self, resource: str, footprint: Footprint, also: Sequence[FoundProcess] = ()
+    ) -> None:
+        self.tracked[resource] = tuple(also)
+
+    async def remaining(self, resource: str, footprint: Footprint) -> tuple[FoundProcess, ...]:
+        return self.tracked.get(resource, ())
+
+    def forget(self, resource: str) -> None:
+        self.tracked.pop(resource, None)
 
 
 class MemoryScripts:

@@ -8,6 +8,7 @@ import pytest
 
 from reconciler.binding import BoundDriver
 from reconciler.decide.local.elsewhere import Elsewhere
+from reconciler.loops import start_order
 from reconciler.ports.driver import PermitExpired, ResourceError, ResourceState
 from reconciler.ports.probes import Sample
 from reconciler.ports.resource_agents import AgentCall, Heard
@@ -327,3 +328,40 @@ async def test_what_was_started_by_hand_since_its_last_monitor_is_not_restarted(
     await driver.activate(permit())
     assert (await driver.observe()).state is ResourceState.ACTIVE
     assert host.runners.started == started
+
+
+def order_of(*agents: str, **changes: dict[str, object]) -> list[str]:
+    base = resource_from(TEXT)
+    specs = {n: {"agent": f"heartbeat:{n}", **changes.get(n, {})} for n in agents}
+    group = {
+        name: base.model_copy(update={"spec": base.spec.model_copy(update=spec)})
+        for name, spec in specs.items()
+    }
+    return [name for (name,) in start_order.levels(group)]
+
+
+def test_an_address_follows_the_exports_unless_they_need_it() -> None:
+    nfs = ["LVM", "crypt", "vdo-vol", "Filesystem", "nfsserver", "exportfs", "IPaddr2", "apache"]
+    assert order_of(*nfs) == nfs
+    assert order_of(*nfs, LVM={"depends_on": ("IPaddr2",)})[0] == "IPaddr2"
+    iscsi = ["iSCSITarget", "iSCSILogicalUnit", "IPaddr2"]
+    assert order_of(*iscsi) == iscsi
+    assert order_of(*iscsi, iSCSITarget={"parameters": {"portals": "192.0.2.1"}})[0] == "IPaddr2"
+
+
+async def test_a_stop_gets_all_of_the_advised_timeout(
+    driver: BoundDriver, host: MemoryHost
+) -> None:
+    await driver.activate(permit())
+    await driver.deactivate(1)
+    assert [call.timeout_s for call in host.agents.calls if call.action == "stop"] == [20.0]
+
+
+@pytest.mark.parametrize("is_proven", [True, False])
+async def test_a_stop_ends_an_instance_that_was_started_by_hand_unless_the_spec_is_new(
+    driver: BoundDriver, host: MemoryHost, is_proven: bool
+) -> None:
+    host.agents.running.add("state")
+    driver.place = replace(driver.place, elsewhere=lambda: Elsewhere(is_proven=is_proven))
+    await driver.deactivate(1)
+    assert ("state" not in host.agents.running) is is_proven

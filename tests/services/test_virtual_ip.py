@@ -144,6 +144,7 @@ async def test_the_monitor_asks_the_neighbour(bed: Bed) -> None:
     [
         (b"0001 BIRD 1.6.8 ready.\n", "1.6.8 is too old"),
         (b"0001 BIRD 2.0.12 ready.\n8007 Access denied\n", "BIRD refuses: Access denied"),
+        (b"0001 BIRD 2.0.12 ready.\n9001 syntax error\n", "BIRD refuses: syntax error"),
         (b"0001 BIRD 2.0.12 ready.\n2002-Name", "ended before it had answered"),
     ],
 )

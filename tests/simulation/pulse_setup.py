@@ -29,6 +29,7 @@ class _Host:
     def __init__(self, world: World, server: str) -> None:
         self._host = world.hosts[server]
         self.runners = self.network = self.units = self.virtual_machines = self.domains = self
+        self.processes = self
 
     def recorded(self) -> list[_Workload]:
         active = self._host.active
@@ -37,6 +38,9 @@ class _Host:
     def claims(self) -> dict[str, Any]:
         """No simulated server has units."""
         return {}
+
+    async def outside(self, records: object) -> list[Any]:
+        return []
 
     async def followed_addresses(self) -> list[Any]:
         return []

@@ -28,7 +28,8 @@ async def kill_list(
     (`policy`), and whether it may be frozen (`freeze`).
     """
     entries: list[KillEntry] = []
-    for record in host.runners.recorded():
+    recorded = host.runners.recorded()
+    for record in recorded:
         terms = terms_of(record.name)
         if record.cgroup:
             entries.append({**kill_cgroup(record.cgroup), **terms})
@@ -41,6 +42,11 @@ async def kill_list(
     for resource, claim in host.units.claims().items():
         block = {"block": str(host.units.start_block(resource))} if claim.members else {}
         entries += [{**kill_cgroup(one), **block, **terms_of(resource)} for one in claim.cgroups]
+    for resource, outside in await host.processes.outside(recorded):
+        terms = terms_of(resource)
+        entries += [{**kill_cgroup(place), **terms} for place in outside.cgroups]
+        for one in outside.processes:
+            entries.append({**kill_process(one.pid, one.start), **terms, "holder": False})
     domains = host.virtual_machines.domains
     for resource, machine in domains.claims().items():
         if (pid := domains.pid(machine.domain)) and (start := start_of(pid)):

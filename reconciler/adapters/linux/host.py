@@ -50,7 +50,6 @@ class LinuxHost:
         )
         self.network = LinuxNetwork(run_directory)
         self.runners = LinuxRunners(run_directory)
-        self.processes = LinuxProcesses()
         self.inventory = LinuxInventory(self._probes)
         self.agents = LinuxResourceAgents(
             self.runners, self._probes, self.inventory, run_directory, state_directory
@@ -58,6 +57,7 @@ class LinuxHost:
         self.virtual_machines = LinuxVirtualMachines(run_directory, pki)
         self.units = LinuxUnits(run_directory)
         self.unit_runners = UnitRunners(self.units)
+        self.processes = LinuxProcesses(run_directory, self.units, self.virtual_machines.domains)
         self.claims = LinuxClaims(run_directory)
         self.routing = LinuxRouting()
         self.names = LinuxNames()

@@ -2,16 +2,23 @@
 
 import asyncio
 import os
+import shutil
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from dataclasses import dataclass, replace
 from pathlib import Path
 from signal import SIGKILL
 
+from reconciler.adapters.linux.atomic_file import json_files, read_json, write_json
+from reconciler.adapters.linux.escapes import Escapes
+from reconciler.adapters.linux.footprints import container_pid, pid_in, unit_cgroups
+from reconciler.ports.domains import Domains
 from reconciler.ports.host import HostError
-from reconciler.ports.processes import FoundProcess
+from reconciler.ports.processes import Footprint, FoundProcess
+from reconciler.ports.units import Units
 from reconciler.pulse.family import descendants, stat_fields
-from reconciler.runner.record import TOKEN_VARIABLE
+from reconciler.runner.record import TOKEN_VARIABLE, Record
 from reconciler.runner.tree import KILL_LIMIT_S, signal_all
 
 POLL_S = 0.05
@@ -19,8 +26,64 @@ _MARKS = (f"{TOKEN_VARIABLE}=".encode(), b"CLUSTER_EPOCH=")
 _COMM_BYTES = 15
 
 
+@dataclass(frozen=True, slots=True)
+class Outside:
+    """What a resource runs outside its runner's cgroup."""
+
+    processes: tuple[FoundProcess, ...] = ()
+    cgroups: tuple[str, ...] = ()
+
+
 class LinuxProcesses:
     """Reads /proc in a thread: the arguments of a process that waits for a disk can block."""
+
+    def __init__(self, run_directory: Path, units: Units, domains: Domains) -> None:
+        self._directory, self._units, self._domains = run_directory / "outside", units, domains
+        self._escapes = Escapes()
+        self._tracked = {path.stem: _read(path) for path in json_files(self._directory)}
+
+    async def outside(self, records: Sequence[Record]) -> list[tuple[str, Outside]]:
+        """Return what the kill list needs besides the cgroups of these runners, by resource."""
+        escaped = await self._escapes.of(records)
+        return [*self._tracked.items(), *((n, Outside(tuple(p))) for n, p in escaped.items())]
+
+    async def track(
+        self, resource: str, footprint: Footprint, also: Sequence[FoundProcess] = ()
+    ) -> None:
+        units = [part for unit in footprint.units for part in await self._units.active_parts(unit)]
+        cgroups, found = await unit_cgroups(units), await self._locate(footprint)
+        # An engine that does not answer must not take a running container off the list.
+        old = self._tracked.get(resource, Outside())
+        known = (*old.processes, *found, *(replace(one, cwd="") for one in also))
+        alive = tuple(one for one in dict.fromkeys(known) if identify(one.pid) == one)
+        new = Outside(alive, tuple(sorted({*old.cgroups, *cgroups})))
+        if new == old:
+            return
+        self._tracked[resource] = new
+        content = {"processes": [[one.pid, one.start] for one in alive], "cgroups": new.cgroups}
+        try:
+            write_json(self._directory / f"{resource}.json", content)
+        except OSError as error:
+            raise HostError(f"{self._directory} cannot be written: {error.strerror}") from error
+
+    async def remaining(self, resource: str, footprint: Footprint) -> tuple[FoundProcess, ...]:
+        found = list(self._tracked.get(resource, Outside()).processes)
+        # After a failed start, a pid file may still be the previous owner's.
+        found += await self._locate(replace(footprint, pid_files=()))
+        return tuple(one for one in dict.fromkeys(found) if identify(one.pid) == one)
+
+    def forget(self, resource: str) -> None:
+        if self._tracked.pop(resource, None) is not None:
+            with suppress(OSError):  # it was never written
+                (self._directory / f"{resource}.json").unlink()
+
+    async def _locate(self, footprint: Footprint) -> list[FoundProcess]:
+        pids = [self._domains.pid(domain) for domain in footprint.domains]
+        pids += [await asyncio.to_thread(pid_in, path) for path in footprint.pid_files]
+        for program, name in footprint.containers:
+            if shutil.which(program) is not None:
+                pids.append(await container_pid(program, name))
+        return [found for pid in pids if pid is not None and (found := identify(pid))]
 
     async def running(self, command: Sequence[str]) -> tuple[FoundProcess, ...]:
         return await asyncio.to_thread(lambda: tuple(_running(command)))
@@ -38,6 +101,12 @@ class LinuxProcesses:
         if not await _gone(family, time.monotonic() + KILL_LIMIT_S):
             raise HostError(f"processes {sorted(_alive(family))} survive SIGKILL")
         return True
+
+
+def _read(path: Path) -> Outside:
+    content = read_json(path) or {}
+    processes = (FoundProcess(pid, start) for pid, start in content.get("processes", ()))
+    return Outside(tuple(processes), tuple(content.get("cgroups", ())))
 
 
 def identify(pid: int, cwd: str = "") -> FoundProcess | None:

@@ -114,7 +114,7 @@ async def _bird_reply(reader: asyncio.StreamReader) -> list[str]:
         line = (await reader.readuntil(b"\n")).decode(errors="replace").rstrip("\n")
         lines.append(line[1:] if line.startswith(" ") else line[5:])
         if re.match(r"\d{4} ", line):
-            if line.startswith("8") and not line.startswith(_NOT_FOUND):
+            if line.startswith(("8", "9")) and not line.startswith(_NOT_FOUND):
                 raise HostError(f"BIRD refuses: {lines[-1]}")
             return lines
 

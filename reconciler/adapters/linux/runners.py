@@ -192,28 +192,29 @@ class LinuxRunners:
                 return
         raise HostError("this server is too slow to start a program safely")
 
-    async def stop(self, name: str, epoch: int, plan: StopPlan) -> None:
+    async def stop(self, name: str, epoch: int, plan: StopPlan) -> bool:
         await self._settled(name)
-        await self._stop(name, epoch, plan)
+        return await self._stop(name, epoch, plan)
 
-    async def _stop(self, name: str, epoch: int, plan: StopPlan) -> None:
+    async def _stop(self, name: str, epoch: int, plan: StopPlan) -> bool:
         record = self._read(name)
         if record is None or record.epoch > epoch:
-            return
+            return False
         try:
             is_held = not self._is_emptied(record) and records.is_alive(record.holder)
-            if is_held and await self._ask_to_stop(name, epoch, plan):
-                return
+            if is_held and (answer := await self._ask_to_stop(name, epoch, plan)):
+                return bool(answer.get("killed"))
             # A newer workload may have started while we waited for the answer.
             record = self._read(name)
             if record is None or record.epoch > epoch:
-                return
+                return False
             if self._is_emptied(record):
                 (self._root / name / records.RECORD).unlink(missing_ok=True)
             else:
                 await asyncio.to_thread(self._clear, record)
         finally:
             self._tell(name)
+        return is_held
 
     def _is_emptied(self, record: records.Record) -> bool:
         return records.is_emptied(f"{self._root}/{record.name}", record)
@@ -268,14 +269,14 @@ class LinuxRunners:
         # A killed process closes its sockets shortly before it counts as dead.
         await dead(record.holder.pid)
 
-    async def _ask_to_stop(self, name: str, epoch: int, plan: StopPlan) -> bool:
+    async def _ask_to_stop(self, name: str, epoch: int, plan: StopPlan) -> dict[str, Any] | None:
         """Ask the holder to stop its workload.
 
-        Return False if it is gone, hangs, or ends without an answer.
+        Return its answer, or None if it is gone, hangs, or ends without an answer.
         """
         line = self._connect(name)
         if line is None:
-            return False
+            return None
         with line:
             try:
                 async with asyncio.timeout(ACCEPT_TIMEOUT_S):
@@ -283,10 +284,10 @@ class LinuxRunners:
                     accepted = await line.receive()
                 async with asyncio.timeout(plan.grace_s + STOP_MARGIN_S):
                     if "accepted" in accepted:
-                        checked(await line.receive())
+                        return checked(await line.receive())
             except (Gone, TimeoutError):
-                return False
-        return True
+                return None
+        return accepted
 
     def _clear(self, record: records.Record) -> None:
         """Remove what a dead holder left: processes, cgroup and record. Runs in a thread."""

@@ -65,19 +65,21 @@ class UnitRunners:
             await self._units.disclaim(name)
             raise HostError(f"{workload.command[0]} cannot be executed: {' '.join(lines[-1:])}")
 
-    async def stop(self, name: str, epoch: int, plan: StopPlan) -> None:
+    async def stop(self, name: str, epoch: int, plan: StopPlan) -> bool:
         claim = self._claim(name)
         if claim is None or claim.epoch > epoch:
-            return
+            return False
         end = asyncio.get_running_loop().time() + plan.grace_s
         if plan.command:
             await self._ask_to_end(claim, plan)
         if await self._is_running(claim):
             await self._units.signal(claim.unit, plan.signal)
             await self._until_ended(claim, end)
-        await self._units.stop(claim.unit, max(0.0, end - asyncio.get_running_loop().time()))
+        left_s = max(0.0, end - asyncio.get_running_loop().time())
+        killed = await self._units.stop(claim.unit, left_s)
         await self._units.disclaim(name)
         self._output.pop(name, None)
+        return bool(killed)
 
     async def kill(self, name: str, epoch: int) -> None:
         claim = self._claim(name)

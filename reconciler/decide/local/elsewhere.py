@@ -7,7 +7,7 @@ once is not waited for: a server that does not answer must not hold up a failove
 from dataclasses import dataclass
 
 from reconciler.decide.servers.membership import session_of
-from reconciler.decide.snapshot import Snapshot
+from reconciler.decide.snapshot import Snapshot, resource_digest
 from specs.resource import Resource
 
 
@@ -17,7 +17,8 @@ class Elsewhere:
 
     `silent` servers have reported nothing since they booted; they may never do, in an older
     version. `is_new` is false for a resource that came up once; then only `strays` names the
-    servers on which it runs without the cluster.
+    servers on which it runs without the cluster. `is_proven` means that it came up with its
+    current spec.
     """
 
     runs: tuple[str, ...] = ()
@@ -25,6 +26,7 @@ class Elsewhere:
     silent: tuple[str, ...] = ()
     is_new: bool = True
     strays: tuple[str, ...] = ()
+    is_proven: bool = False
 
 
 def elsewhere(snapshot: Snapshot | None, resource: str) -> Elsewhere:
@@ -44,7 +46,7 @@ def elsewhere(snapshot: Snapshot | None, resource: str) -> Elsewhere:
         elif resource in said.running and not _was_stopped(snapshot, server, found):
             runs.append(server)
     if has_run(snapshot, found.spec.group, resource):
-        return Elsewhere(is_new=False, strays=tuple(runs))
+        return Elsewhere(is_new=False, strays=tuple(runs), is_proven=is_proven(snapshot, resource))
     return Elsewhere(tuple(runs), tuple(unknown), tuple(silent))
 
 
@@ -55,6 +57,18 @@ def _was_stopped(snapshot: Snapshot, server: str, resource: Resource) -> bool:
         return False
     is_clean = name not in report.found and group not in report.pending
     return is_clean and has_run(snapshot, group, name)
+
+
+def is_proven(snapshot: Snapshot, resource: str) -> bool:
+    """Return whether the resource has come up with its current spec. A changed one may name, by
+    mistake, an address or a program that has nothing to do with the cluster."""
+    found = snapshot.specs.resources.get(resource)
+    owned = snapshot.ownerships.get(found.spec.group) if found else None
+    if found is None or owned is None:
+        return False
+    told = snapshot.group_status.get((owned.record.owner or "", found.spec.group))
+    digests = ((owned.record.proven or {}).get(resource), told and told.proven.get(resource))
+    return resource_digest(found) in digests
 
 
 def has_run(snapshot: Snapshot, group: str, resource: str) -> bool:

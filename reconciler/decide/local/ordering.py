@@ -2,7 +2,10 @@
 call it."""
 
 from collections.abc import Mapping, Set
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+
+LAST_NETWORK_LEVEL = 20
+"""Up to this level come addresses, and the names that point to them."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -12,13 +15,15 @@ class Ordered:
 
     level: int
     depends_on: tuple[str, ...] | None = None
+    precedes_addresses: bool = False
+    binds_address: bool = False
 
     def within(self, names: Set[str]) -> "Ordered":
         """Drop dependencies on resources that are not among these, so that nobody waits for
         them."""
         if self.depends_on is None:
             return self
-        return Ordered(self.level, tuple(n for n in self.depends_on if n in names))
+        return replace(self, depends_on=tuple(n for n in self.depends_on if n in names))
 
 
 class OrderError(ValueError):
@@ -31,10 +36,10 @@ def dependencies(resources: Mapping[str, Ordered]) -> dict[str, frozenset[str]]:
     What needs the resource itself by `dependsOn` is not among that.
     """
     found: dict[str, frozenset[str]] = {}
-    users = _users(resources)
+    users, ranks = _users(resources), _ranks(resources)
     for name, resource in resources.items():
         if resource.depends_on is None:
-            lower = {other for other, its in resources.items() if its.level < resource.level}
+            lower = {other for other in resources if ranks[other] < ranks[name]}
             found[name] = frozenset(lower - _built_on(name, users))
             continue
         missing = sorted(set(resource.depends_on) - set(resources))
@@ -42,6 +47,22 @@ def dependencies(resources: Mapping[str, Ordered]) -> dict[str, frozenset[str]]:
             raise OrderError(f"{name} depends on {missing[0]}, which is not in its group")
         found[name] = frozenset(resource.depends_on)
     return found
+
+
+def _ranks(resources: Mapping[str, Ordered]) -> dict[str, tuple[int, int]]:
+    """Return sort keys by level, with addresses right after the exports that must precede them.
+
+    Addresses stay first if anything up to those exports needs one, or might through `dependsOn`.
+    """
+    top = max((each.level for each in resources.values() if each.precedes_addresses), default=0)
+    early = {n: each for n, each in resources.items() if LAST_NETWORK_LEVEL < each.level <= top}
+    moves = bool(early) and not any(
+        each.binds_address or set(each.depends_on or ()) - early.keys() for each in early.values()
+    )
+    return {
+        name: (top, each.level) if moves and each.level <= LAST_NETWORK_LEVEL else (each.level, 0)
+        for name, each in resources.items()
+    }
 
 
 def _users(resources: Mapping[str, Ordered]) -> dict[str, list[str]]:

@@ -6,7 +6,7 @@ start. Otherwise it may be all that serves, or somebody's maintenance work.
 
 from collections.abc import Iterator
 
-from reconciler.decide.local.elsewhere import has_run
+from reconciler.decide.local.elsewhere import has_run, is_proven
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records import Session
 from reconciler.decide.records.strays import StrayReport
@@ -37,7 +37,9 @@ def is_superseded(snapshot: Snapshot, group: str, resource: str) -> bool:
 def may_stop_stray(snapshot: Snapshot, group: str, resource: str) -> bool:
     """Return whether this server may stop its stray instance now."""
     is_informed = session_proven(snapshot) and not snapshot.reread_due and doubt(snapshot) is None
-    return is_informed and is_superseded(snapshot, group, resource)
+    return (
+        is_informed and is_proven(snapshot, resource) and is_superseded(snapshot, group, resource)
+    )
 
 
 def standby_reports(snapshot: Snapshot, group: str) -> Iterator[StrayReport]:
@@ -52,6 +54,11 @@ def blocking_stray(snapshot: Snapshot, group: str, reports: list[StrayReport]) -
     """Describe a stray that must be stopped before the group starts; "" if there is none."""
     for report in reports:
         for name, stray in sorted(report.found.items()):
-            if stray.group == group and stray.certain and is_superseded(snapshot, group, name):
+            known = snapshot.specs.resources_of(group).get(name)
+            if known is None or not stray.certain or not is_superseded(snapshot, group, name):
+                continue
+            # With a changed spec only a person stops it. Addresses detect a duplicate themselves.
+            is_harmless = report.server == snapshot.me or known.spec.used_addresses()
+            if is_proven(snapshot, name) or not is_harmless:
                 return f"{name} also runs on {report.server}, and must stop there first"
     return ""

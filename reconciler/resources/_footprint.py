@@ -1,0 +1,120 @@
+"""Reads from a spec where a workload runs outside its runner, and warns of what is out of reach."""
+
+import re
+import shlex
+from collections.abc import Iterator, Mapping
+from string import Template
+
+from reconciler.decide.records.readiness import ReadinessWarning
+from reconciler.ports.processes import Footprint
+
+_NAME = re.compile(r"\w[\w.@:-]*")
+_ASSIGNMENT = re.compile(r"""^\s*(?:export |local )?(\w+)=["']?([^\s"';]+)["']?\s*$""", re.M)
+_CALL = re.compile(r"(?<![\w.-])(systemctl|service|docker|podman|virsh) +([^;&|)}\n]*)")
+_NOT_HERE = ("--user", "-H", "--host", "-M", "--machine", "--context", "--remote")
+_UNIT_KINDS = (".service", ".socket", ".timer", ".path", ".target", ".scope")
+_STARTS = ("start", "restart", "run")
+_STOPS = ("stop", "kill", "rm", "shutdown", "destroy")
+
+_KERNEL = (
+    "the kernel serves its clients, and neither a freeze nor the dead-man can stop that; serve "
+    "them only through a floating-ip of the group, and keep fencing on"
+)
+_SYSTEMD = (
+    "it hands work to systemd, which may restart what the dead-man kills; use type: service, "
+    "which covers the whole unit"
+)
+_CONTAINER = (
+    "it starts a container, which a freeze or the dead-man reaches only by a fixed name; use "
+    "agent heartbeat:docker or heartbeat:podman without a restart policy"
+)
+_MACHINE = (
+    "it starts a virtual machine, which a freeze or the dead-man may miss; use type: "
+    "virtual-machine with domain"
+)
+_ADDRESS = "a freeze or the dead-man does not remove its address; use type: floating-ip"
+_BY_TEXT = {
+    r"\bsystemctl\b.*\b(re)?start\b|\bsystemd-run\b|\b(service |init\.d/)\S+ start": _SYSTEMD,
+    r"\b(docker|podman|lxc|incus|machinectl)\b.*\b(run|start|up)\b": _CONTAINER,
+    r"\b(virsh|xl|qm)\b.*\b(start|create)\b": _MACHINE,
+    r"\b(exportfs|rpc\.nfsd|targetcli|nvmetcli)\b": _KERNEL,
+    r"\bip +(-\S+ +)*a\w* +add\b": _ADDRESS,
+}
+_BY_AGENT = {
+    **dict.fromkeys(("nfsserver", "exportfs", "iSCSITarget", "iSCSILogicalUnit"), _KERNEL),
+    **dict.fromkeys(("nvmet-subsystem", "nvmet-namespace", "nvmet-port"), _KERNEL),
+    **dict.fromkeys(("docker-compose", "lxc", "rkt", "ManageVE"), _CONTAINER),
+    **dict.fromkeys(("VirtualDomain", "Xen", "vmware"), _MACHINE),
+    **dict.fromkeys(("IPaddr", "IPaddr2", "IPv6addr"), _ADDRESS),
+    **dict.fromkeys(("SAPInstance", "Xinetd", "corosync-qnetd"), _SYSTEMD),
+}
+
+
+def of_scripts(start: str, stop: str | None, variables: Mapping[str, str]) -> Footprint:
+    """Return what one script starts and the other stops by name.
+
+    What is only started, such as a container engine, may serve others too. Without `stop` (None)
+    the command is the workload itself, and only a container that it runs counts.
+    """
+    started = set(_targets(start, variables, _STARTS if stop is not None else ("run",)))
+    found = sorted(started if stop is None else started & set(_targets(stop, variables, _STOPS)))
+    return Footprint(
+        units=tuple(name for program, name in found if program == "systemctl"),
+        containers=tuple(each for each in found if each[0] in ("docker", "podman")),
+        domains=tuple(name for program, name in found if program == "virsh"),
+    )
+
+
+def _targets(
+    text: str, variables: Mapping[str, str], verbs: tuple[str, ...]
+) -> Iterator[tuple[str, str]]:
+    known, text = dict(variables), _code(text)
+    for name, value in _ASSIGNMENT.findall(text):
+        known.setdefault(name, Template(value).safe_substitute(known))
+    for called, rest in _CALL.findall(Template(text).safe_substitute(known)):
+        try:
+            words = shlex.split(re.split(r"\s\d?[<>]", rest)[0].replace("--name=", "--name "))
+        except ValueError:
+            continue  # a part of a quoted message
+        program = "systemctl" if called == "service" else called
+        words = words[1::-1] if called == "service" else words
+        verb = next((word for word in words if word in verbs), None)
+        if verb is None or any(word.startswith(_NOT_HERE) for word in words):
+            continue
+        names = words[words.index(verb) + 1 :]
+        if verb == "run":
+            names = names[names.index("--name") + 1 :][:1] if "--name" in names else []
+        for name in filter(_NAME.fullmatch, names):
+            is_short = program == "systemctl" and not name.endswith(_UNIT_KINDS)
+            yield program, f"{name}.service" if is_short else name
+
+
+def _code(text: str) -> str:
+    """Return the text without comments and messages, and without commands for other machines."""
+    return re.sub(r"(?m)(^|\s)#.*|\b(ssh|echo|ocf_log) [^;&|\n]*", "", text.replace("\\\n", " "))
+
+
+def of_agent(agent: str, parameters: Mapping[str, str], resource: str) -> Footprint:
+    """Return the pid files and the container that an OCF agent's parameters name."""
+    name = agent.removeprefix("heartbeat:")
+    files = [
+        value
+        for key, value in sorted(parameters.items())
+        if re.search(r"(^|_)pid$|pid_?file$", key) and value.startswith("/")
+    ]
+    if name == "pgsql" and parameters.get("pgdata"):
+        files.append(f"{parameters['pgdata']}/postmaster.pid")
+    container = (name, parameters.get("name") or resource)
+    return Footprint(
+        pid_files=tuple(files), containers=(container,) if name in ("docker", "podman") else ()
+    )
+
+
+def gaps(text: str, agent: str = "") -> tuple[ReadinessWarning, ...]:
+    """Return a warning for each way in which a script or a known agent leaves its runner."""
+    found = [advice for pattern, advice in _BY_TEXT.items() if re.search(pattern, _code(text))]
+    if known := _BY_AGENT.get(agent.removeprefix("heartbeat:")):
+        found.append(known)
+    return tuple(
+        ReadinessWarning(code="not-covered", text=advice, needs_action=False) for advice in found
+    )

@@ -1,0 +1,60 @@
+"""Ends a workload inside and outside its runner, and reports what had to be killed."""
+
+from collections.abc import Sequence
+from signal import SIGTERM
+
+from reconciler.patience import extend
+from reconciler.plugin import Place
+from reconciler.ports.host import HostError, Runners, StopPlan
+from reconciler.ports.processes import Footprint, FoundProcess
+
+TRACK_INTERVAL_S = 5.0
+KILL_S = 10.0
+
+
+def report_kill(place: Place) -> None:
+    reason = "its processes outlasted its stop; see stopTimeout"
+    place.events.emit("resource_killed", group=place.group, resource=place.name, reason=reason)
+
+
+async def stop_runner(place: Place, runners: Runners, epoch: int, plan: StopPlan) -> None:
+    if await runners.stop(place.name, epoch, plan):
+        report_kill(place)
+
+
+async def end_processes(
+    place: Place, found: Sequence[FoundProcess], grace_s: float, signal: int = SIGTERM
+) -> None:
+    if not found:
+        return
+    extend(grace_s + KILL_S)
+    if await place.host.processes.end(found, signal, grace_s):
+        report_kill(place)
+
+
+async def track(place: Place, footprint: Footprint, also: Sequence[FoundProcess] = ()) -> None:
+    """Put what runs outside the runner within reach of freeze and dead-man."""
+    try:
+        await place.host.processes.track(place.name, footprint, also)
+    except HostError as error:
+        place.events.emit("kill_list_failed", error=f"{place.name}: {error}")
+
+
+async def keep_tracking(place: Place, footprint: Footprint) -> None:
+    """Track it until cancelled, because somebody may restart it by hand."""
+    while footprint != Footprint():
+        await track(place, footprint)
+        await place.clock.sleep(TRACK_INTERVAL_S)
+
+
+async def end_outside(place: Place, footprint: Footprint, grace_s: float) -> None:
+    """End what the workload's own stop has left, such as the members of an umbrella unit."""
+    host = place.host
+    for unit in footprint.units:
+        if await host.units.active_parts(unit) and await host.units.stop(unit, None):
+            report_kill(place)
+    left = await host.processes.remaining(place.name, footprint)
+    # A guest may still be shutting down, and SIGTERM to its QEMU would cut its power.
+    await end_processes(place, left, grace_s, 0 if footprint.domains else SIGTERM)
+    host.processes.forget(place.name)
+    extend(KILL_S if footprint != Footprint() else 0.0)

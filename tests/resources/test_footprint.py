@@ -1,0 +1,60 @@
+"""What a script or agent runs outside its runner is stopped with it, or named in a warning."""
+
+import pytest
+
+from reconciler.ports.processes import Footprint
+from reconciler.resources._footprint import gaps, of_agent, of_scripts
+from tests.resources.memory_host import MemoryHost
+from tests.resources.places import driver_of, permit, resource_from
+
+
+@pytest.mark.parametrize(
+    ("start", "stop", "expected"),
+    [
+        ("systemctl start docker db", "systemctl stop db", Footprint(units=("db.service",))),
+        ('U=db\n/bin/systemctl -q start "$U" 2>&1', "service db stop", Footprint(("db.service",))),
+        ("docker run -d --name=db img", "docker rm -f db", Footprint((), (("docker", "db"),))),
+        ("podman run --name db img", None, Footprint((), (("podman", "db"),))),
+        ("virsh start mail", "virsh shutdown mail", Footprint(domains=("mail",))),
+        ("systemctl start db", None, Footprint()),
+        ("systemctl start db", "# systemctl stop db", Footprint()),
+        ("ssh b systemctl start db", "ssh b systemctl stop db", Footprint()),
+        ("systemctl start $1", "systemctl stop $1", Footprint()),
+    ],
+)
+def test_only_what_is_started_and_stopped_belongs_to_it(
+    start: str, stop: str | None, expected: Footprint
+) -> None:
+    assert of_scripts(start, stop, {}) == expected
+
+
+def test_parameters_name_pid_files_and_containers() -> None:
+    assert of_agent("heartbeat:pgsql", {"pgdata": "/d"}, "db").pid_files == ("/d/postmaster.pid",)
+    assert of_agent("site:app", {"pidfile": "/p", "rapid": "/x"}, "db").pid_files == ("/p",)
+    assert of_agent("heartbeat:docker", {}, "db").containers == (("docker", "db"),)
+
+
+def test_a_warning_names_the_alternative() -> None:
+    assert "floating-ip" in gaps("", "heartbeat:exportfs")[0].text
+    assert not gaps("# systemctl start db\nexec /opt/db", "heartbeat:Dummy")
+
+
+async def test_a_unit_that_outlasts_the_stop_script_is_stopped() -> None:
+    text = """
+apiVersion: clusterctl/v1
+kind: Resource
+metadata: {name: db}
+spec:
+  group: web
+  type: script
+  start: {text: "#!/bin/sh\\nsystemctl start db rpcbind\\n"}
+  stop: {text: "#!/bin/sh\\nsystemctl stop --no-block db\\n"}
+"""
+    host = MemoryHost()
+    driver = driver_of(resource_from(text), host)
+    (warning,) = (await driver.spec.readiness(driver.place)).warnings
+    assert "type: service" in warning.text
+    await driver.activate(permit())
+    host.units.running.update({"db.service": {}, "rpcbind.service": {}})
+    await driver.deactivate(1)
+    assert list(host.units.running) == ["rpcbind.service"]
