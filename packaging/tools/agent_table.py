@@ -54,8 +54,9 @@ no parameters at all.
 
 *yes*: it describes itself and answers as the standard says. The remark is its exit code and reason:
 5 names what is missing on that machine, 2 and 6 ask for parameters, 3 means that it validates
-nothing. *no*: it cannot do its work as a resource of a group. *not run*: it speaks to a cloud, so
-it was only read.
+nothing. Its start, stop and monitor were not run for this table. *no*: it cannot do its work as a
+resource of a group. *unknown*: it did not answer. *not run*: it speaks to a cloud, so it was only
+read.
 
 | Agent | What it is for | Works | Remark |
 |---|---|---|---|
@@ -69,14 +70,15 @@ def _version() -> str:
 
 
 async def main(version: str) -> None:
-    """Print the page."""
+    """Print the page, with all agents or those that the arguments name."""
     sys.stdout.write(HEAD.format(version=version))
     with tempfile.TemporaryDirectory() as directory:
         async with LinuxHost(Path(directory)) as host:
             server = await asyncio.start_unix_server(_tool, host.agents.tools_socket)
             async with server:
                 for path in sorted(AGENTS.glob("*/*"), key=lambda each: each.name.lower()):
-                    if path.is_file() and os.access(path, os.X_OK):
+                    is_asked = len(sys.argv) == 1 or path.name in sys.argv[1:]
+                    if is_asked and path.is_file() and os.access(path, os.X_OK):
                         cells = await _row(host, path)
                         plain = (" ".join(cell.split()).replace("|", "\\|") for cell in cells)
                         sys.stdout.write(f"| {' | '.join(plain)} |\n")
@@ -91,12 +93,12 @@ async def _row(host: LinuxHost, path: Path) -> tuple[str, str, str, str]:
     try:
         summary = (await host.agents.metadata(agent)).summary
     except HostError as error:
-        return f"`{agent}`", "", "no", str(error)
+        return f"`{agent}`", "", "unknown", str(error)
     if path.name in REMARKS:
         return f"`{agent}`", summary, "no", REMARKS[path.name]
     said = await host.agents.run(AgentCall(agent, "validate-all", "table", 20.0))
     if said.exit_code is None:
-        return f"`{agent}`", summary, "no", said.reason
+        return f"`{agent}`", summary, "unknown", said.reason
     remark = f"{said.exit_code}: {reason_in(said.output)}" if said.exit_code else ""
     remark = NOTES.get(path.name, remark)
     return f"`{agent}`", summary, "yes", remark
