@@ -424,6 +424,10 @@ class GroupRunner:
             return False
         if slot.is_mere_drift(observation.state):
             slot.repairs += 1
+        elif slot.resource.spec.mirror() is not None and (disks := self._disk_problems()):
+            # A restart would make this side the only current one, and could strand the group here.
+            self._fail(f"{name} is {observation.state.value}, and {disks[0]}")
+            return True
         elif self._may_restart():
             slot.restarts += 1
         else:
@@ -446,6 +450,9 @@ class GroupRunner:
             "resources_restarted", group=self.group, resources=names, reason=reason
         )
         await self._deactivate(names, self._epoch)
+
+    def _disk_problems(self) -> tuple[str, ...]:
+        return self._state.readiness.disk_problems if self._state.readiness else ()
 
     def _may_restart(self) -> bool:
         if self.restarts_left <= 0:
