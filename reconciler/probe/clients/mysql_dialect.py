@@ -31,13 +31,15 @@ class MysqlDialect(Database, ABC):
         return str(self.run("SELECT @@read_only")[0][0]) not in ("0", "OFF")
 
     def write(self, table: str, row: str) -> str:
-        if not int(self.run("SELECT @@log_bin")[0][0]) and self._is_replica() is False:
+        if not int(self.run("SELECT @@log_bin")[0][0]) and not self._is_replica():
             return super().write(table, row)
         has_row = self.find_row(table, row)
         self._require_transactions(table)
         self.run("START TRANSACTION")
         self.write_row(table, row, has_row=has_row)  # after an error, closing rolls back
         self.run("ROLLBACK")
+        # A rollback need not wait for the disk. Saving statistics does, and is not replicated.
+        self.run(f"ANALYZE NO_WRITE_TO_BINLOG TABLE {table}")
         self._check_semi_sync()
         return f"wrote to {table}, read it back and rolled back"
 
@@ -62,8 +64,8 @@ class MysqlDialect(Database, ABC):
             reason = f"{table} cannot roll back a write; next: ALTER TABLE {table} ENGINE=InnoDB"
             raise Finding(Result.MISCONFIGURED, reason)
 
-    def _is_replica(self) -> bool | None:
-        """Replicas need not be `read_only`. None means that the user cannot find out."""
+    def _is_replica(self) -> bool:
+        """Return whether there is a sign of a source. Replicas need not be `read_only`."""
         is_mariadb = "MariaDB" in self.run("SELECT @@version")[0][0]
         try:
             return bool(self.run("SHOW ALL SLAVES STATUS" if is_mariadb else "SHOW REPLICA STATUS"))
@@ -73,9 +75,9 @@ class MysqlDialect(Database, ABC):
         # Without the privilege, transactions of another server still give a replica away.
         if is_mariadb:
             is_running = self._status("Slaves_running").get("Slaves_running", "0") != "0"
-            return is_running or bool(self.run("SELECT @@gtid_slave_pos")[0][0]) or None
+            return is_running or bool(self.run("SELECT @@gtid_slave_pos")[0][0])
         ((own, executed),) = self.run("SELECT @@server_uuid, @@global.gtid_executed")
-        return any(part and own not in part for part in executed.split(",")) or None
+        return any(part and own not in part for part in executed.split(","))
 
     def _check_semi_sync(self) -> None:
         status = self._status(f"{_SEMI_SYNC}%")

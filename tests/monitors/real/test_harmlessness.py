@@ -117,6 +117,19 @@ async def test_mariadb_replication_continues(box: Box, watch: Watch) -> None:
     assert ask(box, replica, "SELECT count(*), @@gtid_binlog_pos FROM clusterctl_monitor") == "0"
 
 
+async def test_a_hung_disk_is_noticed_without_a_committed_row(box: Box, watch: Watch) -> None:
+    box.run("truncate -s 200M image; mkfs.ext4 -q image; mkdir my; mount -o loop image my")
+    servers.mariadb(box)
+    specs = mysql_ways(box, watch)
+    await all_see(watch, specs, "ok", "none")
+    box.run("fsfreeze --freeze my")
+    try:
+        for _ in range(3):
+            await watch.sees(specs[0], "timeout", "restart", timeout="4s")
+    finally:
+        box.run("fsfreeze --unfreeze my")
+
+
 async def test_mysql_with_connection_control(box: Box, watch: Watch) -> None:
     if not (prefix := os.environ.get("MYSQL_PREFIX")):
         pytest.skip("Debian has no MySQL; set MYSQL_PREFIX to an installation of MySQL 8")
