@@ -36,6 +36,12 @@ def unchecked(records: StoredRecords, pause_revision: int) -> list[str]:
 
 def after_resume(records: StoredRecords, paused: Snapshot, resumed: Snapshot) -> Iterator[str]:
     """Yield what happens to each stray when the pause ends."""
+    for report in _reports(records):
+        for name, error in sorted(report.failed.items()):
+            known = resumed.specs.resources.get(name)
+            group = known.spec.group if known else ""
+            if group and pause_of_group(paused, group) and not pause_of_group(resumed, group):
+                yield f"group/{group}: unknown whether {name} runs on {report.server}: {error}"
     for name, stray, text in _strays(records):
         group = stray.group
         if pause_of_group(paused, group) and not pause_of_group(resumed, group):

@@ -48,6 +48,8 @@ class StrayGate:
         pending = [report.server for report in reports if group in report.pending]
         if pending and snapshot.now < self._deadline:
             return f"waiting for {', '.join(pending)} to check for stray instances"
+        if pending:
+            state.events.emit("stray_check_skipped", group=group, servers=pending)
         return ""
 
     async def _are_adopted(self, names: list[str]) -> bool:

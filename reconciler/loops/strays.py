@@ -4,7 +4,6 @@ A group is checked when the agent starts, when its pause, owner or spec changes,
 """
 
 import asyncio
-from collections import Counter
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
@@ -28,9 +27,10 @@ MAX_CHECKS_PER_S = 5.0
 CHECK_TIMEOUT_S = 45.0
 MAX_PARALLEL = 4
 SETTLE_S = 0.1
-SAMPLES_AFTER_RUNNING = 3
-"""A script that said "running" and then "stopped" may have seen the owner's instance fail. After
-this many checks the owner would have reported that."""
+SAMPLES = 3
+"""A check that sees the owner's instance may say "stopped" by accident: the owner has just failed,
+or this server has just booted. This many in a row are no accident."""
+RETRY_AFTER_PAUSE_S = 60.0
 
 
 @dataclass(slots=True)
@@ -40,6 +40,7 @@ class _Group:
     cause: object = None
     due: float = 0.0
     pending: bool = True
+    paused_at: float = float("-inf")
     pause_revision: int = 0
     task: "asyncio.Task[None] | None" = None
     found: dict[str, FoundStray] = field(default_factory=dict)
@@ -59,7 +60,8 @@ class StrayLoop:
         self._wake = state.new_wake()
         self._groups: dict[str, _Group] = {}
         self._local_checks: dict[str, str] = {}
-        self._samples_needed: Counter[str] = Counter()
+        self._samples_needed: dict[str, int] = {}
+        self._known: set[str] | None = None
         self._errors: dict[str, str] = {}
         self._free = asyncio.Semaphore(MAX_PARALLEL)
         self._interval_s, self._pause_revision = INTERVAL_S, 0
@@ -73,6 +75,11 @@ class StrayLoop:
         ]
         self._groups = {name: self._groups.get(name) or _Group() for name in sorted({*groups})}
         self._local_checks = {n: c for n, c in self._local_checks.items() if n in specs.resources}
+        if self._known is not None:
+            # The first check of a new resource follows right on the owner's own, successful one.
+            self._samples_needed |= dict.fromkeys(specs.resources.keys() - self._known, 1)
+        self._known = set(specs.resources)
+        self._errors = {n: error for n, error in self._errors.items() if n in specs.resources}
         self._interval_s = max(INTERVAL_S, len(groups) / MAX_CHECKS_PER_S)
         self._publish()
 
@@ -95,10 +102,12 @@ class StrayLoop:
             is_busy = group.task is not None and not group.task.done()
             if self._started(name):
                 group.found, group.pending, group.cause = {}, False, None
+                for resource in self._errors.keys() & self._started(name).keys():
+                    del self._errors[resource]
                 continue
             pause = newest if pause_of_group(snapshot, name) is not None else 0
             if pause:
-                group.pending = True
+                group.pending, group.paused_at = True, snapshot.now
                 checked.append(group.pause_revision)
             owned = snapshot.ownerships.get(name)
             stoppable = [n for n in group.found if may_stop_stray(snapshot, name, n)]
@@ -122,6 +131,8 @@ class StrayLoop:
                 await self._check(specs, resource, group)
         now = self._state.snapshot()
         group.pending = bool(pause) or now is None or pause_of_group(now, name) is not None
+        if now is not None and now.now < group.paused_at + RETRY_AFTER_PAUSE_S:
+            group.pending |= not self._errors.keys().isdisjoint(resources)
         group.pause_revision = pause
         if group.found:
             self._publish()
@@ -171,9 +182,9 @@ class StrayLoop:
         if not (check := spec.stray_check_id):
             return True
         if stray is not None:
-            self._samples_needed[name] = SAMPLES_AFTER_RUNNING
+            self._samples_needed[name] = SAMPLES
         elif owner_runs_it:
-            self._samples_needed[name] -= 1
+            self._samples_needed[name] = self._samples_needed.get(name, SAMPLES) - 1
         is_proven = stray is None and owner_runs_it and self._samples_needed[name] <= 0
         reports = self._state.cache.strays.values()
         if is_proven or any(report.local_checks.get(name) == check for report in reports):
@@ -198,6 +209,8 @@ class StrayLoop:
         def is_allowed() -> bool:
             now = self._state.snapshot()
             if now is None or self._started(spec.group) or name not in now.specs.resources:
+                return False
+            if now.specs.resources[name].spec != spec:
                 return False
             return may_stop_stray(now, spec.group, name) and not self._is_in_use(now.specs, spec)
 
@@ -232,6 +245,7 @@ class StrayLoop:
             version=self._version,
             found={name: one for group in groups.values() for name, one in group.found.items()},
             pending=tuple(name for name, group in groups.items() if group.pending),
+            failed=dict(self._errors),
             pause_revision=self._pause_revision,
             local_checks=dict(self._local_checks),
         )

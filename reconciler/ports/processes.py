@@ -1,17 +1,20 @@
 """Processes of a workload that no runner holds: started by hand, or by another program."""
 
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
 from typing import Protocol
 
 
 @dataclass(frozen=True, slots=True)
 class FoundProcess:
-    """`start` tells it from a later process with the same number. `cwd` is its directory."""
+    """`start` tells it from a later process with the same number. `cwd` is its directory, and
+    `user` has the number and the name of its user."""
 
     pid: int
     start: int
     cwd: str = ""
+    user: tuple[str, ...] = field(default=(), compare=False)
+    environment: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

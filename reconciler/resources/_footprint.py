@@ -14,7 +14,7 @@ _CALL = re.compile(r"(?<![\w.-])(systemctl|service|docker|podman|virsh) +([^;&|)
 _NOT_HERE = ("--user", "-H", "--host", "-M", "--machine", "--context", "--remote")
 _UNIT_KINDS = (".service", ".socket", ".timer", ".path", ".target", ".scope")
 _STARTS = ("start", "restart", "run")
-_STOPS = ("stop", "kill", "rm", "shutdown", "destroy")
+_STOPS = ("stop", "rm", "shutdown", "destroy")
 
 _KERNEL = (
     "the kernel serves its clients, and neither a freeze nor the dead-man can stop that; serve "
@@ -57,12 +57,29 @@ def of_scripts(start: str, stop: str | None, variables: Mapping[str, str]) -> Fo
     the command is the workload itself, and only a container that it runs counts.
     """
     started = set(_targets(start, variables, _STARTS if stop is not None else ("run",)))
-    found = sorted(started if stop is None else started & set(_targets(stop, variables, _STOPS)))
+    if stop is not None:
+        started &= set(_targets(_unconditional(stop), variables, _STOPS))
+        if stop != start:  # an OCF agent has both in one text
+            started -= set(_targets(stop, variables, _STARTS))
+    found = sorted(started)
     return Footprint(
         units=tuple(name for program, name in found if program == "systemctl"),
         containers=tuple(each for each in found if each[0] in ("docker", "podman")),
         domains=tuple(name for program, name in found if program == "virsh"),
     )
+
+
+def _unconditional(text: str) -> str:
+    """Return the text without what depends on a condition, such as being a daemon's last user."""
+    kept, depth = [], 0
+    for part in re.split(r"((?<![\w./-])(?:then|fi)(?![\w./-]))", _code(text)):
+        if part in ("then", "fi"):
+            depth = max(0, depth + (1 if part == "then" else -1))
+        elif not depth:
+            kept.append(part)
+        elif re.search(r"\belif\b", part):
+            depth -= 1  # its `then` opens no new block
+    return re.sub(r"(&&|\|\|)[^;\n]*", "", "\n".join(kept))
 
 
 def _targets(

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from reconciler.plugin import Place
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import HeldAddress
-from reconciler.ports.processes import FoundProcess
+from reconciler.ports.processes import Footprint, FoundProcess
 from reconciler.ports.strays import Stray
 
 
@@ -31,6 +31,17 @@ async def remove_address(place: Place, address: str, permit: Permit, *, on_loopb
     for held in await _copies(place, address, on_loopback=on_loopback):
         permit.check()
         await place.host.network.remove_address(held)
+
+
+async def find_footprint(place: Place, footprint: Footprint) -> Stray | None:
+    """Look for the units, containers and domains that a script names. They are only reported: on a
+    standby, a name in a script is too little evidence for a stop."""
+    for unit in footprint.units:
+        if parts := await place.host.units.active_parts(unit):
+            return Stray(f"active: {', '.join(parts)}", certain=False)
+    if found := await place.host.processes.remaining(place.name, footprint):
+        return Stray(f"its container or guest runs as process {found[0].pid}", certain=False)
+    return None
 
 
 def stray_of(found: Sequence[FoundProcess], *, certain: bool = True) -> Stray | None:

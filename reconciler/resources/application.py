@@ -25,7 +25,7 @@ from reconciler.resources._stopping import (
     stop_runner,
     track,
 )
-from reconciler.resources._strays import stray_of
+from reconciler.resources._strays import find_footprint, stray_of
 from specs.declaration import live_field, resource_field
 from specs.document import Model
 from specs.program import DEFAULT_PATH, Command, ExitCodes
@@ -249,7 +249,8 @@ class Application(Program):
 
     async def find_stray(self, place: Place) -> Stray | None:
         found = await self._unheld(place)
-        return stray_of(found, certain=any(map(self._is_instance, found)))
+        stray = stray_of(found, certain=any(map(self._is_instance, found)))
+        return stray or await find_footprint(place, self._footprint)
 
     async def stop_stray(self, place: Place, permit: Permit) -> None:
         found = await self._instances(place)
@@ -262,15 +263,16 @@ class Application(Program):
 
     def _is_instance(self, found: FoundProcess) -> bool:
         """Return whether more than a command like `sleep 600` ties the process to the resource."""
+        if (self.user or "0") not in found.user or self.env.items() - found.environment.items():
+            return False  # another instance of the same program, such as one for staging
         program, *arguments = self.command
         is_custom = program.startswith("/") and not program.startswith(_SYSTEM_DIRECTORIES)
         names_file = any(_ABSOLUTE_PATH.search(word) for word in arguments)
         served = self.started_when
         names_port = served is not None and any(str(served.port) in word for word in arguments)
-        if self.cwd != "/" and found.cwd == self.cwd.rstrip("/"):
-            return True
-        # Variables may be all that tells two instances of one program apart.
-        return names_port or names_file or (is_custom and not self.env)
+        if self.cwd != "/":
+            return found.cwd == self.cwd.rstrip("/")
+        return names_port or names_file or is_custom
 
     async def changed(self, place: Place) -> None:
         await self._runners(place).changed(place.name)

@@ -77,6 +77,12 @@ _ONE_PER_SERVER = ("heartbeat:nfsserver", "heartbeat:nginx", "heartbeat:apache")
 _USERS = {"heartbeat:pgsql": "pgdba", "heartbeat:mysql": "user"}
 """The parameter with the user who owns the data, and so needs the same number on every server."""
 
+_MAY_BE_SHARED = re.compile(
+    r"(?!heartbeat:)|heartbeat:(Dummy|dummypy|symlink|dnsupdate|sfex|scsi2reservation|vmware"
+    r"|SAP|aws|azure|aliyun|gcp|oci|openstack)"
+)
+"""Agents whose state may be on shared storage or in a remote service, and unknown agents."""
+
 _ADVISED = "by the agent's metadata"
 _RELOADS = ("reload-agent", "reload")
 """The action that takes new parameters, as newer and older agents call it."""
@@ -367,6 +373,14 @@ class Ocf(ResourceType):
         if said.exit_code != SUCCESS:
             raise ResourceError(f"its stop: {explained(said.exit_code, said.output)}")
         await end_outside(place, await self._footprint(place), limit)
+
+    @property
+    def stray_check_id(self) -> str:
+        state_file = str(self.parameters.get("state", "/run/"))
+        if self.agent == "heartbeat:Dummy" and state_file.startswith(("/run/", "/var/run/")):
+            return ""
+        settings = repr((self.agent, sorted(self.parameters.items())))
+        return f"{zlib.crc32(settings.encode()):x}" if _MAY_BE_SHARED.match(self.agent) else ""
 
     def shares_instance_with(self, other: ResourceSpec) -> bool:
         if not isinstance(other, Ocf):

@@ -1,5 +1,6 @@
 """Scripts that start and stop something where its group runs."""
 
+import zlib
 from contextlib import suppress
 from typing import Annotated, ClassVar, Literal
 
@@ -23,6 +24,7 @@ from reconciler.resources._stopping import (
     keep_tracking,
     stop_runner,
 )
+from reconciler.resources._strays import find_footprint
 from specs.declaration import live_field, resource_field
 from specs.program import DEFAULT_PATH, ExitCodes
 from specs.resource import ResourceSpec
@@ -231,8 +233,10 @@ class Script(Program):
 
     async def find_stray(self, place: Place) -> Stray | None:
         """Ask the status script, unless `standbyStart` runs something here on purpose."""
-        if self.status is None or self.standby_start is not None:
+        if self.standby_start is not None:
             return None
+        if self.status is None:
+            return await find_footprint(place, self._footprint)
         runs, reason = await self._ask(place, 0)
         if runs is None:
             raise HostError(reason)
@@ -249,7 +253,10 @@ class Script(Program):
 
     @property
     def stray_check_id(self) -> str:
-        return self.status.digest[:16] if self.status is not None else ""
+        if self.status is None:
+            return ""
+        settings = repr((self.status.text, self.cwd, sorted(self.env.items())))
+        return f"{zlib.crc32(settings.encode()):x}"
 
     def shares_instance_with(self, other: ResourceSpec) -> bool:
         if not isinstance(other, Script) or self.status is None:

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from reconciler.decide.local.circumstances import Circumstances
+from reconciler.decide.local.elsewhere import elsewhere
 from reconciler.decide.records.maintenance import Pause
 from reconciler.decide.snapshot import resource_digest
 from reconciler.loops.stray_gate import CHECK_TIMEOUT_S, StrayGate
@@ -19,7 +20,7 @@ from tests.resources.memory_host import MemoryHost
 from tests.resources.places import Answers, Recorder, driver_of, resource_from
 
 HEAD = "apiVersion: clusterctl/v1\nkind: Resource\nmetadata: {name: db}\nspec:\n  group: web\n"
-OCF = HEAD + "  type: ocf\n  agent: heartbeat:Dummy\n  parameters: {fake: a}\n"
+OCF = HEAD + "  type: ocf\n  agent: heartbeat:pgsql\n  parameters: {fake: a}\n"
 SCRIPT = f"{HEAD}  type: script\n" + "".join(
     f'  {action}: {{text: "#!/bin/sh\\ndb {action}"}}\n' for action in ("start", "stop", "status")
 )
@@ -127,6 +128,8 @@ async def test_a_stray_that_does_not_stop_blocks_until_its_boot_ends() -> None:
         await standby.check(after_s)
         assert await standby.owner_waits()
     assert [name for name, _ in standby.state.events.events] == ["stray_found", "stray_stop_failed"]
+    standby.scene.no_session("n1").hear("n1")
+    assert await standby.owner_waits()
     standby.scene.session("n1", "next boot")
     assert not await standby.owner_waits()
 
@@ -138,7 +141,9 @@ async def test_a_check_that_never_ends_does_not_keep_the_group_down() -> None:
     assert not await standby.owner_waits()
 
 
-@pytest.mark.parametrize(("codes", "stops"), [((3, 0), True), ((0, 0), False), ((0, 3, 0), False)])
+@pytest.mark.parametrize(
+    ("codes", "stops"), [((3, 3, 3, 0), True), ((3, 0), False), ((0, 0), False), ((0, 3, 0), False)]
+)
 async def test_a_status_script_is_trusted_once_it_has_told_the_servers_apart(
     codes: tuple[int, ...], stops: bool
 ) -> None:
@@ -147,3 +152,27 @@ async def test_a_status_script_is_trusted_once_it_has_told_the_servers_apart(
         standby.answers.codes["status"] = code
         await standby.check(10)
     assert ("stop" in dict(standby.answers.runs)) is stops
+
+
+async def test_an_unknown_agent_may_see_the_owners_instance() -> None:
+    standby = Standby(OCF.replace("heartbeat:pgsql", "site:dns"))
+    await standby.check()
+    assert standby.host.agents.running
+    assert not standby.state.strays.found["db"].certain
+
+
+async def test_a_check_without_an_answer_is_not_a_clean_one() -> None:
+    standby = Standby()
+    standby.host.agents.answers["monitor"] = Sample(False, "timed out")
+    standby.scene.put("pauses", "cluster", Pause(target="cluster"))
+    await standby.check()
+    standby.scene.tables["pauses"].clear()
+    await standby.check()
+    assert "db" in standby.state.strays.failed
+    assert await standby.owner_waits()
+
+
+def test_a_spec_that_was_rolled_back_does_not_count_as_proven() -> None:
+    snapshot = Standby().scene.snapshot()
+    assert elsewhere(snapshot, "db", resource_from(OCF).spec).is_proven
+    assert not elsewhere(snapshot, "db", resource_from(SCRIPT).spec).is_proven

@@ -45,7 +45,9 @@ async def start_by_hand(resource: Resource, host: MemoryHost) -> BoundDriver:
         case "script":
             return driver_of(resource, host, _RunningScript(), status=spec.stop)
         case "application":
-            host.processes.by_hand[spec.command] = FoundProcess(7, 1, spec.cwd)
+            host.processes.by_hand[spec.command] = FoundProcess(
+                7, 1, spec.cwd, (spec.user or "0",), spec.env
+            )
         case "cifs-share" | "print-spool":
             host.processes.by_hand[spec._command(host.daemons.directory(name))] = FoundProcess(7, 1)
         case "virtual-machine":

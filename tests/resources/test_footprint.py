@@ -2,7 +2,8 @@
 
 import pytest
 
-from reconciler.ports.processes import Footprint
+from reconciler.ports.processes import Footprint, FoundProcess
+from reconciler.ports.strays import Stray
 from reconciler.resources._footprint import gaps, of_agent, of_scripts
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import driver_of, permit, resource_from
@@ -16,6 +17,15 @@ from tests.resources.places import driver_of, permit, resource_from
         ("docker run -d --name=db img", "docker rm -f db", Footprint((), (("docker", "db"),))),
         ("podman run --name db img", None, Footprint((), (("podman", "db"),))),
         ("virsh start mail", "virsh shutdown mail", Footprint(domains=("mail",))),
+        ("systemctl start db", "if last; then systemctl stop db; fi", Footprint()),
+        ("systemctl start db", "last && systemctl stop db", Footprint()),
+        ("systemctl start db", "systemctl stop db; systemctl start db", Footprint()),
+        ("docker start db", "docker kill -s HUP db", Footprint()),
+        (
+            "service a start",
+            "if x; then :; elif y; then :; fi; service a stop",
+            Footprint(("a.service",)),
+        ),
         ("systemctl start db", None, Footprint()),
         ("systemctl start db", "# systemctl stop db", Footprint()),
         ("ssh b systemctl start db", "ssh b systemctl stop db", Footprint()),
@@ -58,3 +68,24 @@ spec:
     host.units.running.update({"db.service": {}, "rpcbind.service": {}})
     await driver.deactivate(1)
     assert list(host.units.running) == ["rpcbind.service"]
+    host.units.running["db.service"] = {}
+    assert await driver.spec.find_stray(driver.place) == Stray("active: db.service", certain=False)
+
+
+@pytest.mark.parametrize(
+    ("user", "port", "stays"), [("0", "80", False), ("0", "81", True), ("33", "80", True)]
+)
+async def test_another_instance_of_an_application_is_left_alone(
+    user: str, port: str, stays: bool
+) -> None:
+    text = """
+apiVersion: clusterctl/v1
+kind: Resource
+metadata: {name: app}
+spec: {group: web, type: application, command: [node, /opt/app.js], env: {PORT: '80'}}
+"""
+    host = MemoryHost()
+    host.processes.by_hand["node", "/opt/app.js"] = FoundProcess(7, 1, "/", (user,), {"PORT": port})
+    driver = driver_of(resource_from(text), host)
+    await driver.spec.stop_stray(driver.place, permit())
+    assert bool(host.processes.by_hand) is stays

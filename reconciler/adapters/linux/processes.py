@@ -131,12 +131,20 @@ def _running(command: Sequence[str]) -> Iterator[FoundProcess]:
                 continue
             if at and not _interprets(entry, name, words[0], cwd / called):
                 continue
-            marked = any(
-                v.startswith(_MARKS) for v in (entry / "environ").read_bytes().split(b"\0")
-            )
+            variables = (entry / "environ").read_bytes().split(b"\0")
+            marked = any(each.startswith(_MARKS) for each in variables)
             found = identify(int(entry.name), str(cwd))
             if found is not None and not marked and _namespaces(entry) == own:
-                yield found
+                environment = dict(os.fsdecode(each).partition("=")[::2] for each in variables)
+                yield replace(found, user=_user(entry), environment=environment)
+
+
+def _user(entry: Path) -> tuple[str, ...]:
+    number = str(entry.stat().st_uid)
+    try:
+        return number, entry.owner()
+    except KeyError:
+        return (number,)
 
 
 def _interprets(entry: Path, name: bytes, first: bytes, script: Path) -> bool:

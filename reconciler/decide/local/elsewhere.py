@@ -29,8 +29,11 @@ class Elsewhere:
     is_proven: bool = False
 
 
-def elsewhere(snapshot: Snapshot | None, resource: str) -> Elsewhere:
-    """Return what the other servers of the group have found, as far as they are in session."""
+def elsewhere(snapshot: Snapshot | None, resource: str, spec: object = None) -> Elsewhere:
+    """Return what the other servers of the group have found, as far as they are in session.
+
+    `spec` is the one that the caller acts on, which may be older than the current one.
+    """
     found = snapshot.specs.resources.get(resource) if snapshot is not None else None
     if snapshot is None or found is None:
         return Elsewhere()
@@ -46,7 +49,8 @@ def elsewhere(snapshot: Snapshot | None, resource: str) -> Elsewhere:
         elif resource in said.running and not _was_stopped(snapshot, server, found):
             runs.append(server)
     if has_run(snapshot, found.spec.group, resource):
-        return Elsewhere(is_new=False, strays=tuple(runs), is_proven=is_proven(snapshot, resource))
+        proven = spec in (None, found.spec) and is_proven(snapshot, resource)
+        return Elsewhere(is_new=False, strays=tuple(runs), is_proven=proven)
     return Elsewhere(tuple(runs), tuple(unknown), tuple(silent))
 
 
@@ -55,7 +59,7 @@ def _was_stopped(snapshot: Snapshot, server: str, resource: Resource) -> bool:
     report, name, group = snapshot.strays.get(server), resource.metadata.name, resource.spec.group
     if report is None or report.boot_id != snapshot.readiness[server].boot_id:
         return False
-    is_clean = name not in report.found and group not in report.pending
+    is_clean = name not in (*report.found, *report.failed) and group not in report.pending
     return is_clean and has_run(snapshot, group, name)
 
 

@@ -10,7 +10,12 @@ from reconciler.decide.local.elsewhere import has_run, is_proven
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records import Session
 from reconciler.decide.records.strays import StrayReport
-from reconciler.decide.servers.membership import session_of, session_proven
+from reconciler.decide.servers.membership import (
+    proven_off,
+    reachable_peers,
+    session_of,
+    session_proven,
+)
 from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.servers.store_life import doubt
 from reconciler.decide.snapshot import Snapshot
@@ -46,8 +51,14 @@ def standby_reports(snapshot: Snapshot, group: str) -> Iterator[StrayReport]:
     """Yield the reports of the group's other servers. One that is down holds up no failover."""
     for server in snapshot.specs.servers_of(group):
         report, session = snapshot.strays.get(server), session_of(snapshot, server)
-        if server != snapshot.me and report and session and is_current(report, session.record):
+        if server == snapshot.me or report is None or proven_off(snapshot, server, report.boot_id):
+            continue
+        peer = reachable_peers(snapshot).get(server)
+        if session is not None and is_current(report, session.record):
             yield report
+        elif session is None and peer is not None and peer.boot_id == report.boot_id:
+            # Its agent is away and checks nothing, but what it has found keeps running.
+            yield report.model_copy(update={"pending": ()})
 
 
 def blocking_stray(snapshot: Snapshot, group: str, reports: list[StrayReport]) -> str:

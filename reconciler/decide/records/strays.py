@@ -20,7 +20,8 @@ class StrayReport(Record):
 
     `pending` are groups that it has not checked since its agent started or since they were paused.
     All paused groups were checked after `pause_revision` of the store. `local_checks` identifies
-    the status scripts that are known to describe only the server on which they run.
+    the status scripts that are known to describe only the server on which they run. `failed` has
+    the error of each resource whose last check gave no answer.
     """
 
     server: str
@@ -28,5 +29,6 @@ class StrayReport(Record):
     version: str = ""
     found: dict[str, FoundStray] = Field(default_factory=dict)
     pending: tuple[str, ...] = ()
+    failed: dict[str, str] = Field(default_factory=dict)
     pause_revision: int = 0
     local_checks: dict[str, str] = Field(default_factory=dict)

@@ -108,6 +108,12 @@ EVENTS: tuple[EventType, ...] = (
         "Make its status check work on standby servers, too.",
     ),
     warning(
+        "stray_check_skipped",
+        "group servers",
+        "The group starts although these servers could not tell whether it runs there.",
+        "Check on each of them that nothing of the group runs.",
+    ),
+    warning(
         "stray_machine_ended",
         "resource domain state",
         "A domain of libvirt was ended on a server that does not own its group: it ran beside the "
