@@ -62,6 +62,8 @@ def test_older_agents_are_not_asked_for_what_they_would_pass_over(cluster: FakeC
     cluster.online()
     job = cluster.file("job.yaml", SPECS.replace("application", "job, schedule: daily"))
     lines = ("pause", "drain n1 --until 1h", "update run --command true", "cluster shutdown")
+    for key, value in cluster.records(KEYS.session("")).items():
+        cluster.put(key, Session.from_bytes(value).model_copy(update={"vocabulary": ""}))
     for line in (*lines, f"apply -f {job}"):
         result = cluster.run(*line.split())
         assert (result.code, "n1, n2, n3 is too old" in result.err) == (5, True), line

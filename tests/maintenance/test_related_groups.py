@@ -179,3 +179,10 @@ def test_a_follower_that_starts_before_its_leader_starts_once(
         scene.cordon(name)
     scene.own(None, "ldap", wanted=Wanted.OFFLINE).play()
     assert [entry for entry in scene.log if entry[0] == "granted"] == [("granted", "app", server)]
+
+
+def test_the_order_holds_while_the_first_group_of_a_move_back_is_starting() -> None:
+    ldap = [{"group": "ldap"}]
+    groups = {"app": {"after": DB}, "db": {"after": ldap, "stopAfter": [*ldap, *APP]}, "ldap": {}}
+    for seed in range(4):
+        leave_and_return(groups, seed)

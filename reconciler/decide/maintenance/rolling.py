@@ -197,7 +197,12 @@ def _halt_and_begin_anew(progress: Progress, reason: str, *, retreat: bool = Fal
         back = {group: server for group in own if not followed(snapshot, group)}
     if back:
         reason = f"{reason}; {server} was not updated and gets its groups back"
-    anew = {"server": "", "boots": {}, "result": None, "step_wall": snapshot.wall}
+    anew: dict[str, object] = {
+        "server": "",
+        "boots": {},
+        "result": None,
+        "step_wall": snapshot.wall,
+    }
     halted = progress.halt(reason, step=ProcedureStep.CHECK, retreat=back, **anew)
     return [*progress.undrain(server), *halted]
 

@@ -115,7 +115,11 @@ def _went_ahead(snapshot: Snapshot, group: str, server: str) -> bool:
     if not runs(snapshot, group):
         return False
     record = snapshot.ownerships[group].record
-    return record.previous_owner == server and record.cause_code is CauseCode.DRAINED
+    # A follower has no request of its own.
+    is_planned = record.operation or group in snapshot.specs.relations.leader
+    return record.previous_owner == server and bool(
+        is_planned or record.cause_code is CauseCode.DRAINED
+    )
 
 
 def stops_early(snapshot: Snapshot, group: str, server: str, places: Places) -> bool:
