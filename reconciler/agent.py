@@ -309,6 +309,11 @@ class Agent:
             consents=StoreConsents(self.state),
             archive=lambda name: ConfigArchive(self.store, self.keys, name),
             jobs=StoreJobRecords(self.state),
+            other_groups_units=lambda: {
+                other.spec.system_unit: other.spec.group
+                for other in (self.state.specs.resources.values() if self.state.specs else ())
+                if other.spec.system_unit and other.spec.group != resource.spec.group
+            },
         )
 
     async def _sample(self, monitor: Monitor, specs: Specs) -> Sample:

@@ -93,6 +93,8 @@ class Place:
     consents: Consents = NoConsents()  # noqa: RUF009 - it has no state
     archive: Callable[[str], ConfigArchive] | None = None
     jobs: JobRecords | None = None
+    other_groups_units: Callable[[], Mapping[str, str]] = dict
+    """The units of systemd that resources of other groups name, each with its group."""
 
     async def look_for(self, *needs: Need) -> StartCheck:
         """Look for what a resource needs from this server, for its `readiness`. What lies on a disk

@@ -37,6 +37,9 @@ class UnitTimeouts:
     stop_s: float | None = None
 
 
+UPGRADE_S = 600.0
+"""How long a package manager may keep a service stopped. It may be waiting at a prompt."""
+
 OWN_TIMEOUTS = UnitTimeouts()
 DEFAULT_STOP_S = 90.0
 """systemd's default for `TimeoutStopSec=`."""
@@ -138,10 +141,11 @@ class UnitGap:
 
 @dataclass(frozen=True, slots=True)
 class UnitReview:
-    """What the files of a service's units say: its gaps, and the users that it runs as."""
+    """What the files of a service's units say: its gaps, its users, and the workers it starts."""
 
     gaps: tuple[UnitGap, ...] = ()
     users: tuple[str, ...] = ()
+    starts: tuple[str, ...] = ()
 
 
 class Units(Protocol):

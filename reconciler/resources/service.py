@@ -8,11 +8,13 @@ from typing import Annotated, Any, ClassVar, Literal, Self
 from pydantic import (
     BeforeValidator,
     Field,
+    SerializationInfo,
     SerializerFunctionWrapHandler,
     model_serializer,
     model_validator,
 )
 
+from reconciler import patience
 from reconciler.decide.records.readiness import Lack, LackCode, ReadinessWarning
 from reconciler.plugin import Place, ResourceType, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
@@ -20,6 +22,7 @@ from reconciler.ports.host import HostError
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.strays import Stray
 from reconciler.ports.units import (
+    UPGRADE_S,
     Obstacle,
     UnitClaim,
     UnitObstacle,
@@ -49,9 +52,6 @@ UNIT_DIRECTORIES = (
 
 ABSENT_S = 2.0
 """How long a stop waits for systemd if the service does not run. A failed stop costs the server."""
-
-UPGRADE_S = 600.0
-"""How long a package manager may keep a service stopped. It may be waiting at a prompt."""
 
 ANSWER_S = 30.0
 """The timeout of a start or stop until systemd has answered. From then on the unit's applies."""
@@ -133,9 +133,15 @@ class Service(ResourceType):
     )
 
     @model_serializer(mode="wrap")
-    def _without_unset_timeouts(self, dump: SerializerFunctionWrapHandler) -> Any:
-        """Leave out null, which agents of 0.2.0 cannot read in these fields."""
-        return {k: v for k, v in dump(self).items() if v is not None or k not in _TIMEOUTS}
+    def _as_in_older_agents(
+        self, dump: SerializerFunctionWrapHandler, info: SerializationInfo
+    ) -> Any:
+        """Leave out a null timeout, which agents of 0.2.0 cannot read.
+
+        Their default stays out of the resource's digest, too, so that both versions agree on it.
+        """
+        omitted = (None, "30s") if info.exclude_defaults and not info.by_alias else (None,)
+        return {k: v for k, v in dump(self).items() if k not in _TIMEOUTS or v not in omitted}
 
     @model_validator(mode="after")
     def _one_rule(self) -> Self:
@@ -200,7 +206,7 @@ class Service(ResourceType):
     async def prepare(self, place: Place) -> None:
         if place.name in place.host.units.claims():
             return  # it has run here, and must come back quickly
-        if reason := await self._refused(place):
+        if reason := await self._refused(place) or await self._conflict(place):
             raise ResourceError(reason, retry=False)
 
     async def activate(self, place: Place, permit: Permit) -> None:
@@ -210,6 +216,10 @@ class Service(ResourceType):
             raise ResourceError(f"it runs at the newer epoch {claim.epoch} already", retry=False)
         ours = claim is not None and (claim.unit, claim.epoch) == (self.unit, permit.epoch)
         view = await units.look(self.unit)
+        while ours and view.upgrade is Upgrade.RUNNING:  # its files may be half unpacked
+            patience.extend(ANSWER_S)
+            await place.clock.sleep(1.0)
+            view = await units.look(self.unit)
         if ours and view.state is UnitState.ACTIVE:
             return
         permit.check()
@@ -294,7 +304,7 @@ class Service(ResourceType):
 
     async def _stop_stray(self, place: Place) -> None:
         units, owner = place.host.units, place.circumstances().active_on
-        if not owner or place.name in units.claims():
+        if not owner or place.name in units.claims() or place.elsewhere().is_changed:
             return
         found = ", ".join(await units.active_parts(self.unit))
         if not found or not place.circumstances().active_on or place.name in units.claims():
@@ -311,10 +321,21 @@ class Service(ResourceType):
             if _blocks(obstacle, place):
                 return found + StartCheck((Lack(code=LackCode.OTHER, name=text),))
             found += StartCheck(warnings=(ReadinessWarning(code=obstacle.code, text=text),))
+        if conflict := await self._conflict(place):
+            found += StartCheck((Lack(code=LackCode.OTHER, name=conflict),))
         review = await place.host.units.review(self.unit)
         users = await place.look_for(*(Need(LackCode.USER, u, compared=True) for u in review.users))
         warnings = map(gap_warning, review.gaps)
         return found + users + StartCheck(warnings=tuple(warnings))
+
+    async def _conflict(self, place: Place) -> str:
+        """Describe a member that would run twice, because another group may run it elsewhere."""
+        others = place.other_groups_units()
+        for unit in (await place.host.units.review(self.unit)).starts if others else ():
+            if unit in others:
+                text = f"{self.unit} also starts {unit}, which belongs to group {others[unit]}"
+                return f"{text}; name the unit that does this group's work"
+        return ""
 
     async def _refused(self, place: Place) -> str:
         found = await place.host.units.obstacle(self.unit)
@@ -330,5 +351,8 @@ class Service(ResourceType):
 
 
 def _blocks(obstacle: UnitObstacle, place: Place) -> bool:
-    """Return whether the obstacle prevents a start. An enabled unit never prevents a failover."""
-    return obstacle.code is not Obstacle.AT_BOOT or place.elsewhere().is_new
+    """Return whether the obstacle prevents a start. An enabled unit never prevents a failover.
+
+    A changed spec may name an unrelated service by mistake, so it counts as a first start.
+    """
+    return obstacle.code is not Obstacle.AT_BOOT or not place.elsewhere().is_proven

@@ -47,3 +47,26 @@ async def test_an_upgrade_that_ended_before_the_first_check_counts(tmp_path: Pat
     os.utime(status, (101, 101))
     assert await PackageStops(tmp_path).upgrade("db", 100.0) is Upgrade.FINISHED
     assert await PackageStops(tmp_path).upgrade("db", 102.0) is Upgrade.NONE
+
+
+@pytest.mark.parametrize(
+    ("variable", "found"),
+    [("USER=root", Upgrade.NONE), ("DPKG_MAINTSCRIPT_PACKAGE=db", Upgrade.RUNNING)],
+)
+async def test_during_an_upgrade_the_caller_of_systemctl_decides(
+    tmp_path: Path, variable: str, found: Upgrade
+) -> None:
+    (tmp_path / "var/lib/dpkg").mkdir(parents=True)
+    process(tmp_path, Path(SCRIPT).name, "/bin/sh", SCRIPT)
+    (tmp_path / "proc/7").rename(tmp_path / "proc/6")
+    process(tmp_path, "systemctl", "systemctl", "stop", "db")
+    (tmp_path / "proc/7/environ").write_text(variable)
+    assert await PackageStops(tmp_path).upgrade("db", 100.0) is found
+
+
+async def test_an_upgrade_that_never_ends_is_not_waited_for(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("reconciler.adapters.linux.package_manager.UPGRADE_S", 0.0)
+    process(tmp_path, Path(SCRIPT).name, "/bin/sh", SCRIPT)
+    assert await PackageStops(tmp_path).upgrade("db", 100.0) is Upgrade.FINISHED

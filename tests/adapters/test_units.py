@@ -164,3 +164,11 @@ async def test_systemd_is_not_asked_for_all_of_its_units(tmp_path: Path) -> None
     found = await units.obstacle("ngnix.service")
     assert found == UnitObstacle(Obstacle.MISSING, "nginx.service")
     assert systemd.asked == ["RefUnit", "UnrefUnit"]
+
+
+def test_an_umbrella_with_a_running_instance_is_not_absent(tmp_path: Path) -> None:
+    units = LinuxUnits(tmp_path / "run", SystemdPlaces(units=tmp_path / "system", cgroups=tmp_path))
+    (tmp_path / "units").mkdir()
+    assert units.is_absent(UNIT)
+    (tmp_path / "units/invocation:web@a.service").symlink_to("0123")
+    assert not units.is_absent(UNIT)

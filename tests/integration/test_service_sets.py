@@ -73,7 +73,7 @@ UNITS = {
 }
 FILES = {f"{SYSTEM}/{name}": text for name, text in UNITS.items()} | {
     "/usr/local/bin/progress": PROGRESS,
-    "/var/lib/dpkg/lock-frontend": "",
+    "/var/lib/dpkg/lock": "",
 }
 
 
@@ -228,7 +228,7 @@ async def test_a_package_upgrade_holds_the_service_until_it_ends(
     server: SystemdServer, host: MemoryHost
 ) -> None:
     driver = await started(host, "plain")
-    with (server.places.units.parents[2] / "var/lib/dpkg/lock-frontend").open("w") as lock:
+    with (server.places.units.parents[2] / "var/lib/dpkg/lock").open("w") as lock:
         whole_file = struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 0, 0, 0)
         fcntl.fcntl(lock, fcntl.F_OFD_SETLK, whole_file)
         server.run("systemctl", "stop", "plain")

@@ -10,7 +10,15 @@ import pytest
 from reconciler.decide.local.circumstances import Circumstances
 from reconciler.decide.local.elsewhere import Elsewhere
 from reconciler.ports.driver import ResourceError, ResourceState
-from reconciler.ports.units import Obstacle, UnitClaim, UnitObstacle, UnitState, UnitView
+from reconciler.ports.units import (
+    Obstacle,
+    UnitClaim,
+    UnitObstacle,
+    UnitReview,
+    UnitState,
+    UnitView,
+    Upgrade,
+)
 from reconciler.resources.service import PAUSE_S, Service
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import driver_of, permit, resource_from
@@ -212,7 +220,7 @@ async def test_an_enabled_unit_warns_and_takes_over_once_the_resource_has_run() 
     host = MemoryHost()
     host.units.obstacles[UNIT] = UnitObstacle(Obstacle.AT_BOOT, UNIT)
     driver = driver_of(RESOURCE, host)
-    driver.place = replace(driver.place, elsewhere=lambda: Elsewhere(is_new=False))
+    driver.place = replace(driver.place, elsewhere=lambda: Elsewhere(is_new=False, is_proven=True))
     found = await driver.spec.readiness(driver.place)
     assert found.lacks == ()
     assert "systemctl disable nginx.service" in found.warnings[0].text
@@ -228,3 +236,43 @@ def test_unset_timeouts_are_left_out_for_older_agents() -> None:
     # The digest of a resource is made of this text, so it must not change between releases.
     text = RESOURCE.spec.model_dump_json(exclude_defaults=True)
     assert text == '{"group":"front","unit":"nginx.service"}'
+    assert service(stopTimeout="30s").model_dump_json(exclude_defaults=True) == text
+    assert service(stopTimeout="30s").to_json()["stopTimeout"] == "30s"
+
+
+async def test_an_enabled_unit_that_a_change_names_is_left_alone() -> None:
+    host = MemoryHost()
+    host.units.running[UNIT] = {}
+    host.units.obstacles[UNIT] = UnitObstacle(Obstacle.AT_BOOT, UNIT)
+    driver = driver_of(RESOURCE, host, found=Circumstances(active_on="n2"))
+    driver.place = replace(driver.place, elsewhere=lambda: Elsewhere(is_new=False))
+    await driver.spec._stop_stray(driver.place)
+    with pytest.raises(ResourceError, match="systemctl disable"):
+        await driver.activate(permit())
+    assert host.units.calls == []
+
+
+async def test_an_umbrella_must_not_start_the_unit_of_another_group() -> None:
+    host = MemoryHost()
+    host.units.reviews[UNIT] = UnitReview(starts=("db@b.service",))
+    driver = driver_of(RESOURCE, host)
+    driver.place = replace(driver.place, other_groups_units=lambda: {"db@b.service": "b"})
+    assert (await driver.spec.readiness(driver.place)).lacks
+    with pytest.raises(ResourceError, match="belongs to group b"):
+        await driver.activate(permit())
+    assert host.units.calls == []
+
+
+async def test_an_adoption_waits_for_the_package_manager() -> None:
+    host = MemoryHost()
+    host.units.claimed["web"] = UnitClaim(UNIT, 1)
+    host.units.end(UNIT, UnitView(UnitState.INACTIVE, upgrade=Upgrade.RUNNING))
+    driver = driver_of(RESOURCE, host)
+
+    async def finish(_: float) -> None:
+        host.units.calls.append("upgraded")
+        host.units.end(UNIT, UnitView(UnitState.INACTIVE, upgrade=Upgrade.FINISHED))
+
+    driver.place.clock.sleep = finish
+    await driver.spec.activate(driver.place, permit())
+    assert host.units.calls == ["upgraded", f"start {UNIT}"]

@@ -8,13 +8,16 @@ import asyncio
 import fcntl
 import os
 import struct
+import time
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
 
-from reconciler.ports.units import Upgrade
+from reconciler.ports.units import UPGRADE_S, Upgrade
 
-_LOCKS = ("var/lib/dpkg/lock-frontend", "var/lib/dpkg/lock", "var/lib/rpm/.rpm.lock")
+_LOCKS = ("var/lib/dpkg/lock", "var/lib/rpm/.rpm.lock")
+_FRONTEND_LOCK = "var/lib/dpkg/lock-frontend"
+"""apt also holds this while it downloads or asks, and between two runs of dpkg."""
 _DATABASES = ("var/lib/dpkg/status", "var/lib/rpm/rpmdb.sqlite")
 _FLOCK = struct.Struct("hhqqi4x")
 
@@ -29,18 +32,21 @@ class PackageStops:
     def __init__(self, root: Path) -> None:
         self._root = root
         self._stops: dict[str, tuple[float, Upgrade]] = {}
+        self._deadlines: dict[str, float] = {}
 
     async def upgrade(self, unit: str, stopped_wall: float) -> Upgrade:
         """Return the state of the upgrade that stopped the unit at that time."""
         at, found = self._stops.get(unit, (None, Upgrade.NONE))
         if at == stopped_wall and found is not Upgrade.RUNNING:
             return found
-        if await asyncio.to_thread(self._is_running):
-            found = Upgrade.RUNNING
-        elif at == stopped_wall or self._changed_since(stopped_wall):
-            found = Upgrade.FINISHED
-        else:
+        if at != stopped_wall:
+            self._deadlines[unit] = time.monotonic() + UPGRADE_S
+        if at != stopped_wall and not await asyncio.to_thread(self._is_cause, stopped_wall):
             found = Upgrade.NONE
+        elif time.monotonic() < self._deadlines[unit] and await asyncio.to_thread(self._is_running):
+            found = Upgrade.RUNNING
+        else:
+            found = Upgrade.FINISHED
         self._stops[unit] = (stopped_wall, found)
         return found
 
@@ -52,7 +58,17 @@ class PackageStops:
         """Forget the last stop of a unit that is active again."""
         self._stops.pop(unit, None)
 
+    def _is_cause(self, stopped_wall: float) -> bool:
+        """Go by the `systemctl` that waits for the stop. If it has ended, go by the timing."""
+        callers = set(map(_is_called_by_dpkg, (self._root / "proc").glob("[0-9]*"))) - {None}
+        if callers and (self._root / "var/lib/dpkg").is_dir():
+            return True in callers
+        return self._is_installing() or self._changed_since(stopped_wall)
+
     def _is_running(self) -> bool:
+        return _is_locked(self._root / _FRONTEND_LOCK) or self._is_installing()
+
+    def _is_installing(self) -> bool:
         if any(_is_locked(self._root / lock) for lock in _LOCKS):
             return True
         return any(map(_is_package_script, (self._root / "proc").glob("[0-9]*")))
@@ -88,3 +104,15 @@ def _is_package_script(process: Path) -> bool:
         )
     except OSError:
         return False
+
+
+def _is_called_by_dpkg(process: Path) -> bool | None:
+    """Return whether a package script runs this `systemctl stop`; None for any other process."""
+    try:
+        program, *words = (process / "cmdline").read_bytes().split(b"\0")
+        if program.rpartition(b"/")[2] != b"systemctl" or b"stop" not in words:
+            return None
+        variables = (process / "environ").read_bytes()
+    except OSError:
+        return None
+    return b"DPKG_MAINTSCRIPT_PACKAGE=" in variables if variables else None

@@ -39,7 +39,7 @@ def review(units: UnitSet) -> UnitReview:
     users = {
         user for name in (units.root, *units.started_workers) for user in _users(services[name])
     }
-    return UnitReview(tuple(gaps), tuple(sorted(users)))
+    return UnitReview(tuple(gaps), tuple(sorted(users)), tuple(units.started_workers))
 
 
 def _umbrella_gaps(units: UnitSet) -> Iterator[UnitGap]:

@@ -195,6 +195,8 @@ class LinuxUnits:
         top = self._cgroup("/")
         if not top or not links.is_dir() or (links / f"invocation:{unit}").is_symlink():
             return False
+        if any(links.glob(f"invocation:{unit.removesuffix('.service')}@*")):
+            return False  # instances of the same name are usually its members
         for _, folders, _ in os.walk(top):
             if unit in folders or f"_{unit}" in folders:  # names like a controller's are escaped
                 return False
@@ -220,6 +222,9 @@ class LinuxUnits:
         view = UnitView(state, left=len(processes_in(self._cgroup(facts["ControlGroup"]))))
         # Of a unit that nobody holds, systemd knows no end.
         is_known = self._is_held(unit) or active == "failed"
+        if not is_known and self._claims.of_unit(unit):
+            # The same upgrade may have restarted the agent or D-Bus.
+            return replace(view, upgrade=await self._upgrade(unit, facts))
         return await self._with_cause(view, unit, facts) if is_known else view
 
     async def _with_cause(self, view: UnitView, unit: str, facts: Mapping[str, Any]) -> UnitView:

@@ -28,6 +28,11 @@ class Elsewhere:
     strays: tuple[str, ...] = ()
     is_proven: bool = False
 
+    @property
+    def is_changed(self) -> bool:
+        """Whether it came up before, but not yet with its current spec."""
+        return not (self.is_new or self.is_proven)
+
 
 def elsewhere(snapshot: Snapshot | None, resource: str, spec: object = None) -> Elsewhere:
     """Return what the other servers of the group have found, as far as they are in session.
