@@ -304,7 +304,9 @@ class Agent:
             ),
             servers=lambda: self._addresses(resource.spec.group),
             server_groups=self._server_groups,
-            elsewhere=lambda: elsewhere(self.state.snapshot(), resource.metadata.name),
+            elsewhere=lambda: elsewhere(
+                self.state.snapshot(), resource.metadata.name, resource.spec
+            ),
             records=StoreMirrorRecords(self.state),
             consents=StoreConsents(self.state),
             archive=lambda name: ConfigArchive(self.store, self.keys, name),
