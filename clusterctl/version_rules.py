@@ -7,12 +7,14 @@ without what was added. Agents publish what they read. For the two releases that
 
 import json
 import shlex
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
 from pydantic.alias_generators import to_camel
 
+from clusterctl.admission.rule import Change, Hold
 from clusterctl.changes import Proposal
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
@@ -38,15 +40,46 @@ def refuse_beside_older_agents(
     published = {one.server: _published(one, records) for one in others}
     known = {one.server: published[one.server] or _assumed(one) for one in others}
     foreign = _foreign_types(proposal.old) if others else set()
-    for name in proposal.texts if others else ():
+    for item, topic, term in _needs(proposal, types) if others else ():
+        asked = (one for one in others if published[one.server] or topic not in foreign)
+        if unable := [one for one in asked if not understands(known[one.server], topic, term)]:
+            is_sure = any(published[one.server] or not one.vocabulary for one in unable)
+            raise _refusal(item, unable, _in_words(topic, term), is_sure=is_sure)
+    _refuse_newer_forms(proposal, records)
+
+
+def check_absent_agents(change: Change) -> Iterator[Hold]:
+    """Hold what the last agent of an offline server could not read. This is no refusal, because
+    that server may be upgraded meanwhile, or never return."""
+    proposal, records = change.proposal, change.records
+    for server in sorted(proposal.new.servers.keys() - records.sessions.keys()):
+        if (known := _last_known(server, records)) is None:
+            continue
+        foreign = _foreign_types(proposal.old) - known.keys()
+        for _, topic, term in _needs(proposal, change.types):
+            if topic not in foreign and not understands(known, topic, term):
+                text = f"{server} is offline, and its last agent was too old for "
+                text += f"{_in_words(topic, term)}: it would start nothing until it is upgraded"
+                yield Hold("older-agent", f"server/{server}", text)
+                break
+
+
+def _last_known(server: str, records: StoredRecords) -> Vocabulary | None:
+    status, record = records.server_status.get(server), records.server_vocabulary.get(server)
+    if status is not None and status.version == "0.1.0":
+        # Both releases report this version, but only the second one reports its readiness.
+        return _released("0.2.0" if server in records.server_readiness else "0.1.0")
+    with suppress(ValueError):
+        if record is not None and record.id != vocabulary_id():
+            return record.terms()
+    return None
+
+
+def _needs(proposal: Proposal, types: TypeCatalogue) -> Iterator[tuple[LoadedObject, str, str]]:
+    for name in proposal.texts:
         item = proposal.new.objects[ObjectRef.parse(name)]
         spec = parse(Text(item.text, 1), stored=True).data.get("spec") or {}
-        for topic, term in needs_of(item.ref.kind, spec, types):
-            asked = (one for one in others if published[one.server] or topic not in foreign)
-            if unable := [one for one in asked if not understands(known[one.server], topic, term)]:
-                is_sure = any(published[one.server] or not one.vocabulary for one in unable)
-                raise _refusal(item, unable, _in_words(topic, term), is_sure=is_sure)
-    _refuse_newer_forms(proposal, records)
+        yield from ((item, topic, term) for topic, term in needs_of(item.ref.kind, spec, types))
 
 
 def _published(session: Session, records: StoredRecords) -> Vocabulary | None:

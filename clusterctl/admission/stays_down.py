@@ -15,7 +15,7 @@ from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.ownership.placement import Placing, candidates
 from reconciler.decide.records import Wanted
 from reconciler.decide.records.readiness import ServerReadiness
-from reconciler.decide.snapshot import Snapshot
+from reconciler.decide.snapshot import Snapshot, Specs
 
 STAYS_DOWN = "stays-down"
 
@@ -51,6 +51,23 @@ def check_stays_down(change: Change) -> Iterator[Hold]:
                 obstacles[server] = obstacles[server] or "it did not answer in time"
         if all(obstacles.values()):
             yield Hold(STAYS_DOWN, f"group/{group}", _text(group, obstacles, restarts=restarts))
+    for group in _successors(records, old, new):
+        if all((obstacles := _obstacles(after, future, group)).values()):
+            yield Hold(STAYS_DOWN, f"group/{group}", _text(group, obstacles, restarts=True))
+
+
+def _successors(records: StoredRecords, old: Specs, new: Specs) -> list[str]:
+    """Return the new groups that take over a resource, address or disk of a running one, as after
+    a rename."""
+
+    def belongings(specs: Specs, group: str) -> Iterator[str]:
+        for name, resource in specs.resources_of(group).items():
+            yield from (name, *resource.spec.addresses(), *(u.name for u in resource.spec.uses()))
+
+    added = sorted(new.groups.keys() - old.groups.keys())
+    running = (group for group, owned in records.groups.items() if owned.owner and added)
+    in_use = {one for group in running for one in belongings(old, group)}
+    return [group for group in added if not in_use.isdisjoint(belongings(new, group))]
 
 
 def _distrusts_silence(change: Change, *, restarts: bool, suspect: bool) -> bool:
@@ -75,7 +92,7 @@ def _with_reports(records: StoredRecords, reports: Mapping[str, ServerReadiness]
 
 def _obstacles(snapshot: Snapshot, records: StoredRecords, group: str) -> dict[str, str]:
     """Map each server of the group to why it could not start it, or to "" if it could."""
-    owner = records.groups[group].owner
+    owner = records.groups[group].owner if group in records.groups else None
     missing = {one.server: ", ".join(one.texts) for one in unready(group, records)}
     # The owner restarts resources in place, so it does not have to be eligible for new groups.
     return {

@@ -15,7 +15,7 @@ from clusterctl.engine_rules import check_engines
 from clusterctl.fence_rules import check_fences
 from clusterctl.notifier_rules import check_notifiers
 from clusterctl.readiness_rules import check_readiness
-from clusterctl.version_rules import refuse_beside_older_agents
+from clusterctl.version_rules import check_absent_agents, refuse_beside_older_agents
 from specs.check import check
 from specs.volume_rules import check_moves
 from specs.written_rules import check_written
@@ -46,6 +46,7 @@ CLUSTER_RULES: tuple[Rule[ClusterCheck], ...] = (
     Rule("readiness", lambda c: check_readiness(c.proposal, c.records, c.survey)),
     Rule("server-findings", check_findings),
     Rule("versions", lambda c: refuse_beside_older_agents(c.proposal, c.records, c.types)),
+    Rule("absent-agents", check_absent_agents),
     Rule("removals", refuse_removals),
     Rule("stays-down", check_stays_down),
 )

@@ -91,3 +91,10 @@ def test_a_terminal_asks(cluster: FakeCluster) -> None:
     cluster.monkeypatch.setattr("clusterctl.apply_dialog.on_terminal", lambda: True)
     apply = ("apply", "--no-wait", cluster.file("new.yaml", NEW))
     assert [cluster.run(*apply, stdin=answer).code for answer in (b"\n", b"y\n")] == [5, 0]
+
+
+def test_a_rename_does_not_hide_it(cluster: FakeCluster) -> None:
+    renamed = ("plan", cluster.file("new.yaml", TYPO.replace("web", "shop")), "--prune", "--stop")
+    assert "group/shop stays down" in cluster.run(*renamed).out
+    answers(cluster, n1=(), n2=())
+    assert cluster.run(*renamed).code == 1

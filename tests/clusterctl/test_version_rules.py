@@ -2,11 +2,12 @@
 
 import pytest
 
-from reconciler.decide.records import Session
+from reconciler.decide.records import ServerStatus, Session
 from reconciler.decide.records.vocabulary import PublishedVocabulary
 from reconciler.plugin import Registry, installed
 from specs.vocabulary import vocabulary_of
 from tests.clusterctl.conftest import KEYS, SPECS, FakeCluster, Result, TestPdu
+from tests.clusterctl.test_readiness import report
 
 WEB = "target: group/web"
 HTTP = f"type: http, {WEB}, url: 'http://[::1]/'"
@@ -82,3 +83,13 @@ def test_what_an_agent_publishes_counts_only_for_its_version(cluster: FakeCluste
     agent(cluster)
     assert "too old" in apply(cluster, "Group", "with: [{group: web}]").err
     assert cluster.run("apply", servers).code == 0  # The fence type is in use already.
+
+
+def test_an_offline_server_is_judged_by_its_last_agent(cluster: FakeCluster) -> None:
+    cluster.remove(KEYS.session("n2"))
+    status = ServerStatus(server="n2", boot_id="b", incarnation="i", version="0.1.0")
+    cluster.put(KEYS.server_status("n2"), status)
+    held = apply(cluster, "Group", "with: [{group: web}]")
+    assert (held.code, "n2 is offline" in held.err, "--yes" in held.err) == (5, True, True)
+    report(cluster, "n2")
+    assert apply(cluster, "Group", "with: [{group: web}]").code == 0

@@ -11,7 +11,7 @@ from clusterctl.admission.rule import Hold, Rule
 from clusterctl.admission.table import CLUSTER_RULES, SPEC_RULES
 from clusterctl.api.site import Site
 from clusterctl.readiness_rules import Survey
-from reconciler.decide.records import Session
+from reconciler.decide.records import MirrorRecord, Session
 from reconciler.decide.records.agent_metadata import AgentAnswer
 from reconciler.decide.records.readiness import Lack, LackCode
 from tests.api.given import client_of
@@ -49,6 +49,9 @@ BAD = {
     "settings": Bad("Resource/web-ip", ADDRESS, "/24", "/8", "address=10.77.2.100/8", "neighbours"),
     "notifiers": Bad("Listener/more", LISTENER, "7480", "2379", "port=2379", "to the store"),
     "devices": Bad("Resource/data", DATA, "/srv/data", "/srv/b", "mountPoint=/srv/b", "/etc/fstab"),
+    "engines": Bad(
+        "Resource/data", DATA, "  size", "  engine: drbd\n  size", "engine=drbd", "another engine"
+    ),
     "mirror-lineage": Bad(
         "Resource/data", DATA, "vg0", "vg1", "device=/dev/vg1/data", "no longer use"
     ),
@@ -223,6 +226,9 @@ def test_a_bad_spec_is_not_stored(
     entrances.store(BAD[rule].good)
     if rule == "mirror-lineage":
         cluster.put(KEYS.mirror("data"), RECORD)
+    if rule == "engines":
+        served = MirrorRecord(resource="data", servers=("n1", "n2"), generation="ab", epoch=1)
+        cluster.put(KEYS.mirror("data"), served)
     if rule == "versions":
         cluster.put(KEYS.session("n3"), Session(server="n3", boot_id="b", incarnation="i", lease=3))
     assert BAD[rule].message in entrances.send(entrance)

@@ -67,6 +67,8 @@ class Update(Obedient):
 def test_only_a_fresh_pass_that_lasts_lets_it_go_on(monitor: dict[str, Any], server: str) -> None:
     update = Update(monitor)
     assert update.probed("healthy", server, ago=1).after(20).step is ProcedureStep.DRAIN
+    if server != "n2":  # Its clock may be ahead of the owner's.
+        assert update.probed("healthy", server).after(40).step is ProcedureStep.DRAIN
     for state, seconds in (("unknown", 20), ("healthy", 6), ("suspect", 20), ("healthy", 6)):
         assert update.probed(state, server).after(seconds).step is ProcedureStep.DRAIN
     assert update.after(6).step is ProcedureStep.COMMAND
@@ -80,7 +82,9 @@ def test_monitors_that_are_paused_or_do_not_probe_there_are_not_awaited() -> Non
 
 @pytest.mark.parametrize("db", [{}, {"failback": "auto", "servers": ["n2", "n1"]}])
 def test_a_fault_takes_the_groups_back_for_good(db: dict[str, Any]) -> None:
-    Update(**db).probed("faulty").assert_back()
+    update = Update(**db).probed("faulty")
+    update.assert_back()
+    assert ("the failback to n2 waits" in repr(update.tables["verdicts"])) == bool(db)
 
 
 def test_so_does_a_monitor_without_a_result() -> None:

@@ -9,7 +9,7 @@ import pytest
 
 from reconciler.decide.maintenance.doubts import about_moves
 from reconciler.decide.records import OperationKind, OperationPhase, Wanted
-from reconciler.decide.records.maintenance import CLUSTER, Pause
+from reconciler.decide.records.maintenance import CLUSTER, Pause, WayBack
 from tests.decide.build import boot
 from tests.maintenance.obedient import Obedient
 
@@ -186,3 +186,18 @@ def test_the_order_holds_while_the_first_group_of_a_move_back_is_starting() -> N
     groups = {"app": {"after": DB}, "db": {"after": ldap, "stopAfter": [*ldap, *APP]}, "ldap": {}}
     for seed in range(4):
         leave_and_return(groups, seed)
+
+
+def test_nothing_leaves_for_a_server_that_is_not_ready_for_the_follower() -> None:
+    scene = on_n1(STACK).lacks("n2", group="app").cordon("n3")
+    assert (drain(scene), scene.log) == (OperationPhase.FAILED, [])
+
+
+def test_a_detour_that_did_not_happen_is_reported_and_moves_nobody_else() -> None:
+    scene = on_n1({"app": {"apart": DB}, "db": {}}, db="n2")
+    for group, home, epoch in (("app", "n2", 1), ("db", "n1", 2)):
+        scene.put(
+            "returns", group, WayBack(group=group, server=home, epoch=epoch, since_wall=scene.wall)
+        )
+    (write,) = scene.decide().writes
+    assert "way_back_given_up" in repr(write.reason)

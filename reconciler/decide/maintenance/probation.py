@@ -9,6 +9,7 @@ from reconciler.decide.ownership.relations import online_on
 from reconciler.decide.records import MonitorState, MonitorStatus
 from reconciler.decide.servers.pause import pause_of
 from reconciler.decide.snapshot import Snapshot
+from reconciler.decide.wall_time import CLOCK_SKEW_S
 from specs.monitor import MonitorSpec
 
 
@@ -40,12 +41,9 @@ def _results(
             since = snapshot.group_status[owner, group].since_wall
             for server in _probing_servers(snapshot, spec, owner):
                 status = snapshot.monitor_status.get((server, name))
-                yield (
-                    group,
-                    name,
-                    server,
-                    status if status and status.probed_wall >= since else None,
-                )
+                margin_s = 0.0 if server == owner else CLOCK_SKEW_S
+                is_fresh = status is not None and status.probed_wall >= since + margin_s
+                yield group, name, server, status if is_fresh else None
 
 
 def _probing_servers(snapshot: Snapshot, spec: MonitorSpec, owner: str) -> list[str]:

@@ -13,7 +13,6 @@ from reconciler.decide.ownership.readiness import lacking
 from reconciler.decide.ownership.relations import incompatible, left_behind, online_on, places_of
 from reconciler.decide.records import Candidate
 from reconciler.decide.records.maintenance import WayBack
-from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.snapshot import Snapshot
 
 
@@ -22,15 +21,9 @@ def obstacle_to(snapshot: Snapshot, way: WayBack) -> str:
     return next(filter(None, (_why_not_now(snapshot, one) for one in _party(snapshot, way))), "")
 
 
-def detour(snapshot: Snapshot) -> tuple[str, str] | None:
+def detour(snapshot: Snapshot, ways: Mapping[str, WayBack]) -> tuple[str, str] | None:
     """Return a group and a third server for it, if groups that must be apart occupy each other's
     homes. One of them has to step aside, or none could return."""
-    ways = {g: s.record for g, s in sorted(snapshot.returns.items()) if not s.record.stopped_by}
-    ways = {
-        g: way
-        for g, way in ways.items()
-        if g in snapshot.specs.groups and not pause_of_group(snapshot, g)
-    }
     for group, way in ways.items():
         rivals = sorted(_rivals(snapshot, group) & ways.keys())
         if not rivals or not _waits_for_itself(snapshot, ways, group):

@@ -83,7 +83,9 @@ def plan_returns(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterato
         if owned and owned.record.epoch < stored.record.epoch and is_moving:
             continue
         is_current = owned is not None and owned.record.epoch == stored.record.epoch
-        if not is_current or group not in snapshot.specs.groups:
+        if owned and owned.record.epoch < stored.record.epoch:
+            yield [_give_up(keys, stored, "the move before it did not take place")]
+        elif not is_current or group not in snapshot.specs.groups:
             yield [_end(keys, stored)]
         elif group in requested or pause_of_group(snapshot, group) is not None:
             continue
@@ -91,8 +93,20 @@ def plan_returns(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterato
             yield _move(snapshot, keys, stored)
         elif barrier is None:
             yield _start(snapshot, keys, stored)
-    if not requested and (aside := detour(snapshot)) is not None:
+    if not requested and (aside := detour(snapshot, _due_moves(snapshot))) is not None:
         yield _step_aside(snapshot, keys, *aside)
+
+
+def _due_moves(snapshot: Snapshot) -> dict[str, WayBack]:
+    """Return the move-backs that are neither void, expired nor paused."""
+    ways = (stored.record for _, stored in sorted(snapshot.returns.items()))
+    return {
+        way.group: way
+        for way in ways
+        if way.group in snapshot.specs.groups and runs(snapshot, way.group) and not way.stopped_by
+        if snapshot.ownerships[way.group].record.epoch == way.epoch
+        if snapshot.wall < way.since_wall + GIVE_UP_S and not pause_of_group(snapshot, way.group)
+    }
 
 
 def _step_aside(snapshot: Snapshot, keys: Keys, group: str, server: str) -> list[Write]:
@@ -122,9 +136,7 @@ def _move(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Write
         return [_end(keys, stored)]
     obstacle = obstacle_to(snapshot, way)
     if snapshot.wall >= way.since_wall + GIVE_UP_S:
-        reason = obstacle or "its time is over"
-        event = Reason.of("way_back_given_up", group=way.group, server=way.server, reason=reason)
-        return [_end(keys, stored, event)]
+        return [_give_up(keys, stored, obstacle or "its time is over")]
     if obstacle:
         return []
     asked = {"to": way.server, "who": way.who, "why": "back after maintenance", "move_back": True}
@@ -144,6 +156,12 @@ def _start(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Writ
             return []
     asked = {"to": to, "who": way.who, "why": "start after the shutdown of the cluster"}
     return [request(snapshot, keys, OperationKind.START, way.group, **asked), _end(keys, stored)]
+
+
+def _give_up(keys: Keys, stored: Stored[WayBack], reason: str) -> Write:
+    way = stored.record
+    event = Reason.of("way_back_given_up", group=way.group, server=way.server, reason=reason)
+    return _end(keys, stored, event)
 
 
 def _end(keys: Keys, stored: Stored[WayBack], event: Reason | None = None) -> Write:

@@ -6,6 +6,7 @@ cycles, and no stop waits for the start of a group that has left with it, so the
 
 from reconciler.decide.memo import memoized
 from reconciler.decide.ownership.placement import Placing, candidates, choose
+from reconciler.decide.ownership.readiness import lacking
 from reconciler.decide.ownership.relations import Places, left_behind, online_on, places_of
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records import CauseCode, OperationKind, OperationPhase, Ownership, Wanted
@@ -39,6 +40,9 @@ def followers_on(snapshot: Snapshot, group: str, server: str) -> list[str]:
 def splits(snapshot: Snapshot, group: str, target: str) -> str | None:
     """Explain which group that runs with this one could not follow it to the target."""
     here = followers_on(snapshot, group, _owner(snapshot, group))
+    for other in here:
+        if lack := lacking(snapshot, other).get(target):
+            return f"group {other} must be with it, but {target} is not ready for that: {lack}"
     return left_behind(snapshot, group, target, _stored_places(snapshot), here) if here else None
 
 

@@ -353,7 +353,7 @@ def _owned_by_healthy(case: GroupCase, record: Ownership) -> GroupPlan:
     if (health := evacuation(case, record)) is not None:
         return _hand_over(case, record, health) if isinstance(health, Cause) else health
     listed = snapshot.specs.servers_of(case.name)
-    if owner in listed and (case.spec.failback != "auto" or _is_updating(snapshot)):
+    if case.spec.failback != "auto" and owner in listed:
         return GroupPlan(verdict=quiet(case))
     others = candidates(snapshot, case.name, case.placing(owner))
     if owner not in listed and choose(others) is not None:
@@ -366,6 +366,9 @@ def _owned_by_healthy(case: GroupCase, record: Ownership) -> GroupPlan:
         return GroupPlan(verdict=quiet(case))
     if listed.index(best.server) > listed.index(owner):
         return GroupPlan(verdict=quiet(case))
+    if _is_updating(snapshot):
+        text = f"the failback to {best.server} waits until the update has ended"
+        return GroupPlan(verdict=verdict_of(case, Phase.ONLINE, (text, *why_withheld(record))))
     session = session_of(snapshot, best.server)
     due = (session.seen_at if session else snapshot.now) + FAILBACK_AFTER_S
     if snapshot.now < due:
