@@ -41,7 +41,7 @@ spec:
 """
 # A small file system stands in for the system disk. The store's member keeps its own.
 SMALL_DISK = f"""
-mkdir /run/small; mount -t tmpfs -o size=32m,mode=700 small /run/small
+mkdir /run/small; mount -t tmpfs -o size=96m,mode=700 small /run/small
 tar -C {STATE} --exclude=etcd -c . | tar -C /run/small -x
 mkdir /run/small/etcd; mount --bind {STATE}/etcd /run/small/etcd
 mount --rbind /run/small {STATE}
