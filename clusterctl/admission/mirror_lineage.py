@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
 from clusterctl.admission.existing_data import disks_in, found_on_servers
-from clusterctl.admission.rule import Change
+from clusterctl.admission.rule import Change, Hold
 from clusterctl.engine_rules import engine_of
 from reconciler.decide.records import MirrorRecord
 from specs.errors import SpecProblem
@@ -25,7 +25,7 @@ class _Former:
     spec: Mirror | None
 
 
-def check_lineage(change: Change) -> Iterator[SpecProblem]:
+def check_lineage(change: Change) -> Iterator[SpecProblem | Hold]:
     """Yield the problems of each changed mirror with the earlier users of its disks or name."""
     proposal = change.proposal
     formers = [_former(change, name) for name in sorted(change.records.mirrors)]
@@ -40,6 +40,12 @@ def check_lineage(change: Change) -> Iterator[SpecProblem]:
             kept = _kept(change, former, disks)
             if former.name == name and (text := _abandons(change, former, kept, mirror)):
                 yield item.problem(path, text, "E0330")
+            elif former.name == name and not former.disks and any(o and o.mirror for o in found):
+                text = (
+                    f"{name} continues a deleted mirror whose disks an older version did not "
+                    "record; unless these are the same disks, use a new name and metadataFile"
+                )
+                yield Hold("unknown-disks", f"resource/{name}", text)
             elif not kept or (former.spec is None and is_erased):
                 continue
             elif former.name != name and not mirror.two_servers:

@@ -6,6 +6,7 @@ the operation. If the agent ends in between, a request may be carried out twice.
 """
 
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from typing import Any
 
 from reconciler.decide.mirrors.eligibility import side_of
@@ -18,7 +19,7 @@ from reconciler.loops.idle_mirrors import IdleMirrors, ReadMirror, Seen
 from reconciler.loops.state import AgentState
 from reconciler.mirror.decide.promotion import order_is_lost
 from reconciler.ports.host import HostError
-from reconciler.ports.mirrors import EngineView, Mirrors, StartProblems
+from reconciler.ports.mirrors import STATE_DIRECTORY, DiskBindings, EngineView, Mirrors
 from specs.scalars import format_size
 
 LOOK_EVERY_S = 1.0
@@ -49,6 +50,7 @@ class MirrorReporter:
         self._results: dict[str, dict[str, MirrorResult]] = {}
         self._whole: dict[str, float | None] = {}
         self._looked_wall = 0.0
+        self._has_retired = False
         self._names: tuple[int, tuple[str, ...]] = (-1, ())
 
     async def run(self) -> None:
@@ -60,10 +62,22 @@ class MirrorReporter:
             names = self._mirrored(snapshot) if snapshot is not None else ()
             if snapshot is not None:
                 await self._look(snapshot, names)
+                await self._retire_unbound(snapshot, names)
             if names:
                 await self._rest(names)
             else:
                 await wait_for(self._state, self._new_specs, WITHOUT_ANY_S)
+
+    async def _retire_unbound(self, snapshot: Snapshot, names: tuple[str, ...]) -> None:
+        """Retire, once, what older versions left of mirrors that are no longer in the specs."""
+        if self._has_retired or not isinstance(self._mirrors, DiskBindings):
+            return
+        mirrors = (snapshot.specs.resources[name].spec.mirror() for name in names)
+        in_use = {f"{STATE_DIRECTORY}/{name}.mirror" for name in names}
+        in_use.update(mirror.metadata for mirror in mirrors if mirror is not None)
+        with suppress(HostError):  # it is tried again at the next poll
+            await self._mirrors.retire_unbound(frozenset(in_use))
+            self._has_retired = True
 
     async def _rest(self, names: tuple[str, ...]) -> None:
         """Wait until the next look is due, or until there is a request."""
@@ -163,7 +177,7 @@ class MirrorReporter:
         }
         if view is None:
             common["disk"] = ""
-            why = self._mirrors.problem(name) if isinstance(self._mirrors, StartProblems) else ""
+            why = self._mirrors.problem(name) if isinstance(self._mirrors, DiskBindings) else ""
             return MirrorStatus(**common, engine=False, problem=why or "its engine does not run")
         fields = side(view)
         if fields["as_of_wall"] is None:

@@ -32,6 +32,7 @@ class Superblock:
     label: str = ""
     sequence: int = 0
     written_at: int = 0
+    seed: str = ""  # the directory hash seed of ext4, which outlasts `tune2fs -U`
 
     def __str__(self) -> str:
         label = f" {self.label!r}" if self.label else ""
@@ -52,7 +53,8 @@ def superblock(disk: BlockFile, offset: int = 0) -> Superblock | None:
         high = _number(ext, 336) if _number(ext, 96) & _EXT_64BIT else 0
         size = (high << 32 | _number(ext, 4)) << (10 + _number(ext, 24))
         label, written = _label(ext[120:136]), _number(ext, 376, 8)
-        return Superblock("ext4", _uuid(ext, 104), size, label, written, _number(ext, 48))
+        seed = _uuid(ext, 236) if any(ext[236:252]) else ""
+        return Superblock("ext4", _uuid(ext, 104), size, label, written, _number(ext, 48), seed)
     btrfs = disk.read(offset + (64 << 10), 4096)
     if btrfs[64:72] == b"_BHRfS_M":
         label, transaction = _label(btrfs[299:555]), _number(btrfs, 72, 8)

@@ -157,8 +157,12 @@ class Mirrors(Protocol):
 
 
 @runtime_checkable
-class StartProblems(Protocol):
-    """Implemented by `Mirrors` that remember why an engine could not be started."""
+class DiskBindings(Protocol):
+    """Implemented by `Mirrors` that bind metadata to disks."""
+
+    async def retire_unbound(self, in_use: frozenset[str]) -> None:
+        """Retire metadata whose disk is unknown, except at these paths. Raises `HostError`."""
+        ...
 
     def problem(self, name: str) -> str:
         """Return why the last `ensure` failed, or ""."""

@@ -164,3 +164,14 @@ def test_a_new_mirror_between_older_agents_needs_a_confirmation(cluster: FakeClu
         cluster.put(KEYS.session(name), old)
     result = cluster.run("apply", "-f", cluster.file("data.yaml", DATA))
     assert (result.code, "may overwrite existing data on n1 or n2" in result.err) == (5, True)
+
+
+def test_continuing_a_mirror_with_unrecorded_disks_needs_a_confirmation(
+    cluster: FakeCluster,
+) -> None:
+    cluster.online()
+    record = MirrorRecord(resource="books", servers=("n1",), generation="ab", epoch=1)
+    cluster.put(KEYS.mirror("books"), record)
+    answer(cluster, n1=ExistingData(content="ext4", mirror="books"))
+    result = cluster.run("apply", "-f", cluster.file("data.yaml", RENAMED))
+    assert (result.code, "unless these are the same disks" in result.err) == (5, True)

@@ -1,6 +1,7 @@
 """Metadata stays with its disk, whatever happens to names and paths."""
 
 import os
+import shutil
 import subprocess
 from collections.abc import Callable
 from contextlib import closing
@@ -161,3 +162,34 @@ async def test_only_a_copy_may_replace_the_data_under_a_running_engine(
     header = replace(header, consistent=not by_copy)
     await mirrors.ensure(plan(tmp_path))
     assert (started.call_args.args[0].metadata == binding.metadata) is by_copy
+
+
+def test_a_mirror_that_an_older_version_deleted_leaves_no_lineage(tmp_path: Path) -> None:
+    deleted, kept = plan(tmp_path), plan(tmp_path, "b", "two")
+    for one in (deleted, kept):
+        mkfs(Path(one.data))
+        write_metadata(one.metadata, one.name)
+    bindings.retire_unbound({kept.metadata})
+    assert bindings.bind(deleted).metadata != deleted.metadata
+    assert bindings.bind(kept).metadata == kept.metadata
+
+
+def test_a_new_uuid_keeps_the_lineage(tmp_path: Path) -> None:
+    binding = built(plan(tmp_path))
+    subprocess.run(["tune2fs", "-U", "random", binding.data], check=True, capture_output=True)
+    assert bindings.refresh(binding) is not None
+
+
+def test_an_exact_copy_of_a_deleted_mirror_keeps_the_lineage(tmp_path: Path) -> None:
+    bindings.seal(binding := built(plan(tmp_path)))
+    shutil.copy2((tmp_path / "one").rename(tmp_path / "old"), tmp_path / "one")
+    for _ in range(2):
+        assert bindings.bind(plan(tmp_path)).metadata == binding.metadata
+
+
+def test_the_fingerprint_is_kept_while_the_disk_is_absent(tmp_path: Path) -> None:
+    bindings.seal(built(plan(tmp_path)))
+    poke(away := (tmp_path / "one").rename(tmp_path / "away"), 8192, b"by hand")
+    bindings.bind(plan(tmp_path))
+    away.rename(tmp_path / "one")
+    assert bindings.find(plan(tmp_path)) is None

@@ -59,6 +59,9 @@ class BoundMirrors(LinuxMirrorEngines):
     def problem(self, name: str) -> str:
         return self._problems.get(name, "")
 
+    async def retire_unbound(self, in_use: frozenset[str]) -> None:
+        await self._io("metadata", bindings.retire_unbound, in_use)
+
     async def ensure(self, plan: MirrorPlan) -> None:
         if plan.shared:
             await super().ensure(plan)

@@ -55,7 +55,7 @@ def identify(path: str) -> Identity:
         return Identity()
     with reading(path) as disk:
         found = content.superblock(disk)
-    return Identity(medium, found.uuid, found.sequence) if found else Identity(medium)
+    return Identity(medium, found.seed or found.uuid, found.sequence) if found else Identity(medium)
 
 
 def medium_of(path: str) -> str:

@@ -11,6 +11,7 @@ import fcntl
 import json
 import os
 import secrets
+from collections.abc import Container
 from contextlib import closing, suppress
 from dataclasses import asdict, dataclass, fields, replace
 from itertools import chain, count
@@ -72,7 +73,11 @@ def find(plan: MirrorPlan) -> Binding | None:
 
 def bind(plan: MirrorPlan) -> Binding:
     """Return the binding to start an engine with. No engine may be using the disk."""
+    identity = identify(plan.data)
     binding = replace(find(plan) or _new(plan), name=plan.name, data=plan.data)
+    is_absent = bool(binding.identity.medium) and not identity.medium
+    if identity.medium != binding.identity.medium and not is_absent:
+        binding = replace(binding, identity=identity)
     if plan.engine == "drbd" and not is_used(binding) and holds(plan.data):
         binding = replace(binding, held=f"{secrets.randbits(60) << 4:016X}")
     if binding.held:
@@ -80,10 +85,21 @@ def bind(plan: MirrorPlan) -> Binding:
     save(binding)
     if plan.engine == "own" and _is_written(binding.metadata):
         _rename(binding.metadata, plan.name)
-    if is_there(binding.seal):
+    if is_there(binding.seal) and not is_absent:
         binding.seal.unlink()
         _sync(binding.seal.parent)
     return binding
+
+
+def retire_unbound(in_use: Container[str]) -> None:
+    """Retire the metadata of mirrors that were deleted under a version without bindings.
+
+    Nothing says which disk it describes, so a new mirror of the same name must not inherit it.
+    """
+    for file in Path(STATE_DIRECTORY).glob("*.mirror*"):
+        path = str(file).removesuffix(".drbd")
+        if path.endswith(".mirror") and path not in in_use and not is_there(_file_of(path)):
+            save(Binding(path, "", Path(path).stem, Identity(), retired=True))
 
 
 def of_running(name: str, data: str, metadata: str) -> Binding:
@@ -149,6 +165,9 @@ def _describes(binding: Binding, plan: MirrorPlan, identity: Identity) -> bool:
     if not identity.medium or not binding.identity.medium:
         # With this metadata, the engine refuses to create an empty file in place of a missing one.
         return binding.data == plan.data and (binding.name == plan.name or not sealed)
+    if sealed and binding.data == plan.data and identity.uuid:
+        # An exact copy of an idle disk may take its place; the fingerprint decides.
+        identity = replace(identity, medium=binding.identity.medium)
     if not identity.continues(binding.identity):
         return False
     return not sealed or binding.seal.read_text() == disk_identity.fingerprint(plan.data)
