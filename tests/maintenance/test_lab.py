@@ -148,7 +148,7 @@ def test_a_drain_ends_by_itself_and_its_groups_come_back(lab: LabUnderTest) -> N
     assert "gets back site" in ctl("drain", before["site"], "--until", "20s", "--move-back")
     assert owners() != before
     eventually(lambda: owners() == before, "the way back", 120)
-    assert len({line.split()[1] for line in ticks_of(lab)}) == 2
+    eventually(lambda: len({line.split()[1] for line in ticks_of(lab)}) == 2, "ticks on both")
 
 
 def test_an_update_halts_at_a_failure_and_goes_on(lab: LabUnderTest) -> None:
