@@ -1,11 +1,12 @@
 """A lab with workloads, as the events see it: what an administrator can do, and waiting."""
 
+import contextlib
 import json
 import re
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -142,6 +143,17 @@ class Cluster:
                 f"{row.name} is not on {server}" for row in moving if self.owner(row) != server
             ]
         )
+
+    @contextlib.contextmanager
+    def undisturbed(self) -> Iterator[None]:
+        """Require that no workload is restarted or moved by the block, or by its effects."""
+        names = [row.name for row in self.rows]
+        before = observer.scan(self.plan, names)
+        yield
+        self.settle()
+        survivors = {row for row, _, _ in before & observer.scan(self.plan, names)}
+        if restarted := sorted(set(names) - survivors):
+            raise Failed(f"restarted without need: {', '.join(restarted)}")
 
     def wait(self, obstacles: Callable[[], Sequence[str]]) -> None:
         deadline = time.monotonic() + DEADLINE_S

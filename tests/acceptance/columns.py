@@ -128,9 +128,11 @@ COLUMNS: dict[str, Event] = {
     "crash": crash,
     "package-upgrade": package_upgrade,
     "pause": pause,
-    "move": move,
     "full-disk": full_disk,
     "reboot": reboot,
     "power-loss": power_loss,
+    "move": move,
 }
+HARMLESS = ("resync", "key-rotation")
+"""Events that must not restart any workload."""
 HISTORY: dict[str, Event] = {"resync": resync, "key-rotation": key_rotation, "crash": crash}

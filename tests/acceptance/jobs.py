@@ -75,6 +75,8 @@ class _Run:
         else:
             return None
         lines = self.log.read_text(errors="replace").splitlines()
+        if result == "passed" and lines and re.match(r"\d+ skipped", lines[-1]):
+            result = "NOT RUN"  # pytest exits with 0 even if it skipped every test
         if result == "passed":
             lines = [line for line in lines if line.startswith("SKIPPED")]
         print(f"{result:7} {self.job.folder.name} ({seconds:.0f} s)")

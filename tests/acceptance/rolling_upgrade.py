@@ -5,7 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.acceptance import columns, observer
+from tests.acceptance import columns
 from tests.acceptance.cluster import Cluster, Failed, other
 from tests.acceptance.installation import TREE
 from tests.integration.lab_under_test import SOURCE
@@ -42,13 +42,9 @@ def rolling_upgrade(cluster: Cluster, server: str) -> None:
 
 def _upgrade(cluster: Cluster, server: str) -> None:
     """Do what the package does. No workload may be restarted by it."""
-    old, names = cluster.plan.source, [row.name for row in cluster.rows]
-    before = observer.scan(cluster.plan, names)
     # The mount replaces the files under running processes; the launchers survive a reboot.
-    cluster.shell(
-        server,
-        f"""
-        mount --bind {TREE} {old}
+    script = f"""
+        mount --bind {TREE} {cluster.plan.source}
         sed -i 's|PYTHONPATH=.*|PYTHONPATH={TREE}|' /opt/clusterctl/bin/*
         cp -r {TREE}/packaging/systemd/. /usr/lib/systemd/system
         agent() {{ systemctl show --value --property InvocationID clusterctl-agent; }}
@@ -57,9 +53,6 @@ def _upgrade(cluster: Cluster, server: str) -> None:
         until test "$(agent)" != "$previous" && systemctl is-active clusterctl-agent; do
             sleep 0.5
         done
-        """,
-    )
-    cluster.settle()
-    survivors = {row for row, _, _ in before & observer.scan(cluster.plan, names)}
-    if restarted := sorted(set(names) - survivors):
-        raise Failed(f"the upgrade of {server} restarted {', '.join(restarted)}")
+    """
+    with cluster.undisturbed():
+        cluster.shell(server, script)

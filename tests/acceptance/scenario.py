@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from tests.acceptance.cluster import PAIR, Cluster, Failed
-from tests.acceptance.columns import COLUMNS, HISTORY
+from tests.acceptance.columns import COLUMNS, HARMLESS, HISTORY
 from tests.acceptance.installation import running
 from tests.acceptance.rolling_upgrade import rolling_upgrade, unpack_release
 from tests.acceptance.rows import ROWS
@@ -61,6 +61,17 @@ def run(scenario: Scenario, diagnostics: Path) -> None:
             steps = random_steps(scenario.seed, scenario.rows)
             while time.monotonic() < end:
                 _step(cluster, *next(steps))
+            if cluster.mirrors and (scenario.minutes or scenario.columns[-1] != "move"):
+                _read_secondaries(cluster)
+
+
+def _read_secondaries(cluster: Cluster) -> None:
+    """Let each mirror's other side serve: it may be wrongly reported as in sync."""
+    cluster.say("reading the secondaries")
+    owners = {row: cluster.owner(row) for row in cluster.rows if row.mirror_mib}
+    for server in PAIR:
+        cluster.move([row for row, owner in owners.items() if owner != server], server)
+    cluster.settle()
 
 
 def _step(cluster: Cluster, event: str, server: str, gathered: Sequence[str]) -> None:
@@ -68,8 +79,12 @@ def _step(cluster: Cluster, event: str, server: str, gathered: Sequence[str]) ->
     if elsewhere := [ROWS[name] for name in gathered if cluster.owner(ROWS[name]) != server]:
         cluster.move(elsewhere, server)
         cluster.settle()
-    EVENTS[event](cluster, server)
-    cluster.settle()
+    if event in HARMLESS:
+        with cluster.undisturbed():
+            EVENTS[event](cluster, server)
+    else:
+        EVENTS[event](cluster, server)
+        cluster.settle()
     cluster.say(f"{event}: passed")
 
 

@@ -20,9 +20,11 @@ TABLE = (
 # Each row and each column at least once. Every row also meets a crash, as part of its history.
 DEFAULT = (
     Scenario(
-        "mirrored", _MIRRORED, ("rename", "rollback", "package-upgrade", "full-disk", "power-loss")
+        "mirrored",
+        _MIRRORED,
+        ("rename", "rollback", "package-upgrade", "full-disk", "reboot", "power-loss"),
     ),
-    Scenario("services", _SERVICES, ("crash", "pause", "move", "reboot")),
+    Scenario("services", _SERVICES, ("crash", "package-upgrade", "pause", "move", "reboot")),
 )
 
 # Long tests that run in addition to regressions/. Each entry holds the arguments of one pytest

@@ -53,11 +53,12 @@ def test_a_rename_changes_names_and_nothing_else(tmp_path: Path) -> None:
     assert cluster.all_specs() == text.replace("NAME", "nfs-r4")
 
 
-def test_jobs_that_fail_or_hang_are_reported(
+def test_jobs_that_fail_hang_or_skip_everything_are_reported(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     good = Job(tmp_path / "good", ("true",))
     bad = Job(tmp_path / "bad", (sys.executable, "-c", "raise SystemExit('the reason')"))
     hung = Job(tmp_path / "hung", ("sleep", "600"), timeout_s=0)
-    assert run_all([bad, good, hung], 1) == [bad, hung]
+    skipped = Job(tmp_path / "skipped", ("echo", "3 skipped in 0.1s"))
+    assert run_all([bad, good, hung, skipped], 1) == [bad, hung, skipped]
     assert "the reason" in capsys.readouterr().out
