@@ -15,7 +15,7 @@ class Mysql(Certificate, DatabaseMonitor):
 
     It needs `clusterctl[mysql]`. It never writes while `read_only` is on, even if the user could.
     For a replica use `level: read`; `maxLag` needs the privilege `REPLICA MONITOR` (MySQL:
-    `REPLICATION CLIENT`).
+    `REPLICATION CLIENT`). On MySQL, creating the table needs that privilege too.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -31,7 +31,7 @@ class MysqlDialect(Database, ABC):
         return str(self.run("SELECT @@read_only")[0][0]) not in ("0", "OFF")
 
     def write(self, table: str, row: str) -> str:
-        if not int(self.run("SELECT @@log_bin")[0][0]) and not self._is_replica():
+        if not int(self.run("SELECT @@log_bin")[0][0]) and self._is_replica() is False:
             return super().write(table, row)
         has_row = self.find_row(table, row)
         self._require_transactions(table)
@@ -44,7 +44,13 @@ class MysqlDialect(Database, ABC):
         return f"wrote to {table}, read it back and rolled back"
 
     def create(self, table: str) -> None:
-        if self._is_replica():
+        if (is_replica := self._is_replica()) is None:
+            raise Finding(
+                Result.MISCONFIGURED,
+                "this server may be a replica, so the monitor creates no table; next: "
+                "GRANT REPLICATION CLIENT ON *.* to the monitor's user",
+            )
+        if is_replica:
             raise Finding(
                 Result.READ_ONLY,
                 "this server is or was a replica, so the monitor creates no table; next, on the "
@@ -64,20 +70,23 @@ class MysqlDialect(Database, ABC):
             reason = f"{table} cannot roll back a write; next: ALTER TABLE {table} ENGINE=InnoDB"
             raise Finding(Result.MISCONFIGURED, reason)
 
-    def _is_replica(self) -> bool:
-        """Return whether there is a sign of a source. Replicas need not be `read_only`."""
+    def _is_replica(self) -> bool | None:
+        """Return whether there is a source, or None if unknown. Replicas may be writable."""
         is_mariadb = "MariaDB" in self.run("SELECT @@version")[0][0]
-        try:
-            return bool(self.run("SHOW ALL SLAVES STATUS" if is_mariadb else "SHOW REPLICA STATUS"))
-        except Exception as error:
-            if self.finding(error).result is not Result.MISCONFIGURED:
-                raise
+        # MySQL knows REPLICA since 8.0.22, and SLAVE before 8.4.
+        for subject in ("ALL SLAVES",) if is_mariadb else ("REPLICA", "SLAVE"):
+            try:
+                return bool(self.run(f"SHOW {subject} STATUS"))
+            except Exception as error:
+                if self.finding(error).result is not Result.MISCONFIGURED:
+                    raise
         # Without the privilege, transactions of another server still give a replica away.
         if is_mariadb:
             is_running = self._status("Slaves_running").get("Slaves_running", "0") != "0"
             return is_running or bool(self.run("SELECT @@gtid_slave_pos")[0][0])
         ((own, executed),) = self.run("SELECT @@server_uuid, @@global.gtid_executed")
-        return any(part and own not in part for part in executed.split(","))
+        # Replication by log position leaves no such trace.
+        return any(part and own not in part for part in executed.split(",")) or None
 
     def _check_semi_sync(self) -> None:
         status = self._status(f"{_SEMI_SYNC}%")

@@ -146,6 +146,8 @@ async def test_mysql_with_connection_control(box: Box, watch: Watch) -> None:
         "GRANT ALL ON shop.* TO monitor; SET GLOBAL connection_control_min_connection_delay=600000",
     )
     specs = mysql_ways(box, watch)
+    await all_see(watch, specs, "misconfigured", "unknown")
+    ask(box, client, "GRANT REPLICATION CLIENT ON *.* TO monitor")
     await all_see(watch, specs, "ok", "none")
     ask(box, client, "ALTER DATABASE shop READ ONLY = 1")
     await all_see(watch, specs, "read-only", "warn")
