@@ -15,7 +15,7 @@ if [ "$found" != $data ]; then
     exit 1
 fi
 if [ ! -d $data ]; then
-    other=$(find MOUNT -maxdepth 2 -name ibdata1 ! -path '*.clusterctl-init/*')
+    other=$(find -H MOUNT -maxdepth 6 -name ibdata1 ! -path '*.clusterctl-init/*')
     if [ -n "$other" ]; then
         echo "found $other: move that database to $data" >&2
         exit 1

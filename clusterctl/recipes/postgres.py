@@ -15,7 +15,7 @@ _FIRST_START = """\
 set -eu
 data=/var/lib/postgresql/RELEASE/main
 if [ ! -s $data/PG_VERSION ]; then
-    other=$(find /var/lib/postgresql -maxdepth 3 -name PG_VERSION ! -path '*.clusterctl-init/*')
+    other=$(find -H /var/lib/postgresql -maxdepth 6 -name PG_VERSION ! -path '*.clusterctl-init/*')
     if [ -n "$other" ]; then
         echo "found $other: move or upgrade that database to $data" >&2
         exit 1
