@@ -29,7 +29,8 @@ class _File:
                 f"{key} is ambiguous, because line {line} may continue the value before it; "
                 "put each option on one line, indented alike, or synchronise the whole file"
             )
-        if not self._mysql and len({one.name for one in found}) > 1:
+        spellings = {(self._section_as_written(one), one.name) for one in found}
+        if not self._mysql and len(spellings) > 1:
             raise UnsupportedContent(f"{key} matches several names that differ only in case")
         return found
 
@@ -40,6 +41,11 @@ class _File:
         own = {one.start for one in self.find(key)}
         rest = (one for one in self.options if one.name and one.start not in own)
         return [(one.section, self.text[one.start : one.end]) for one in rest]
+
+    def _section_as_written(self, option: Option) -> str:
+        above = (one for one in reversed(self.options) if not one.name and one.start < option.start)
+        header = next((self.text[one.start + 1 : one.end] for one in above), "")
+        return header.partition("]")[0].strip()
 
     def _folded(self, name: str) -> str:
         return name.lower().replace("-", "_") if self._mysql else name.lower()

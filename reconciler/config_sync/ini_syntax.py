@@ -10,6 +10,7 @@ from dataclasses import dataclass
 _LINE = re.compile(r"(?!\Z)([ \t]*)([^\r\n]*)(?:\r\n|\r|\n|\Z)")
 _MYSQL_SECTION = re.compile(r"(?:^|[\r\n])[ \t]*\[(?:mysqld|mariadb|galera|client-server)", re.I)
 _OPTION = re.compile(r"\w[\w .:\[\]-]*(?:=(?!=)|:\s)|\w[\w-]*$")
+_HEADER = re.compile(r"\[.*\]\s*(?:[#;].*)?")
 _SEPARATOR = re.compile(r"=|:(?:\s|$)")
 _WINDOWS_PATH = re.compile(r"(?:[A-Za-z]:|.*\\.*[^\s,])\\")
 # Some dialects have no inline comments, so one is recognised only after a complete value.
@@ -48,7 +49,7 @@ def parse(text: str, *, mysql: bool) -> list[Option]:
     section, value, previous = "", "", 0
     for number, line in enumerate(_LINE.finditer(text), start=1):
         indent, bare = line[1], line[2].rstrip(" \t")
-        if not bare.strip() or bare[0] in "#;!":
+        if not bare.strip() or bare[0] in "#;":
             continue
         end, ambiguous = line.start(2) + len(bare), 0
         if options and options[-1].name and not mysql:
@@ -60,6 +61,8 @@ def parse(text: str, *, mysql: bool) -> list[Option]:
                 continue
             if continues is not False:
                 last.ambiguous_line = ambiguous = number
+        if bare[0] == "!":  # a directive or a comment, since it continues no value
+            continue
         if bare[0] == "[":
             if "]" not in bare:
                 raise ValueError(f"line {number} is not valid INI")
@@ -89,7 +92,10 @@ def _split(line: str, *, mysql: bool) -> tuple[str, str, str]:
 
 def _continues(value: str, line: str, *, is_deeper: bool) -> bool | None:
     """Return whether a line belongs to the value before it, or None if dialects disagree."""
-    if line[0] == "[" and "]" in line:
+    is_open = is_deeper and value[-1:] in ("", ",", "\\")
+    if _HEADER.fullmatch(line):
+        return None if is_open else False
+    if line[0] == "!" and not is_open:
         return False
     is_option, has_value = bool(_OPTION.match(line)), bool(_SEPARATOR.search(line))
     # In Shift-JIS and Big5, the second byte of a character may be that of a backslash.

@@ -124,3 +124,16 @@ def test_values_stored_by_the_previous_release_bring_no_neighbours() -> None:
 
 def test_a_shift_jis_character_is_no_continuation() -> None:
     assert read_keys("a=表\nb=1\n".encode("shift_jis"), "ini", ["b"]) == {"b": b"b=1\n"}
+
+
+@pytest.mark.parametrize("item", [b"[::1]:80", b"!negated"])
+def test_an_ini_list_keeps_items_that_resemble_syntax(item: bytes) -> None:
+    source = b"[s]\nlist =\n  first\n  " + item + b"\nown = 1\n"
+    values = read_keys(source, "ini", ["s/list"])
+    assert write_keys(b"[s]\nlist = old\nown = 1\n", "ini", values) == source
+
+
+@pytest.mark.parametrize("text", [b"[s]\na = 1\n[S]\na = 2\n", b"[s]\na =\n  [1, 2]\n"])
+def test_an_ambiguous_ini_section_is_refused(text: bytes) -> None:
+    with pytest.raises(UnsupportedContent):
+        write_keys(text, "ini", {"s/a": b"a = 3\n"})
