@@ -25,6 +25,9 @@ HISTORY_BYTES = 8 << 20
 BATCH_BYTES, BATCH_KEYS = 256 << 10, 100
 NAMED_CHANGES = 3
 CALL_S = 5.0
+LISTED_BLOBS = 32
+TICK_S = 0.001
+"""A version is dated at least this much after the one that it follows, whatever the clocks say."""
 
 _R = TypeVar("_R", bound=Record)
 
@@ -89,6 +92,19 @@ class ConfigArchive:
     async def refresh(self) -> None:
         self._revision, head = await self._record(self._key, Head)
         self.head = head or Head()
+
+    @property
+    def published_at(self) -> float:
+        return self.head.versions[-1].wall if self.head.versions else float("-inf")
+
+    async def others(self, names: Iterable[str] | None) -> list["ConfigArchive"]:
+        """Return the archives of these other resources, or of all, including deleted ones."""
+        if names is None:
+            prefix = self._keys.config
+            listing = await self._store.list(prefix, timeout_s=CALL_S, page_keys=LISTED_BLOBS)
+            names = (item.key.removeprefix(prefix).partition("/")[0] for item in listing.items)
+        others = sorted(set(names) - {self._resource})
+        return [ConfigArchive(self._store, self._keys, name) for name in others]
 
     def changes(self) -> AsyncIterator[WatchBatch]:
         return self._store.watch(self._key)
@@ -188,7 +204,7 @@ class ConfigArchive:
         return Version(
             number=self.head.versions[-1].number + 1 if self.head.versions else 1,
             manifest=name,
-            wall=wall,
+            wall=max(wall, self.published_at + TICK_S),
             author=author,
             changes=len(pairs),
             changed=tuple(str(old or now)[-200:] for old, now in pairs[:NAMED_CHANGES]),

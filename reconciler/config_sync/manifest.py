@@ -90,6 +90,26 @@ class Manifest(Record):
         return frozenset(entry.digest for entry in self.entries if entry.digest)
 
 
+class Baseline(Manifest):
+    """One server's files as they last matched the store, or as it first saw them.
+
+    `matched` gives the last version known to have each digest. `in_use` is set from a start until a
+    clean stop. `is_inherited` means that parts were recorded under another resource's name.
+    """
+
+    matched: dict[str, int] = Field(default_factory=dict)
+    in_use: bool = False
+    is_inherited: bool = Field(default=False, exclude=True)
+
+
+@dataclass(frozen=True, slots=True)
+class Conflicts:
+    """The replaced `paths`, by the directory of their copies. New ones appear in `looked`."""
+
+    paths: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    looked: tuple[str, ...] = ()
+
+
 @dataclass(frozen=True, slots=True)
 class Scan:
     """What a server has now. `contents` are by digest. `skipped` says for each path that cannot be

@@ -4,7 +4,10 @@ Each server has a baseline: its files as they were when they last matched the st
 first saw them. Comparing both sides with it shows which one has changed, without using clocks.
 """
 
+from collections.abc import Mapping
+
 from reconciler.config_sync.manifest import (
+    Baseline,
     Entry,
     Manifest,
     RestorePlan,
@@ -19,18 +22,29 @@ from reconciler.config_sync.manifest import (
 _Where = tuple[str, str]
 _Changes = dict[_Where, tuple[Entry | None, Entry | None]]
 _EMPTY = digest_of(b"")
+_BLOCK_BYTES = 4096
 
 
 def plan_restore(
-    scan: Scan, version: Manifest, known: frozenset[str], baseline: Manifest | None
+    scan: Scan,
+    version: Manifest,
+    known: frozenset[str],
+    baseline: Baseline | None,
+    *,
+    oldest: int = 0,
+    damaged: frozenset[str] = frozenset(),
 ) -> RestorePlan:
     """Return what brings a server up to a version, as far as it and today's spec cover a path.
 
     `known` are the digests that the store has. Without a `baseline` no local change is kept,
-    because a person has chosen this version.
+    because a person has chosen this version. `oldest` is the number of the oldest stored version.
+    Local changes of `damaged` paths are not kept.
     """
     changes = _changes(scan, version, known)
-    kept, conflicts = _local_changes(scan, changes, baseline) if baseline else (set(), set())
+    kept, conflicts = (
+        _local_changes(scan, changes, baseline, damaged) if baseline else (set(), set())
+    )
+    expired = {d for d, number in baseline.matched.items() if number < oldest} if baseline else ()
     write, remove, save = [], [], {path for path, _ in conflicts}
     for where, (here, wanted) in changes.items():
         if where in kept:
@@ -41,6 +55,8 @@ def plan_restore(
             remove.append(here)
         if where[0] in scan.skipped or (here and here.digest and here.digest not in known):
             save.add(where[0])
+            if not (here and here.digest in expired):  # it may be somebody's work
+                conflicts.add(where)
     return RestorePlan(
         scan.selections,
         tuple(write),
@@ -52,7 +68,42 @@ def plan_restore(
     )
 
 
-def next_baseline(scan: Scan, version: Manifest, baseline: Manifest) -> Manifest:
+def half_written(scan: Scan, version: Manifest, contents: Mapping[str, bytes]) -> frozenset[str]:
+    """Return the files that look like an interrupted write, compared with the stored `contents`."""
+    found = set()
+    for here, wanted in differences(scan.entries, version.entries):
+        if here and wanted and here.kind == "file" and wanted.digest in contents:
+            local, stored = scan.contents[here.digest], contents[wanted.digest]
+            # Removing whole lines from the end is an ordinary edit.
+            ends_abruptly = not local.endswith(b"\n") or len(local) % _BLOCK_BYTES == 0
+            is_cut = ends_abruptly and stored.startswith(local)
+            is_zeroed = b"\0" in local and (b"\0" not in stored or not any(local))
+            if local != stored and (is_cut or is_zeroed):
+                found.add(here.path)
+    return frozenset(found)
+
+
+def overlay(older: Manifest, newer: Manifest) -> Manifest:
+    """Combine two manifests. The older one counts only where the newer one says nothing."""
+    entries = {one.where: one for one in older.entries if not _describes(newer, one)}
+    entries |= {one.where: one for one in newer.entries}
+    unknown = {
+        path
+        for one, other in ((older, newer), (newer, older))
+        for path in one.unknown
+        if not _describes(other, Entry(path=path, kind="file"))
+    }
+    return Manifest(
+        selections=tuple(dict.fromkeys((*older.selections, *newer.selections))),
+        entries=tuple(entries[where] for where in sorted(entries)),
+        unknown=tuple(sorted(unknown)),
+        deleted_keys=tuple(sorted({*older.deleted_keys, *newer.deleted_keys} - entries.keys())),
+    )
+
+
+def next_baseline(
+    scan: Scan, version: Manifest, number: int, baseline: Baseline, *, is_owner: bool
+) -> Baseline:
     """Record what matches the version or is seen for the first time. The rest stays as it was."""
     unread = _unread(scan)
     stored = {entry.where: entry for entry in version.entries}
@@ -64,7 +115,12 @@ def next_baseline(scan: Scan, version: Manifest, baseline: Manifest) -> Manifest
         if _same(here, stored.get(entry.where)) or not _describes(baseline, entry):
             entries.pop(entry.where, None)
             entries |= {entry.where: here} if here else {}
-    return Manifest(
+    matched = baseline.matched | dict.fromkeys(version.digests, number)
+    # Once the files are seen intact after a crash, later changes are edits again.
+    is_suspect = baseline.in_use and bool(differences(entries.values(), scan.entries))
+    return Baseline(
+        matched={e.digest: matched[e.digest] for e in entries.values() if e.digest in matched},
+        in_use=is_owner or is_suspect,
         selections=scan.selections,
         entries=tuple(entries[where] for where in sorted(entries)),
         unknown=tuple(sorted(unread - {path for path, _ in entries})),
@@ -85,7 +141,7 @@ def _changes(scan: Scan, version: Manifest, known: frozenset[str]) -> _Changes:
 
 
 def _local_changes(
-    scan: Scan, changes: _Changes, baseline: Manifest
+    scan: Scan, changes: _Changes, baseline: Baseline, damaged: frozenset[str]
 ) -> tuple[set[_Where], set[_Where]]:
     """Return the local changes that stay, and those that the version overrules."""
     before, unread = {entry.where: entry for entry in baseline.entries}, _unread(scan)
@@ -99,7 +155,9 @@ def _local_changes(
         changed.add(where)
         is_invalid = path in scan.skipped and path not in scan.unsupported
         is_truncated = here and wanted and here.digest == _EMPTY != wanted.digest
-        if _same(wanted, before.get(where)) and not (is_invalid or is_truncated):
+        is_interrupted = baseline.in_use and wanted and path not in scan.unsupported
+        is_suspect = is_invalid or is_truncated or is_interrupted or path in damaged
+        if _same(wanted, before.get(where)) and not is_suspect:
             kept.add(where)
     for (path, _), sides in changes.items():
         # A directory that only one side has is taken from one side as a whole.

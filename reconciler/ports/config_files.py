@@ -3,7 +3,14 @@
 from collections.abc import Callable, Mapping
 from typing import Protocol
 
-from reconciler.config_sync.manifest import Manifest, RestorePlan, RestoreResult, Scan, Selection
+from reconciler.config_sync.manifest import (
+    Baseline,
+    Conflicts,
+    RestorePlan,
+    RestoreResult,
+    Scan,
+    Selection,
+)
 from reconciler.ports.driver import Permit
 
 
@@ -22,16 +29,20 @@ class ConfigFiles(Protocol):
         """
         ...
 
-    async def baseline(self, resource: str) -> Manifest:
-        """Return the last saved baseline, or one that covers nothing."""
+    async def baseline(self, resource: str, selections: tuple[Selection, ...]) -> Baseline:
+        """Return the last baseline of these files under any name, or one that covers nothing."""
         ...
 
-    async def save_baseline(self, resource: str, baseline: Manifest) -> None:
+    async def save_baseline(self, resource: str, baseline: Baseline) -> None:
         """Store a baseline so that it survives a power loss."""
         ...
 
-    async def has_copies(self, directory: str) -> bool:
-        """Return whether the copies that a restore has made still exist."""
+    async def baseline_names(self) -> tuple[str, ...]:
+        """Return the resources that have a baseline here, including deleted ones."""
+        ...
+
+    async def conflicts(self, resource: str, selections: tuple[Selection, ...]) -> Conflicts:
+        """Return the replaced local changes whose copies nobody has removed yet."""
         ...
 
     async def restore(

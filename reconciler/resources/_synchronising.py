@@ -5,9 +5,11 @@ from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from reconciler.config_sync.archive import ArchiveError, ConfigArchive, Overtaken, Publisher
+from reconciler.config_sync.archive import TICK_S, ArchiveError, ConfigArchive, Overtaken, Publisher
 from reconciler.config_sync.manifest import (
+    Conflicts,
     Manifest,
+    RestorePlan,
     RestoreResult,
     Scan,
     Selection,
@@ -16,7 +18,8 @@ from reconciler.config_sync.manifest import (
     skip_paths,
     unpublished,
 )
-from reconciler.config_sync.merge import next_baseline, plan_restore
+from reconciler.config_sync.merge import half_written, next_baseline, plan_restore
+from reconciler.config_sync.predecessors import Sources, find_sources
 from reconciler.plugin import Place
 from reconciler.ports.driver import Permit, PermitExpired
 from reconciler.ports.host import HostError
@@ -53,13 +56,31 @@ def paths_in(*manifests: Manifest) -> frozenset[str]:
     return frozenset(entry.path for manifest in manifests for entry in manifest.entries)
 
 
-async def update_baseline(place: Place, scan: Scan, version: Manifest) -> None:
-    """A full disk must not stop a start. Without a baseline, local changes are still saved."""
+def conflict_warnings(conflicts: Conflicts) -> list[str]:
+    return [
+        f"the local version of {first_of(paths)} was replaced; take what is needed from "
+        f"{directory}, then remove that directory"
+        for directory, paths in conflicts.paths.items()
+    ]
+
+
+async def update_baseline(
+    place: Place, scan: Scan, archive: ConfigArchive, *, is_owner: bool
+) -> None:
+    """A full disk must not stop a start. Without a baseline, local changes become conflicts."""
+    files, version = place.host.config_files, await archive.newest()
+    number = max((one.number for one in archive.head.versions), default=0)
+    with suppress(HostError):
+        old = await files.baseline(place.name, scan.selections)
+        if (new := next_baseline(scan, version, number, old, is_owner=is_owner)) != old:
+            await files.save_baseline(place.name, new)
+
+
+async def record_clean_stop(place: Place, selections: tuple[Selection, ...]) -> None:
     files = place.host.config_files
     with suppress(HostError):
-        old = await files.baseline(place.name)
-        if (new := next_baseline(scan, version, old)) != old:
-            await files.save_baseline(place.name, new)
+        if (baseline := await files.baseline(place.name, selections)).in_use:
+            await files.save_baseline(place.name, baseline.model_copy(update={"in_use": False}))
 
 
 class Synchroniser:
@@ -79,7 +100,8 @@ class Synchroniser:
         self._watched: Mapping[str, int] | None = None
         self._end_watch: Callable[[], None] = lambda: None
         self._last: Scan | None = None
-        self._paid_until = float("-inf")
+        self._inherited: frozenset[str] = frozenset()
+        self._paid_until = self._source_published_at = float("-inf")
         claim = claim_of(place)
         held = claim.held if claim and claim.epoch == epoch else ""
         self.restored = RestoreResult.model_validate_json(held or "{}")
@@ -88,18 +110,20 @@ class Synchroniser:
         """Bring the files up to the newest version. Raises `PermitExpired`, too."""
         archive, name, events = self._archive, self._place.name, self._place.events
         await archive.refresh()
-        version, baseline = await archive.newest(), await self._files.baseline(name)
-        selections, is_chosen = self._selections, archive.head.pending
-        if only_refused and not is_chosen:
-            selections = tuple(one for one in selections if one.path in self.restored.refused)
-        scan = await self._files.scan(selections, None, paths_in(version, baseline))
-        plan = plan_restore(scan, version, await archive.stored(), None if is_chosen else baseline)
+        is_chosen, servers = archive.head.pending, {self._place.server, *self._place.servers()}
+        sources = await find_sources(
+            archive, self._selections, await self._files.baseline_names(), servers
+        )
+        plan, source = await self._plan(sources, only_refused=only_refused), sources.archives[-1]
+        self._source_published_at = source.published_at
+        if source is not archive:
+            self._inherited = paths_in(await sources.newest())
         result = RestoreResult()
         if plan.write or plan.remove:
-            contents = await archive.contents(entry.digest for entry in plan.write)
+            contents = await sources.contents(entry.digest for entry in plan.write)
             result = await self._files.restore(name, plan, contents, permit)
         if changes := sum(one.path not in result.refused for one in (*plan.write, *plan.remove)):
-            number = archive.head.versions[-1].number
+            number = source.head.versions[-1].number
             events.emit("config_restored", resource=name, version=number, changes=changes)
         if result.copies:
             events.emit("config_replaced", resource=name, directory=result.copies)
@@ -111,9 +135,22 @@ class Synchroniser:
         if is_chosen:
             await archive.confirm(self._who)
 
+    async def _plan(self, sources: Sources, *, only_refused: bool) -> RestorePlan:
+        head, selections, version = self._archive.head, self._selections, await sources.newest()
+        baseline = await self._files.baseline(self._place.name, selections)
+        if only_refused and not head.pending:
+            selections = tuple(one for one in selections if one.path in self.restored.refused)
+            baseline = baseline.model_copy(update={"in_use": False})  # running, not crashed
+        scan = await self._files.scan(selections, None, paths_in(version, baseline))
+        known, oldest = await sources.stored(), head.versions[0].number if head.versions else 0
+        plan = plan_restore(scan, version, known, None if head.pending else baseline, oldest=oldest)
+        stored = await sources.contents(e.digest for e in version.entries if e.path in plan.kept)
+        if stored and (damaged := half_written(scan, version, stored)):
+            return plan_restore(scan, version, known, baseline, oldest=oldest, damaged=damaged)
+        return plan
+
     def _remember(self, result: RestoreResult) -> None:
-        unresolved = result if result.conflicts else self.restored
-        self.restored = unresolved.model_copy(update={"refused": result.refused})
+        self.restored = RestoreResult(refused=result.refused)
         claim, held = claim_of(self._place), self.restored.model_dump_json()
         if claim and claim.epoch == self._who.epoch and claim.held != held:
             self._place.host.claims.put(self._place.name, replace(claim, held=held))
@@ -126,7 +163,7 @@ class Synchroniser:
         return first_of(await self._publish(await self._scan()))
 
     async def _scan(self) -> Scan:
-        tracked = paths_in(await self._archive.newest())
+        tracked = paths_in(await self._archive.newest()) | self._inherited
         self._last = await self._files.scan(self._selections, self._last, tracked)
         return self._last
 
@@ -182,12 +219,9 @@ class Synchroniser:
                 self._end_watch()
                 self._end_watch = self._files.watch(scan, self._wake.set)
                 self._watched = scan.directories
-            problems, restored = await self._publish(scan), self.restored
-            if restored.copies and await self._files.has_copies(restored.copies):
-                problems.append(
-                    f"a local change of {first_of(restored.conflicts)} was replaced; take what "
-                    f"is needed from {restored.copies}, then remove that directory"
-                )
+            problems = await self._publish(scan)
+            conflicts = await self._files.conflicts(self._place.name, self._selections)
+            problems += conflict_warnings(conflicts)
             return first_of(problems), scan.is_unfinished
         except (*FAILURES, PermitExpired) as error:
             return explained(error), True
@@ -197,17 +231,18 @@ class Synchroniser:
         previous = await archive.newest()
         scan = skip_paths(skip_emptied(scan, previous), self.restored.refused)
         new = next_manifest(scan, previous)
-        if (new.entries, new.selections) != (previous.entries, previous.selections):
-            await update_baseline(place, scan, previous)  # what was restored, even if this fails
-            made = await archive.publish(
-                self._who, new, scan.contents, place.clock.wall(), self._keep
-            )
+        is_behind = archive.published_at < self._source_published_at
+        if is_behind or (new.entries, new.selections) != (previous.entries, previous.selections):
+            # Record what was restored, even if publishing fails.
+            await update_baseline(place, scan, archive, is_owner=True)
+            wall = max(place.clock.wall(), self._source_published_at + TICK_S)
+            made = await archive.publish(self._who, new, scan.contents, wall, self._keep)
             cost = (made.added_bytes + VERSION_BYTES) / BYTES_PER_S
             self._paid_until = max(self._paid_until, place.clock.now()) + cost
             place.events.emit(
                 "config_published", resource=place.name, version=made.number, changes=made.changes
             )
-        await update_baseline(place, scan, new)
+        await update_baseline(place, scan, archive, is_owner=True)
         with suppress(Overtaken):
             await archive.sweep()
         return unpublished(scan)

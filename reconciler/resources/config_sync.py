@@ -8,7 +8,7 @@ from pydantic import Field, field_validator, model_validator
 
 from reconciler.config_sync.archive import ArchiveError, Overtaken
 from reconciler.config_sync.manifest import Format, Selection, is_within
-from reconciler.decide.records.readiness import LackCode
+from reconciler.decide.records.readiness import LackCode, ReadinessWarning
 from reconciler.plugin import Place, Site, StartLevel, type_field
 from reconciler.ports.claims import ResourceClaim
 from reconciler.ports.driver import Permit, ResourceError
@@ -22,8 +22,10 @@ from reconciler.resources._synchronising import (
     FAILURES,
     Synchroniser,
     archive_of,
+    conflict_warnings,
     explained,
     paths_in,
+    record_clean_stop,
     update_baseline,
 )
 from specs.declaration import live_field
@@ -169,24 +171,28 @@ class ConfigSync(Claimed):
         return any(one.covers(path) for one in self._selections)
 
     async def readiness(self, place: Place) -> StartCheck:
-        archive = archive_of(place)
+        archive, files = archive_of(place), place.host.config_files
         try:
             await archive.check_access()
             await archive.refresh()
             version = await archive.newest()
-            tracked = paths_in(version, await place.host.config_files.baseline(place.name))
-            scan = await place.host.config_files.scan(self._selections, None, tracked)
+            tracked = paths_in(version, await files.baseline(place.name, self._selections))
+            scan = await files.scan(self._selections, None, tracked)
+            conflicts = await files.conflicts(place.name, self._selections)
         except (Denied, ArchiveError, HostError) as error:
             return lacking(explained(error))
         except StoreError as error:
             raise HostError(explained(error)) from error
         if claim_of(place) is None:
             # A standby that never ran the group must recognise later changes of its files, too.
-            await update_baseline(place, scan, version)
+            await update_baseline(place, scan, archive, is_owner=False)
         names = {(LackCode.USER, e.user) for e in version.entries}
         names |= {(LackCode.USER_GROUP, e.group) for e in version.entries}
         needs = (Need(code, name) for code, name in sorted(names) if name and not name.isdecimal())
         found = await place.look_for(*needs)
+        texts = conflict_warnings(conflicts)
+        warnings = tuple(ReadinessWarning(code="config-conflict", text=text) for text in texts)
+        found += StartCheck(looked=conflicts.looked, warnings=warnings)
         for path in (one.path for one in self.paths if one.keys):
             found += StartCheck(looked=(path,))
             is_damaged = path in scan.skipped and path not in scan.unsupported
@@ -230,6 +236,9 @@ class ConfigSync(Claimed):
             problem = f"the last changes may be missing: {explained(error) or 'no answer in time'}"
         if problem:
             place.events.emit("config_not_published", resource=place.name, reason=problem)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(min(LAST_PUBLICATION_S, self.stop_timeout / 4)):
+                await record_clean_stop(place, self._selections)
         await place.host.claims.drop(place.name)
 
     async def health(self, site: Site, name: str, timeout_s: float) -> Sample:  # noqa: ARG002

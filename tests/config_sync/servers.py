@@ -21,7 +21,7 @@ class Servers:
         self.folder, self.store, self.epoch = directory / "etc", store, 0
         self.folder.mkdir()
         self._drivers: list[BoundDriver] = []
-        self._server = ""
+        self._server, self.name = "", "one"
 
     def switch_to(self, server: str) -> None:
         """Show the files and state of this server. Until then, each start is on a new server."""
@@ -46,7 +46,9 @@ class Servers:
         host.config_files = LinuxConfigFiles(
             self.folder.with_name(f"state-{self._server or self.epoch}")
         )
-        spec = resource("config-sync", paths=[{"path": str(self.folder), **path}], versions=3)
+        spec = resource(
+            "config-sync", self.name, paths=[{"path": str(self.folder), **path}], versions=3
+        )
         driver = driver_of(spec, host)
         driver.place = replace(driver.place, archive=lambda n: ConfigArchive(self.store, KEYS, n))
         self._drivers.append(driver)
@@ -66,7 +68,7 @@ class Servers:
         await driver.deactivate(self.epoch)
 
     async def archive(self) -> ConfigArchive:
-        archive = ConfigArchive(self.store, KEYS, "one")
+        archive = ConfigArchive(self.store, KEYS, self.name)
         await archive.refresh()
         return archive
 

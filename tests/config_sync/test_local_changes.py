@@ -42,7 +42,8 @@ async def test_an_update_on_a_standby_that_never_ran_the_group_is_kept(servers: 
     assert not await lacks(await servers.next_owner())
     servers.write(a="updated")
     assert not await lacks(await servers.next_owner())
-    assert not told(await servers.start(), "config_conflict")
+    (conflict,) = told(await servers.start(), "config_conflict")
+    assert conflict["path"] == f"{servers.folder}/b"  # a default, or an edit before the baseline
     assert await servers.published() == servers.files() == {"a": "updated", "b": "edited"}
 
 
@@ -124,7 +125,7 @@ async def test_a_folder_over_its_limit_still_starts_and_follows(
     await servers.change(z="1", gone="1")
     await servers.change(z="2", **cache)
     servers.switch_to("n2")
-    await servers.start()
+    await servers.change()
     assert servers.files() == {"z": "2", "gone": "1"}
     (servers.folder / "gone").unlink()
     await servers.change(z="3")

@@ -4,7 +4,14 @@ import asyncio
 from collections.abc import Callable, Mapping, Sequence
 
 from reconciler.config_sync.archive import ConfigArchive, Publisher
-from reconciler.config_sync.manifest import Manifest, RestorePlan, RestoreResult, Scan, Selection
+from reconciler.config_sync.manifest import (
+    Baseline,
+    Conflicts,
+    RestorePlan,
+    RestoreResult,
+    Scan,
+    Selection,
+)
 from reconciler.ports.claims import ResourceClaim
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import Network, Workload
@@ -151,14 +158,17 @@ class MemoryConfigFiles(MayHang):
         permit.check()
         return RestoreResult()
 
-    async def baseline(self, resource: str) -> Manifest:
-        return Manifest()
+    async def baseline(self, resource: str, selections: tuple[Selection, ...]) -> Baseline:
+        return Baseline()
 
-    async def save_baseline(self, resource: str, baseline: Manifest) -> None:
+    async def save_baseline(self, resource: str, baseline: Baseline) -> None:
         await self._answer()
 
-    async def has_copies(self, directory: str) -> bool:
-        return False
+    async def baseline_names(self) -> tuple[str, ...]:
+        return ()
+
+    async def conflicts(self, resource: str, selections: tuple[Selection, ...]) -> Conflicts:
+        return Conflicts()
 
     def watch(self, scan: Scan, wake: Callable[[], None]) -> Callable[[], None]:
         return lambda: None

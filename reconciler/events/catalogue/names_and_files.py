@@ -52,7 +52,7 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "config_conflict",
         "resource path",
-        "A start replaced a local change: the store has changed too or the file is damaged.",
+        "A restore replaced local content that is in conflict, damaged or of unknown origin.",
         "Repeat the change on the server that runs the group. `config_replaced` names the copy.",
     ),
     warning(

@@ -5,21 +5,45 @@ from contextlib import suppress
 from pathlib import Path
 
 from reconciler.adapters.linux.config_files.reading import opened
-from reconciler.config_sync.manifest import Manifest, differences
+from reconciler.config_sync.manifest import Baseline, Selection, differences, is_covered
+from reconciler.config_sync.merge import overlay
 from reconciler.files import replace_file
 
+_TICK_NS = 1_000_000
 
-def load(file: Path) -> Manifest:
-    """Return the baseline, or one that covers nothing if it is missing or damaged."""
+
+def saved_at(directory: Path) -> dict[str, int]:
+    """Return when each resource's baseline was saved."""
+    times = {}
+    for file in directory.glob("[!.]*"):
+        with suppress(OSError):
+            times[file.name] = file.stat().st_mtime_ns
+    return times
+
+
+def load(file: Path, selections: tuple[Selection, ...]) -> Baseline:
+    """Return the baseline, with what other resources have recorded of the same files since."""
+    baseline, times = _read(file), saved_at(file.parent)
+    later = (name for name in times if times[name] > times.get(file.name, -1))
+    for name in sorted(later, key=times.__getitem__):
+        other = _read(file.with_name(name))
+        if any(is_covered(entry, selections) for entry in other.entries):
+            flags = {"in_use": baseline.in_use or other.in_use, "is_inherited": True}
+            baseline = baseline.model_copy(update=dict(overlay(baseline, other)) | flags)
+    return baseline
+
+
+def _read(file: Path) -> Baseline:
+    """Return a baseline that covers nothing if the file is missing or damaged."""
     try:
-        return Manifest.from_bytes(file.read_bytes())
+        return Baseline.from_bytes(file.read_bytes())
     except (OSError, ValueError):
-        return Manifest()
+        return Baseline()
 
 
-def save(file: Path, baseline: Manifest) -> None:
+def save(file: Path, baseline: Baseline) -> None:
     """Flush the files first: one that a power loss reverted would look like a local change."""
-    pairs = differences(load(file).entries, baseline.entries)
+    pairs = differences(_read(file).entries, baseline.entries)
     paths = {Path(entry.path) for pair in pairs for entry in pair if entry}
     for path in paths | {path.parent for path in paths}:
         # Removed files and links cannot be opened; flushing their directory covers them.
@@ -28,6 +52,10 @@ def save(file: Path, baseline: Manifest) -> None:
     try:
         file.parent.mkdir(0o700, parents=True, exist_ok=True)
         replace_file(file, baseline.to_bytes(), durable=True)
+        latest = max(saved_at(file.parent).values()) + _TICK_NS  # even if the clock was set back
+        os.utime(file, ns=(latest, latest))
     except OSError:
-        file.unlink(missing_ok=True)  # an outdated one could make an old file look like an edit
+        # An outdated one could make an old file look like an edit, and so could an inherited one.
+        file.touch(0o600)
+        os.truncate(file, 0)
         raise

@@ -8,9 +8,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TypeVar
 
-from reconciler.adapters.linux.config_files import baselines, reading, writing
+from reconciler.adapters.linux.config_files import baselines, reading, saved_copies, writing
 from reconciler.config_sync.manifest import (
-    Manifest,
+    Baseline,
+    Conflicts,
     RestorePlan,
     RestoreResult,
     Scan,
@@ -43,10 +44,10 @@ class LinuxConfigFiles:
     ) -> Scan:
         return await self._in_thread(lambda: reading.scan(selections, last, tracked))
 
-    async def baseline(self, resource: str) -> Manifest:
-        return await self._in_thread(lambda: baselines.load(self._baselines / resource))
+    async def baseline(self, resource: str, selections: tuple[Selection, ...]) -> Baseline:
+        return await self._in_thread(lambda: baselines.load(self._baselines / resource, selections))
 
-    async def save_baseline(self, resource: str, baseline: Manifest) -> None:
+    async def save_baseline(self, resource: str, baseline: Baseline) -> None:
         lock = self._writing.setdefault(resource, threading.Lock())
 
         def work() -> None:
@@ -55,8 +56,12 @@ class LinuxConfigFiles:
 
         await self._in_thread(work)
 
-    async def has_copies(self, directory: str) -> bool:
-        return await self._in_thread(Path(directory).is_dir)
+    async def baseline_names(self) -> tuple[str, ...]:
+        return await self._in_thread(lambda: tuple(baselines.saved_at(self._baselines)))
+
+    async def conflicts(self, resource: str, selections: tuple[Selection, ...]) -> Conflicts:
+        copies = self._replaced / resource
+        return await self._in_thread(lambda: saved_copies.unresolved(copies, selections))
 
     async def restore(
         self, resource: str, plan: RestorePlan, contents: Mapping[str, bytes], permit: Permit

@@ -16,6 +16,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from datetime import UTC, datetime
 from pathlib import Path, PurePath
 
+from reconciler.adapters.linux.config_files import saved_copies
 from reconciler.adapters.linux.config_files.reading import (
     opened,
     read_content,
@@ -37,23 +38,26 @@ from reconciler.config_sync.single_keys import write_keys
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import HostError
 
-KEPT_COPIES = 10
-
 
 def restore(
     plan: RestorePlan, contents: Mapping[str, bytes], copies: Path, permit: Permit
 ) -> RestoreResult:
     """Carry out the plan. The files to save go into a new directory below `copies`."""
     writer = _Writer(plan, contents)
+    directory = copies / datetime.now(UTC).strftime("%Y%m%dT%H%M%S.%fZ")
     try:
         writer.stage()
-        saved = writer.save(copies)
+        saved = writer.save(directory)
         permit.check()
+    except BaseException:  # nothing was replaced, so there is no conflict to review
+        shutil.rmtree(directory, ignore_errors=True)
+        raise
+    else:
         writer.commit()
     finally:
         writer.discard()
-    for old in sorted(copies.iterdir())[:-KEPT_COPIES] if saved else ():
-        shutil.rmtree(old, ignore_errors=True)
+    if saved:
+        saved_copies.prune(copies)
     return RestoreResult(copies=saved, conflicts=tuple(writer.conflicts), refused=writer.refused)
 
 
@@ -74,8 +78,7 @@ class _Writer:
         for selection in self._plan.selections:
             self._stage_keys(selection)
 
-    def save(self, copies: Path) -> str:
-        directory = copies / datetime.now(UTC).strftime("%Y%m%dT%H%M%S.%fZ")
+    def save(self, directory: Path) -> str:
         plan = self._plan
         for path in sorted(self._staged | {entry.path for entry in plan.remove if not entry.key}):
             with self._at(path) as (parent, name):
@@ -87,6 +90,10 @@ class _Writer:
                 if changed_since_scan or (is_file and path in plan.save):
                     directory.mkdir(0o700, parents=True, exist_ok=True)
                     _copy(name, parent, directory / path.lstrip("/"))
+        self.conflicts += [one.path for one in self._adjusted if one.path in plan.conflicts]
+        if self.conflicts:
+            with self._at(self.conflicts[0]):
+                saved_copies.mark(directory, self.conflicts)
         return str(directory) if directory.exists() else ""
 
     def commit(self) -> None:

@@ -1,0 +1,58 @@
+"""Finds the newest stored state of a resource's files, under whatever name it was published.
+
+Without this, a renamed resource would publish the outdated files of the server that starts it.
+"""
+
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import reduce
+
+from reconciler.config_sync.archive import ArchiveError, ConfigArchive
+from reconciler.config_sync.manifest import Manifest, Selection, is_covered
+from reconciler.config_sync.merge import overlay
+
+
+@dataclass(frozen=True, slots=True)
+class Sources:
+    """A resource's `own` archive, and all `archives` that have its files, oldest first."""
+
+    own: ConfigArchive
+    archives: tuple[ConfigArchive, ...]
+
+    async def newest(self) -> Manifest:
+        return reduce(overlay, [await one.newest() for one in self.archives])
+
+    async def stored(self) -> frozenset[str]:
+        """Older archives do not count: this resource may never have seen their content."""
+        current = self.archives[self.archives.index(self.own) :]
+        return frozenset().union(*[await one.stored() for one in current])
+
+    async def contents(self, digests: Iterable[str]) -> dict[str, bytes]:
+        wanted = set(digests)
+        found: dict[str, bytes] = {}
+        for one in reversed(self.archives):
+            found |= await one.contents((wanted - found.keys()) & (await one.newest()).digests)
+        return found
+
+
+async def find_sources(
+    own: ConfigArchive,
+    selections: tuple[Selection, ...],
+    seen_here: Collection[str],
+    servers: Collection[str],
+) -> Sources:
+    """`seen_here` are the resources with a baseline on this server; `servers` are the group's."""
+    if own.head.pending:
+        return Sources(own, (own,))
+    found = []
+    # Listing the store reads all contents, which is too slow for every failover.
+    for other in await own.others(seen_here if own.head.versions else None):
+        with suppress(ArchiveError):  # another resource's damage must not keep this group down
+            await other.refresh()
+            authors = [one.author for one in other.head.versions if not one.restored]
+            if not authors or authors[-1] not in servers:
+                continue  # the same path on other servers holds other files
+            if any(is_covered(entry, selections) for entry in (await other.newest()).entries):
+                found.append(other)
+    return Sources(own, tuple(sorted((*found, own), key=lambda one: one.published_at)))
