@@ -84,8 +84,13 @@ def _fields(old: Document, new: Document) -> tuple[FieldChange, ...]:
     model = type(new)
     return tuple(
         FieldChange(path_text(path), before, after, impact_of(model, path))
-        for path, before, after in _differences((), old.to_json(), new.to_json())
+        for path, before, after in _differences((), _exact(old), _exact(new))
     )
+
+
+def _exact(document: Document) -> dict[str, Any]:
+    """Return `to_json` without the placeholders that a type shows for unset fields."""
+    return document.model_dump(mode="json", by_alias=True, exclude_none=True, context="exact")
 
 
 def _differences(path: Path, old: Any, new: Any) -> Iterator[tuple[Path, Any, Any]]:

@@ -139,7 +139,11 @@ class Service(ResourceType):
         """Leave out a null timeout, which agents of 0.2.0 cannot read.
 
         Their default stays out of the resource's digest, too, so that both versions agree on it.
+        `to_json` shows that default as a placeholder, because scripts expect both fields.
         """
+        if info.exclude_none and info.by_alias and info.context != "exact":
+            shown = dump(self)
+            return shown | {key: shown.get(key, "30s") for key in ("startTimeout", "stopTimeout")}
         omitted = (None, "30s") if info.exclude_defaults and not info.by_alias else (None,)
         return {k: v for k, v in dump(self).items() if k not in _TIMEOUTS or v not in omitted}
 

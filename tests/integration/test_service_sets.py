@@ -98,6 +98,8 @@ async def host(server: SystemdServer) -> AsyncIterator[MemoryHost]:
             await units.disclaim(name)
     finally:
         units.close()
+        for _ in range(5):  # the socket is closed when the event loop has read its end
+            await asyncio.sleep(0)
 
 
 async def started(host: MemoryHost, name: str, **changes: object) -> BoundDriver:

@@ -20,6 +20,7 @@ from reconciler.ports.units import (
     Upgrade,
 )
 from reconciler.resources.service import PAUSE_S, Service
+from specs.diff import _fields
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import driver_of, permit, resource_from
 
@@ -276,3 +277,10 @@ async def test_an_adoption_waits_for_the_package_manager() -> None:
     driver.place.clock.sleep = finish
     await driver.spec.activate(driver.place, permit())
     assert host.units.calls == ["upgraded", f"start {UNIT}"]
+
+
+def test_json_keeps_both_timeouts_and_a_diff_tells_unset_from_30s() -> None:
+    shown = RESOURCE.to_json()["spec"]
+    assert (shown["startTimeout"], shown["stopTimeout"]) == ("30s", "30s")
+    explicit = RESOURCE.model_copy(update={"spec": service(stopTimeout="30s")})
+    assert [change.path for change in _fields(RESOURCE, explicit)] == ["spec.stopTimeout"]
