@@ -179,7 +179,8 @@ OCF = Row(
     port=8127,
     process=_process("ocf"),
     more_specs=_OCF_GROUP + "".join(map(_ocf_resource, _AGENTS)),
-    install="mkdir -p /mnt/ocf",
+    # `anything` uses `su -`, and the .bashrc that the server inherits from this machine may block.
+    install="mkdir -p /mnt/ocf; usermod --shell /bin/sh root",
     before=("n1", _numbers("ocf")),
     upgrade=reconfigure("resource-agents"),
     by_hand=(
