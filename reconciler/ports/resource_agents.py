@@ -80,9 +80,9 @@ class ResourceAgents(Protocol):
         ...
 
     async def look(self, call: AgentCall) -> Sample:
-        """Run an action that changes nothing; an equal call gets the same answer for a while.
+        """Run an action that changes nothing.
 
-        For `validate-all`, resources with the same parameters are equal.
+        The answer of `validate-all` is cached for resources with the same parameters.
         """
         ...
 

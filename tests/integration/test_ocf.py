@@ -12,6 +12,7 @@ from reconciler.adapters.linux.resource_agents import LinuxResourceAgents
 from reconciler.binding import BoundDriver
 from reconciler.ports.driver import ResourceError, ResourceState
 from reconciler.ports.host import StopPlan
+from reconciler.ports.resource_agents import AgentCall
 from reconciler.runner import record
 from tests.resources.places import driver_of, permit, resource_from
 
@@ -196,3 +197,12 @@ async def test_an_agent_that_was_removed_still_stops_but_starts_nothing(
     assert (tmp_path / "stopped").exists()
     with pytest.raises(ResourceError, match="not installed"):
         await driver.activate(permit(2))
+
+
+async def test_whether_it_runs_is_never_answered_from_a_cache(build: Build, tmp_path: Path) -> None:
+    """A rename stops the resource between the check of `apply` and that of the first start."""
+    agents, call = build().place.host.agents, AgentCall("test:demo", "monitor", "job", 50.0)
+    (tmp_path / "up").touch()
+    assert (await agents.look(call)).exit_code == 0
+    (tmp_path / "up").unlink()
+    assert (await agents.look(call)).exit_code == 7

@@ -175,13 +175,15 @@ class LinuxResourceAgents:
             return await self._run(call, log)
 
     async def look(self, call: AgentCall) -> Sample:
+        if call.action != "validate-all":
+            # Whether a resource runs can change between the plan and the first start.
+            return await self._looked(call)
         now = time.monotonic()
         self._looks = {key: seen for key, seen in self._looks.items() if now < seen[0]}
-        name = "" if call.action == "validate-all" else call.resource
         parameters = sorted(call.parameters.items(), key=lambda item: item[0])
-        key = repr((call.agent, call.action, name, parameters))
+        key = repr((call.agent, parameters))
         if key not in self._looks:
-            until = now + (PARAMETERS_VALID_S if call.action == "validate-all" else VALID_S)
+            until = now + PARAMETERS_VALID_S
             self._looks[key] = (until, asyncio.ensure_future(self._looked(call)))
         return await asyncio.shield(self._looks[key][1])
 
