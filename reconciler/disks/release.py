@@ -45,11 +45,13 @@ class Release:
         self._grace_s = grace_s
         self.ended: dict[int, str] = {}
 
-    def disk(self, disk: str, directories: Sequence[str], offset: int | None) -> None:
+    def disk(
+        self, disk: str, directories: Sequence[str], offset: int | None, wait_s: float
+    ) -> None:
         """Free a disk that was unmounted from `directories` in this namespace.
 
         The proof is an exclusive open. The kernel allows that only after it has written the file
-        system back and closed it, whoever held it and however.
+        system back and closed it, whoever held it and however. That may take `wait_s`.
         """
         nodes = list(_open_devices(disk, offset))
 
@@ -58,12 +60,13 @@ class Release:
 
         if is_free():
             return
+        deadline = time.monotonic() + wait_s
         devices = {os.stat(node).st_rdev for node in nodes}
 
         def is_copy(mount: Mount) -> bool:
             # btrfs reports an anonymous device number.
             is_named = mount.kind == "btrfs" and os.path.realpath(mount.source) in nodes
-            return mount.device in devices or is_named or _is_overlay_on(mount, directories)
+            return mount.device in devices or is_named
 
         for mount in filter(is_copy, namespaces.own_mounts()):
             raise StillHeld(f"{disk} is still mounted on {mount.directory}")
@@ -74,6 +77,9 @@ class Release:
             self._remove_copies(is_copy, devices)  # a new process may have copied a copy
             self._end_namespaces(is_copy)
         if not _wait(is_free, FREE_TIMEOUT_S):
+            # Last, because the paths of an overlay's layers may be those of another namespace.
+            self._remove_copies(lambda mount: _is_overlay_on(mount, directories), set())
+        if not _wait(is_free, max(SETTLE_S, deadline - time.monotonic())):
             os.sync()  # a failed stop may reset the server
             raise StillHeld(f"{disk} is still in use on this server{_holders(is_copy)}")
 
@@ -233,7 +239,12 @@ def main(argument: str) -> int:
     release = Release(request["grace_s"])
     try:
         if "disk" in request:
-            release.disk(request["disk"], request["directories"], request["offset"])
+            release.disk(
+                request["disk"],
+                request["directories"],
+                request["offset"],
+                request.get("wait_s", 0.0),
+            )
         else:
             release.copies(request["directory"], binds=request.get("binds", False))
     except (StillHeld, OSError) as error:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from reconciler.adapters.linux import mount_release
 from reconciler.adapters.linux.host import LinuxHost
 from reconciler.binding import BoundDriver, clear
 from reconciler.disks.device import is_taken
@@ -215,3 +216,25 @@ async def test_a_busy_copy_that_receives_our_unmounts_does_not_block_them(
             assert not is_taken(device)
     finally:
         run("umount", "--lazy", str(tmp_path))
+
+
+async def test_an_unrelated_overlay_under_the_same_path_stays(disk: Disk) -> None:
+    at = disk.root / "last"
+    script = (
+        f"umount {at}; mount -t tmpfs theirs {at}; cd {at}; mkdir a b v; "
+        f"mount -t overlay o -o lowerdir={at}/a:{at}/b v; cd v"
+    )
+    async with namespace(f"{script}; {IDLE}") as guest:
+        await disk.systems.unmount(disk.place, str(disk.file), 0.0)
+        assert f"{at}/v " in table(guest)
+
+
+async def test_users_of_a_remote_mount_end_even_if_its_copies_stay(
+    host: LinuxHost, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    at = str(tmp_path / "nas")
+    run("mount", "--mkdir", "-t", "tmpfs", "export", at)
+    monkeypatch.setattr(mount_release, "command", lambda **_: ("sh", "-c", "echo stuck; false"))
+    async with namespace(f"cd {at}; {IDLE}") as user:
+        assert await host.remote_mounts.unmount(at, 120.0, lazy=True) == "stuck"
+        assert await asyncio.wait_for(user.wait(), 30) == -signal.SIGTERM

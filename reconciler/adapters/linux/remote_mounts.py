@@ -77,16 +77,18 @@ class LinuxRemoteMounts:
         """Return why the directory could not be unmounted with all its data written, or ""."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + limit_s
+        grace = f"{limit_s * 0.15:.3f}"
+        ender = (sys.executable, "-m", f"{__package__}.mount_users", directory, grace)
         # The copies go first: without our own mount, a repeated stop could not recognize them.
         remover = mount_release.command(directory=directory, grace_s=limit_s * 0.15, binds=True)
         removed = await self._step(remover, limit_s * 0.6)
         if removed is None or removed[0]:
+            # The mount may be detached next, and its users would then write again later.
+            await self._step(ender, (deadline - clock()) * 0.7)
             await self._step(("sync", "--file-system", directory), deadline - clock())
             return removed[1] if removed else "its copies in other mount namespaces do not go away"
         result = await self._flush_and_unmount(directory, (deadline - clock()) * 0.4)
         if result and self.mounted(directory) is not None:
-            grace = f"{limit_s * 0.15:.3f}"
-            ender = (sys.executable, "-m", f"{__package__}.mount_users", directory, grace)
             await self._step(ender, (deadline - clock()) * 0.7)
             result = await self._flush_and_unmount(directory, deadline - clock())
         return result

@@ -190,7 +190,12 @@ class LinuxVolumes:
         if not await _looked(_has_device, disk):
             return ""
         return await mount_release.release(
-            limit_s, disk=disk, directories=list(directories), grace_s=grace_s, offset=offset
+            limit_s,
+            disk=disk,
+            directories=list(directories),
+            grace_s=grace_s,
+            offset=offset,
+            wait_s=limit_s * 0.7,
         )
 
     async def remove_copies(self, directory: str, grace_s: float, limit_s: float) -> str:
