@@ -19,6 +19,8 @@ def command(cli: CliContext, target: str, options: OperationOptions) -> ExitCode
 
     The group may then start again where it failed. The final actions of a server, such as reboots,
     count towards its reboot limit.
+
+    A start that `status` shows as held for a possible stray instance goes ahead.
     """
     ref = parse_ref(target) if "/" in target else Ref("Group", target)
     if ref.kind not in ("Group", "Server"):

@@ -23,10 +23,23 @@ def _strays(records: StoredRecords) -> Iterator[tuple[str, FoundStray, str]]:
 
 
 def stray_notes(records: StoredRecords) -> Iterator[tuple[bool, str, str, str]]:
-    """Yield (whether it is critical, object, sentence, next step) for each stray."""
+    """Yield (whether it is critical, object, sentence, next step) for each stray, failed check
+    and start that is held."""
+    for (server, group), status in sorted(records.group_status.items()):
+        owned = records.groups.get(group)
+        if status.stray_hold and owned and (owned.owner, owned.epoch) == (server, status.epoch):
+            step = f"make sure that it does not run there, then: clusterctl clear group/{group}"
+            yield True, f"group/{group}", f"is not started: {status.stray_hold}", step
+    for report in _reports(records):
+        for name, error in sorted(report.failed.items()):
+            text = f"{report.server} cannot check for a stray instance: {error}"
+            yield False, f"resource/{name}", text, "make its check work on standby servers, too"
     for name, stray, text in _strays(records):
         failure = f", and cannot be stopped: {stray.error}" if stray.error else ""
-        yield bool(failure), f"resource/{name}", text + failure, "stop it on that server"
+        step = "stop it on that server"
+        if not stray.certain:
+            step = "stop it if it runs there; a status check must describe only its own server"
+        yield bool(failure), f"resource/{name}", text + failure, step
 
 
 def unchecked(records: StoredRecords, pause_revision: int) -> list[str]:

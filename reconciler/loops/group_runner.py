@@ -91,10 +91,11 @@ class GroupRunner:
         """Set the desired state. Called at each decision; only a change wakes the runner."""
         revision = self._state.specs.revision if self._state.specs else 0
         if want != self._want or revision != self._revision:
-            if self._want is not None and want.cleared > self._want.cleared:
+            cleared = self._want is not None and want.cleared > self._want.cleared
+            if cleared:
                 self._start.retries.clear()
             self._stop_tries = 0
-            self._gate.reset()
+            self._gate.reset(paused=want.paused, cleared=cleared)
             self._want, self._revision = want, revision
             (self._resumed.clear if want.paused else self._resumed.set)()
             self._kick.set()
@@ -628,6 +629,7 @@ class GroupRunner:
             "retries": retries,
             "proven": dict(self._start.came_up),
             "stuck": self.stuck,
+            "stray_hold": self._gate.hold or None,
         }
         # This is called at each change on this server, so return the same record while nothing
         # changed.

@@ -99,6 +99,7 @@ class AgentState:
         self.mirror_sides_known = False  # whether `mirror_sides` is complete
         self.readiness: ServerReadiness | None = None
         self.strays: StrayReport | None = None
+        self.finds_instance: Callable[[str], Awaitable[bool]] | None = None
         self.local_fences: dict[str, LocalFence] = {}
         self.local_probes: dict[str, LocalProbe] = {}
         self.local_power_ons: dict[str, float] = {}

@@ -3,54 +3,97 @@
 from collections.abc import Iterable
 
 from reconciler.decide.local.elsewhere import has_run
-from reconciler.decide.local.strays import blocking_stray, standby_reports
+from reconciler.decide.local.strays import blocking_stray, standby_reports, suspects
+from reconciler.decide.records.strays import StrayReport
 from reconciler.loops.group_slots import GroupSlots
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import PermitExpired, ResourceState
 
 CHECK_TIMEOUT_S = 60.0
-"""How long a start waits for a server that does not finish its check."""
+"""How long a start waits for the first check of an agent that has just started."""
+OVERRIDE_S = 60.0
+"""How long a `clear` applies, so that it also covers the retries of the start."""
+GRACE_S = 10.0
+"""A shorter wait is normal. A longer one needs an operator, and is polled less often."""
+SLOW_POLL_S = 1.0
 
 
 class StrayGate:
-    """The gate of one group on its owner. `reason` tells why it is closed."""
+    """The gate of one group on its owner.
+
+    `reason` tells why it is closed. `hold` repeats a lasting reason that `clear` would override.
+    """
 
     def __init__(self, state: AgentState, here: GroupSlots) -> None:
         self._state, self._here = state, here
-        self._deadline: float | None = None
-        self.reason = ""
+        self._since: float | None = None
+        self._is_paused = self._after_pause = False
+        self._overridden_until = float("-inf")
+        self.reason = self.hold = ""
 
-    def reset(self) -> None:
-        self.reason, self._deadline = "", None
+    def reset(self, *, paused: bool = False, cleared: bool = False) -> None:
+        """Start over. A `clear` counts only for a hold that the operator could have seen."""
+        if cleared and self.hold:
+            self._overridden_until = self._state.clock.now() + OVERRIDE_S
+        self._is_paused = paused
+        if paused:
+            self._after_pause, self._overridden_until = True, float("-inf")
+        self.reason, self.hold, self._since = "", "", None
 
     async def require_open(self, resources: Iterable[str]) -> None:
         """Raise `PermitExpired` if one of the resources needs a start that must wait."""
         missing = [name for name in resources if not self._here.is_up(name)]
-        reason = self._obstacle(missing) if missing else ""
+        now = self._state.clock.now()
+        self._since = now if self._since is None else self._since
+        waited_s = now - self._since
+        reason, is_doubt = await self._obstacle(missing, waited_s) if missing else ("", False)
         if not reason or await self._are_adopted(missing):
-            self.reset()
+            self._after_pause = False
+            self.reset(paused=self._is_paused)  # a pause may have begun meanwhile
             return
-        if reason != self.reason:
-            self.reason = reason
+        hold = reason if is_doubt and waited_s >= GRACE_S else ""
+        if (reason, hold) != (self.reason, self.hold):
+            self.reason, self.hold = reason, hold
             self._state.wake()
+        if waited_s >= GRACE_S:
+            await self._state.clock.sleep(SLOW_POLL_S)
         raise PermitExpired(reason)
 
-    def _obstacle(self, missing: list[str]) -> str:
+    async def _obstacle(self, missing: list[str], waited_s: float) -> tuple[str, bool]:
+        """Return why the start must wait, and whether that is only a doubt."""
         state, group = self._state, self._here.group
         if state.strays is None or (snapshot := state.snapshot()) is None:
-            return ""
-        if not any(has_run(snapshot, group, name) for name in missing):
-            return ""  # the types check a first start themselves, and may adopt what runs
-        reports = [*standby_reports(snapshot, group), *([] if self._here.slots else [state.strays])]
+            return "", False
+        if not (known := [name for name in missing if has_run(snapshot, group, name)]):
+            return "", False  # the types check a first start themselves, and may adopt what runs
+        others = list(standby_reports(snapshot, group, after_pause=self._after_pause))
+        reports = [*others, *([] if self._here.slots else [state.strays])]
         if reason := blocking_stray(snapshot, group, reports):
-            return reason
-        self._deadline = self._deadline or snapshot.now + CHECK_TIMEOUT_S
+            return reason, False
+        doubts = await self._doubts(others, known)
         pending = [report.server for report in reports if group in report.pending]
-        if pending and snapshot.now < self._deadline:
-            return f"waiting for {', '.join(pending)} to check for stray instances"
-        if pending:
-            state.events.emit("stray_check_skipped", group=group, servers=pending)
-        return ""
+        if snapshot.now >= self._overridden_until:
+            if doubts:
+                return "; ".join(doubts.values()), True
+            if pending and waited_s < CHECK_TIMEOUT_S:
+                return f"waiting for {', '.join(pending)} to check for stray instances", False
+        if skipped := sorted({*pending, *doubts}):
+            state.events.emit("stray_check_skipped", group=group, servers=skipped)
+        return "", False
+
+    async def _doubts(self, reports: list[StrayReport], missing: list[str]) -> dict[str, str]:
+        """Map each standby that may be running the group to the reason."""
+        doubts = {
+            report.server: f"{report.server} has not ruled out a stray instance since the pause"
+            for report in reports
+            if self._here.group in report.unverified
+        }
+        finds = self._state.finds_instance
+        for name, server in suspects(reports, missing, after_pause=self._after_pause):
+            # A check of shared state gives the same answer here, and says nothing about a server.
+            if finds is None or not await finds(name):
+                doubts[server] = f"{name} appears to run on {server}, and must stop there first"
+        return doubts
 
     async def _are_adopted(self, names: list[str]) -> bool:
         """Return whether all of them are active already, as after a restart of the agent."""

@@ -15,6 +15,7 @@ from reconciler.decide.snapshot import Snapshot, Specs
 from reconciler.loops.act import until_next_look
 from reconciler.loops.start_order import levels
 from reconciler.loops.state import AgentState
+from reconciler.loops.stray_trust import CheckTrust
 from reconciler.patience import limited
 from reconciler.plugin import Place, ResourceType
 from reconciler.ports.driver import Permit, PermitExpired
@@ -27,10 +28,8 @@ MAX_CHECKS_PER_S = 5.0
 CHECK_TIMEOUT_S = 45.0
 MAX_PARALLEL = 4
 SETTLE_S = 0.1
-SAMPLES = 3
-"""A check that sees the owner's instance may say "stopped" by accident: the owner has just failed,
-or this server has just booted. This many in a row are no accident."""
-RETRY_AFTER_PAUSE_S = 60.0
+RETRY_AFTER_PAUSE_S = 30.0
+"""For this long after a pause, the owner's report may not show a manual stop yet."""
 
 
 @dataclass(slots=True)
@@ -40,6 +39,7 @@ class _Group:
     cause: object = None
     due: float = 0.0
     pending: bool = True
+    unverified: bool = False
     paused_at: float = float("-inf")
     pause_revision: int = 0
     task: "asyncio.Task[None] | None" = None
@@ -59,12 +59,12 @@ class StrayLoop:
         self._state, self._place, self._started, self._version = state, place, started, version
         self._wake = state.new_wake()
         self._groups: dict[str, _Group] = {}
-        self._local_checks: dict[str, str] = {}
-        self._samples_needed: dict[str, int] = {}
-        self._known: set[str] | None = None
+        self._trust = CheckTrust()
         self._errors: dict[str, str] = {}
         self._free = asyncio.Semaphore(MAX_PARALLEL)
         self._interval_s, self._pause_revision = INTERVAL_S, 0
+        self._is_restored = False
+        state.finds_instance = self._finds_instance
 
     def use_specs(self, specs: Specs) -> None:
         """Call this before any loop acts on the specs: no start may precede the first check."""
@@ -74,12 +74,9 @@ class StrayLoop:
             if _searched(resource) and self._state.me in specs.servers_of(resource.spec.group)
         ]
         self._groups = {name: self._groups.get(name) or _Group() for name in sorted({*groups})}
-        self._local_checks = {n: c for n, c in self._local_checks.items() if n in specs.resources}
-        if self._known is not None:
-            # The first check of a new resource follows right on the owner's own, successful one.
-            self._samples_needed |= dict.fromkeys(specs.resources.keys() - self._known, 1)
-        self._known = set(specs.resources)
-        self._errors = {n: error for n, error in self._errors.items() if n in specs.resources}
+        self._trust.keep(set(specs.resources))
+        checked = {name for group in self._groups for name in specs.resources_of(group)}
+        self._errors = {name: error for name, error in self._errors.items() if name in checked}
         self._interval_s = max(INTERVAL_S, len(groups) / MAX_CHECKS_PER_S)
         self._publish()
 
@@ -87,6 +84,8 @@ class StrayLoop:
         """Run for ever. A check that fails ends nothing."""
         state = self._state
         await state.cache.status_synced.wait()
+        if self._groups:
+            self._publish()  # before the status loop can overwrite the previous agent's report
         async with asyncio.TaskGroup() as tasks:
             while True:
                 self._wake.clear()
@@ -102,17 +101,21 @@ class StrayLoop:
             is_busy = group.task is not None and not group.task.done()
             if self._started(name):
                 group.found, group.pending, group.cause = {}, False, None
+                group.unverified = False
                 for resource in self._errors.keys() & self._started(name).keys():
                     del self._errors[resource]
                 continue
             pause = newest if pause_of_group(snapshot, name) is not None else 0
             if pause:
-                group.pending, group.paused_at = True, snapshot.now
+                group.pending, group.unverified, group.paused_at = True, True, snapshot.now
                 checked.append(group.pause_revision)
             owned = snapshot.ownerships.get(name)
             stoppable = [n for n in group.found if may_stop_stray(snapshot, name, n)]
             online = owned and online_on(snapshot, name)
-            cause = (pause, stoppable, snapshot.specs.digest_of(name), online)
+            # An owner that waits changes its report. The finding may have been its own instance.
+            told = owned and snapshot.group_status.get((owned.record.owner or "", name))
+            waits = (told.epoch, told.reasons) if told and group.found else None
+            cause = (pause, stoppable, snapshot.specs.digest_of(name), online, waits)
             # Without a finding, a failover is no reason to compete with it for the processors.
             is_urgent = cause != group.cause and bool(online or group.pending or group.found)
             if not is_busy and (is_urgent or snapshot.now >= group.due):
@@ -130,9 +133,11 @@ class StrayLoop:
             for resource in order:
                 await self._check(specs, resource, group)
         now = self._state.snapshot()
-        group.pending = bool(pause) or now is None or pause_of_group(now, name) is not None
-        if now is not None and now.now < group.paused_at + RETRY_AFTER_PAUSE_S:
-            group.pending |= not self._errors.keys().isdisjoint(resources)
+        if pause or now is None or pause_of_group(now, name) is not None:
+            group.unverified = True
+        elif group.unverified:
+            group.unverified = self._stays_unverified(now, name, group)
+        group.pending = group.unverified
         group.pause_revision = pause
         if group.found:
             self._publish()
@@ -142,6 +147,19 @@ class StrayLoop:
                 break  # it may still need the resources below it
         group.due = self._state.clock.now() + self._interval_s * 0.9
         self._wake.set()
+
+    def _stays_unverified(self, snapshot: Snapshot, name: str, group: _Group) -> bool:
+        """Return whether a failed check still leaves open what was done here in a pause.
+
+        That ends once the owner runs the resource, or a broken check would delay every failover.
+        """
+        owned = snapshot.ownerships.get(name)
+        is_recent = snapshot.now < group.paused_at + RETRY_AFTER_PAUSE_S
+        return any(
+            is_recent or not self._place(resource).circumstances().active_on
+            for each, resource in snapshot.specs.resources_of(name).items()
+            if each in self._errors and not (owned and each in owned.record.stopped_resources)
+        )
 
     async def _check(self, specs: Specs, resource: Resource, group: _Group) -> None:
         spec, name = _searched(resource), resource.metadata.name
@@ -158,7 +176,9 @@ class StrayLoop:
             return  # unknown: the last finding stands
         self._errors.pop(name, None)
         is_active = bool(owner) and owner == place.circumstances().active_on
-        is_local = self._is_local(name, spec, stray, owner_runs_it=is_active)
+        if check := spec.stray_check_id:
+            self._trust.note_answer(name, check, found=stray is not None, owner_runs_it=is_active)
+        is_local = not check or self._trust.is_local(name, check, self._state.cache.strays.values())
         if stray is None or self._started(spec.group) or self._is_in_use(specs, spec):
             group.found.pop(name, None)
             return
@@ -168,28 +188,20 @@ class StrayLoop:
             group=spec.group,
             detail=stray.detail,
             certain=stray.certain and is_local,
+            likely=stray.likely or bool(check),
             error=before.error if before else "",
         )
 
-    def _is_local(
-        self, name: str, spec: ResourceType, stray: Stray | None, *, owner_runs_it: bool
-    ) -> bool:
-        """Return whether the check is known to describe only this server.
-
-        A user's script may ask the service's address or shared storage, and so see the owner's
-        instance. It is trusted once it has said "stopped" on a standby while the owner was running.
-        """
-        if not (check := spec.stray_check_id):
-            return True
-        if stray is not None:
-            self._samples_needed[name] = SAMPLES
-        elif owner_runs_it:
-            self._samples_needed[name] = self._samples_needed.get(name, SAMPLES) - 1
-        is_proven = stray is None and owner_runs_it and self._samples_needed[name] <= 0
-        reports = self._state.cache.strays.values()
-        if is_proven or any(report.local_checks.get(name) == check for report in reports):
-            self._local_checks[name] = check
-        return self._local_checks.get(name) == check
+    async def _finds_instance(self, name: str) -> bool:
+        """Return whether a resource's check reports an instance on this server, too."""
+        snapshot = self._state.snapshot()
+        resource = snapshot.specs.resources.get(name) if snapshot else None
+        if resource is None or (spec := _searched(resource)) is None:
+            return False
+        try:
+            return await _find(spec, self._place(resource)) is not None
+        except Exception:  # noqa: BLE001 - without an answer, the standby's finding stands
+            return False
 
     def _is_in_use(self, specs: Specs, spec: ResourceType) -> bool:
         """Return whether the finding may be the instance of another group that runs here."""
@@ -219,8 +231,11 @@ class StrayLoop:
             permit.check()
             async with limited(await spec.stop_limit(place)):
                 await spec.stop_stray(place, permit)
+            self._trust.note_stop(name)
             left = await _find(spec, place)
             reason = "it still runs after its stop" if left and left.certain else ""
+            if reason and spec.stray_check_id and place.circumstances().active_on:
+                self._trust.revoke(name, spec.stray_check_id)
         except PermitExpired:
             return True
         except Exception as error:  # noqa: BLE001 - whatever a type raises must not end the agent
@@ -233,12 +248,20 @@ class StrayLoop:
             self._emit("stray_stop_failed", resource, reason=reason)
         return not reason
 
+    def _restore(self) -> None:
+        """Take over what the previous agent knew."""
+        self._is_restored = True
+        if (stored := self._state.cache.strays.get(self._state.me)) is None:
+            return
+        self._trust.restore(stored)
+        if stored.boot_id == self._state.boot_id:
+            for name in self._groups.keys() & stored.unverified:
+                self._groups[name].unverified = True
+
     def _publish(self) -> None:
         state, groups = self._state, self._groups
-        if state.cache.status_synced.is_set() and (stored := state.cache.strays.get(state.me)):
-            known = state.specs.resources if state.specs else {}
-            kept = {name: check for name, check in stored.local_checks.items() if name in known}
-            self._local_checks = kept | self._local_checks
+        if not self._is_restored and state.cache.status_synced.is_set():
+            self._restore()
         report = StrayReport(
             server=state.me,
             boot_id=state.boot_id,
@@ -247,7 +270,9 @@ class StrayLoop:
             pending=tuple(name for name, group in groups.items() if group.pending),
             failed=dict(self._errors),
             pause_revision=self._pause_revision,
-            local_checks=dict(self._local_checks),
+            local_checks=dict(self._trust.trusted),
+            revoked_checks=dict(self._trust.revoked),
+            unverified=tuple(name for name, group in groups.items() if group.unverified),
         )
         if report != state.strays:
             state.strays = report

@@ -6,7 +6,8 @@ from dataclasses import dataclass
 @dataclass(frozen=True, slots=True)
 class Stray:
     """`detail` says what was found. What may be something else is not `certain`: it is reported,
-    and never stopped."""
+    and never stopped. If it is `likely`, it still holds up a start on another server."""
 
     detail: str
     certain: bool = True
+    likely: bool = False

@@ -5,7 +5,7 @@ Every call ends in bounded time and raises no exception but `HostError`, and `Pe
 takes a permit.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Protocol
@@ -203,6 +203,14 @@ class Units(Protocol):
         After `grace_s` seconds (None: the units' own timeout) everything gets SIGKILL, unless
         systemd has extended the timeout. Return the units that had to be killed.
         """
+        ...
+
+    async def guard(self, resource: str, units: Sequence[str]) -> None:
+        """Let the dead-man keep units down that a script has started. They are not claimed."""
+        ...
+
+    def unguard(self, resource: str) -> None:
+        """Undo `guard`, and let the units start again."""
         ...
 
     async def disclaim(self, resource: str) -> None:

@@ -21,7 +21,7 @@ _KERNEL = (
     "them only through a floating-ip of the group, and keep fencing on"
 )
 _SYSTEMD = (
-    "it hands work to systemd, which may restart what the dead-man kills; use type: service, "
+    "it hands work to systemd, where the dead-man reaches only named units; use type: service, "
     "which covers the whole unit"
 )
 _CONTAINER = (

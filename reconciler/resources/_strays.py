@@ -2,9 +2,11 @@
 
 from collections.abc import Sequence
 
+from reconciler.decide.records.readiness import ReadinessWarning
 from reconciler.plugin import Place
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import HeldAddress
+from reconciler.ports.inventory import StartCheck
 from reconciler.ports.processes import Footprint, FoundProcess
 from reconciler.ports.strays import Stray
 
@@ -46,3 +48,11 @@ async def find_footprint(place: Place, footprint: Footprint) -> Stray | None:
 
 def stray_of(found: Sequence[FoundProcess], *, certain: bool = True) -> Stray | None:
     return Stray(f"process {found[0].pid} has its command line", certain) if found else None
+
+
+def undetected(why: str, alternative: str) -> StartCheck:
+    """Warn that standbys cannot find a stray of this resource."""
+    text = f"an instance started by hand on a standby is not detected, because {why}; {alternative}"
+    return StartCheck(
+        warnings=(ReadinessWarning(code="not-covered", text=text, needs_action=False),)
+    )

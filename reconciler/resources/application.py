@@ -25,7 +25,7 @@ from reconciler.resources._stopping import (
     stop_runner,
     track,
 )
-from reconciler.resources._strays import find_footprint, stray_of
+from reconciler.resources._strays import find_footprint, stray_of, undetected
 from specs.declaration import live_field, resource_field
 from specs.document import Model
 from specs.program import DEFAULT_PATH, Command, ExitCodes
@@ -189,6 +189,8 @@ class Application(Program):
         ports = [Need(LackCode.PORT, f"{served.address}:{served.port}")] if served else []
         found = await look_for_with_ports(place, self._runners(place), needs, ports)
         found += StartCheck(warnings=gaps(" ".join(self.command)))
+        if self.mode == "one-shot" and self.stop_command and self._footprint == Footprint():
+            found += undetected("it is a one-shot", "use type: script with a status script")
         try:
             await self._runners(place).prepare()
         except HostError as error:
@@ -204,6 +206,7 @@ class Application(Program):
         if view.state is not RunnerState.ABSENT:
             permit.check()
             await self._end(place, permit.epoch)
+        place.host.processes.forget(place.name)
         await self._runners(place).start(place.name, self._workload(place, permit.epoch), permit)
         try:
             await self._wait_until_started(place)

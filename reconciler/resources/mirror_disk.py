@@ -17,6 +17,7 @@ from reconciler.ports.driver import Observation, Permit, ResourceError
 from reconciler.ports.host import HostError
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.mirrors import STATE_DIRECTORY, MirrorPlan
+from reconciler.ports.strays import Stray
 from reconciler.resources._disk_fields import AbsolutePath, MirroredDisk
 from reconciler.resources._growing import grow_following
 from reconciler.resources._mirrored import OWN_ENGINE, Side, plan_of, serving_side
@@ -219,6 +220,13 @@ class MirrorDisk(MirroredDisk):
 
     async def observe(self, place: Place) -> Observation:
         return await serving_side(self, self._plan).observe(place)
+
+    async def find_stray(self, place: Place) -> Stray | None:
+        """Report DRBD that was promoted by hand. It is not demoted: it may hold the newest data."""
+        view = await place.host.mirrors.view(place.name) if self.engine == "drbd" else None
+        if view is None or not view.serves:
+            return None
+        return Stray("DRBD is primary there", certain=False, likely=True)
 
     async def prepare(self, place: Place) -> None:
         await place.host.mirrors.ensure(self._plan(place))

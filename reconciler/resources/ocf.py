@@ -488,6 +488,7 @@ class Ocf(ResourceType):
             if view.state is not RunnerState.ABSENT:
                 permit.check()
                 await self._end(place, permit.epoch, view)
+            place.host.processes.forget(place.name)
             async with place.host.agents.turn("start"):
                 call = self._call(place, "start", await self.start_limit(place))
                 await place.host.agents.start(call, permit)

@@ -24,7 +24,7 @@ from reconciler.resources._stopping import (
     keep_tracking,
     stop_runner,
 )
-from reconciler.resources._strays import find_footprint
+from reconciler.resources._strays import find_footprint, undetected
 from specs.declaration import live_field, resource_field
 from specs.program import DEFAULT_PATH, ExitCodes
 from specs.resource import ResourceSpec
@@ -278,7 +278,14 @@ class Script(Program):
     async def readiness(self, place: Place) -> StartCheck:
         scripts = [script for script in (self.start, self.stop, self.status) if script is not None]
         runs = dict.fromkeys(" ".join(script.interpreter) for script in scripts)
-        return StartCheck(warnings=gaps(self.start.text)) + await place.look_for(
+        found = StartCheck(warnings=gaps(self.start.text))
+        keeps_running = self.stop is not None or self.mode == "resident"
+        if self.standby_start is not None and (keeps_running or self.status):
+            advice = "move that to its own resource, and let status report only the active role"
+            found += undetected("it has standbyStart", advice)
+        elif keeps_running and self.status is None and self._footprint == Footprint():
+            found += undetected("it has no status script", "add one")
+        return found + await place.look_for(
             Need(LackCode.DIRECTORY, self.cwd),
             *(self._needs_program(line, LackCode.INTERPRETER) for line in runs),
             *(self._needs_program(name) for name in surely_called(self.start.text)),
@@ -300,6 +307,7 @@ class Script(Program):
             if view.state is not RunnerState.ABSENT:
                 permit.check()
                 await self._end(place, permit.epoch, view)
+            place.host.processes.forget(place.name)
             await place.host.runners.start(
                 place.name, await self._workload(place, permit.epoch), permit
             )

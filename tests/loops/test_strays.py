@@ -7,11 +7,16 @@ from typing import Any
 
 import pytest
 
+from clusterctl.views.stored import StoredRecords
+from clusterctl.views.strays import stray_notes
 from reconciler.decide.local.circumstances import Circumstances
 from reconciler.decide.local.elsewhere import elsewhere
+from reconciler.decide.records import GroupStatus, Phase
 from reconciler.decide.records.maintenance import Pause
+from reconciler.decide.records.strays import FoundStray
 from reconciler.decide.snapshot import resource_digest
 from reconciler.loops.stray_gate import CHECK_TIMEOUT_S, StrayGate
+from reconciler.loops.stray_trust import MAX_STOPS, CheckTrust
 from reconciler.loops.strays import StrayLoop
 from reconciler.ports.driver import PermitExpired
 from reconciler.ports.probes import Sample
@@ -42,17 +47,41 @@ class Standby:
             wake=lambda: None,
             snapshot=self.scene.snapshot,
             cache=SimpleNamespace(status_synced=asyncio.Event(), strays={}),
-            clock=SimpleNamespace(now=lambda: self.scene.now),
+            clock=SimpleNamespace(now=lambda: self.scene.now, sleep=lambda _: asyncio.sleep(0)),
             events=Recorder(),
             local_groups=self.started,
             strays=None,
         )
-        place = driver_of(resource, self.host, self.answers, Circumstances(active_on="n2")).place
-        self.loop = StrayLoop(self.state, lambda _: place, lambda g: self.started.get(g, {}), "")
-        self.loop.use_specs(self.scene.snapshot().specs)
+        place = driver_of(resource, self.host, self.answers).place
+        self.active_on = "n2"
+        self.place = replace(place, circumstances=lambda: Circumstances(active_on=self.active_on))
+        self.start_agent()
         here: Any = SimpleNamespace(group="web", slots={"address": None}, is_up=lambda _: False)
         of_owner: Any = SimpleNamespace(**{**vars(self.state), "snapshot": self._owners_view})
+        self.on_owner = Answers(status=3)
+        StrayLoop(of_owner, lambda _: replace(place, probes=self.on_owner), lambda _: {}, "")
         self.gate = StrayGate(of_owner, here)
+
+    def start_agent(self) -> None:
+        if self.state.strays is not None:
+            self.state.cache.strays["n1"] = self.state.strays
+            self.state.cache.status_synced.set()
+        self.loop = StrayLoop(
+            self.state, lambda _: self.place, lambda g: self.started.get(g, {}), ""
+        )
+        self.loop.use_specs(self.scene.snapshot().specs)
+
+    async def pause_and_resume(self) -> None:
+        self.scene.put("pauses", "cluster", Pause(target="cluster"))
+        self.gate.reset(paused=True)
+        await self.check()
+        self.scene.tables["pauses"].clear()
+        self.gate.reset()
+
+    async def answer(self, *codes: int) -> None:
+        for code in codes:
+            self.answers.codes["status"] = code
+            await self.check(10)
 
     def _owners_view(self) -> Any:
         return replace(self.scene.snapshot(), me="n2", strays={"n1": self.state.strays})
@@ -176,3 +205,116 @@ def test_a_spec_that_was_rolled_back_does_not_count_as_proven() -> None:
     snapshot = Standby().scene.snapshot()
     assert elsewhere(snapshot, "db", resource_from(OCF).spec).is_proven
     assert not elsewhere(snapshot, "db", resource_from(SCRIPT).spec).is_proven
+
+
+def test_the_spec_that_came_up_is_still_proven_while_it_is_replaced() -> None:
+    scene = Standby().scene
+    scene.resources["db"] = resource_from(SCRIPT)
+    assert elsewhere(scene.snapshot(), "db", resource_from(OCF).spec).is_proven
+
+
+async def test_no_answer_after_a_pause_holds_the_start_until_clear() -> None:
+    standby = Standby(SCRIPT)
+    standby.active_on = ""
+    await standby.pause_and_resume()
+    standby.gate.reset(cleared=True)  # nothing is held yet, so this overrides nothing
+    for _ in range(10):
+        await standby.answer(1)
+        assert await standby.owner_waits()
+        standby.start_agent()
+    standby.gate.reset(cleared=True)
+    assert not await standby.owner_waits()
+    assert "stray_check_skipped" in dict(standby.state.events.events)
+
+
+async def test_an_agent_that_left_in_a_pause_holds_the_start() -> None:
+    standby = Standby(SCRIPT)
+    await standby.answer(3)
+    await standby.pause_and_resume()
+    standby.scene.no_session("n1").hear("n1")
+    assert await standby.owner_waits()
+    await standby.gate.require_open([])  # the group is up, so the next start is an ordinary one
+    assert not await standby.owner_waits()
+
+
+async def test_a_broken_check_does_not_delay_a_later_failover() -> None:
+    standby = Standby(SCRIPT)
+    await standby.answer(1)
+    await standby.pause_and_resume()
+    await standby.answer(1, 1, 1, 1)
+    standby.active_on = ""
+    await standby.answer(1)
+    assert not await standby.owner_waits()
+    assert not standby.on_owner.runs
+
+
+@pytest.mark.parametrize(("on_owner", "waits"), [(3, True), (1, True), (0, False)])
+async def test_an_uncertain_stray_holds_a_start_unless_the_owner_sees_the_same(
+    on_owner: int, waits: bool
+) -> None:
+    standby = Standby(SCRIPT)
+    standby.on_owner.codes["status"] = on_owner
+    await standby.answer(0)
+    assert await standby.owner_waits() is waits
+    await standby.answer(3)
+    assert not await standby.owner_waits()
+
+
+async def test_weak_evidence_holds_a_start_only_after_a_pause() -> None:
+    standby = Standby(SCRIPT)
+    await standby.answer(3)
+    standby.state.strays.found["db"] = FoundStray(group="web", detail="a unit", certain=False)
+    assert not await standby.owner_waits()
+    standby.gate.reset(paused=True)
+    assert await standby.owner_waits()
+
+
+async def test_clear_does_not_override_a_certain_stray() -> None:
+    standby = Standby()
+    standby.host.agents.answers["stop"] = Sample(True, "", exit_code=0)
+    for _ in range(2):
+        await standby.check(CHECK_TIMEOUT_S)
+        assert await standby.owner_waits()
+    standby.gate.reset(cleared=True)
+    assert await standby.owner_waits()
+
+
+async def test_a_stop_without_effect_revokes_trust_until_it_is_earned_again() -> None:
+    standby = Standby(SCRIPT)
+    await standby.answer(3, 3, 3)
+    standby.state.cache.strays["n3"] = standby.state.strays
+    await standby.answer(0, 0)
+    standby.start_agent()
+    await standby.answer(0)
+    assert [action for action, _ in standby.answers.runs].count("stop") == 1
+    await standby.answer(3, 3, 3, 0)
+    assert [action for action, _ in standby.answers.runs].count("stop") == 2
+
+
+def test_a_stray_that_keeps_returning_revokes_trust() -> None:
+    trust = CheckTrust()
+    trust.trusted["db"] = "id"
+    for _ in range(MAX_STOPS):
+        assert trust.is_local("db", "id", ())
+        trust.note_stop("db")
+        trust.note_answer("db", "id", found=True, owner_runs_it=True)
+    assert not trust.is_local("db", "id", ())
+
+
+async def test_status_shows_a_held_start_and_a_failed_check() -> None:
+    standby = Standby(SCRIPT)
+    await standby.answer(1)
+    snapshot = standby.scene.snapshot()
+    owned = snapshot.ownerships["web"].record
+    status = GroupStatus(
+        group="web", server="n2", epoch=owned.epoch, phase=Phase.ONLINE, stray_hold="why"
+    )
+    records = StoredRecords(
+        groups={"web": owned},
+        sessions={"n1": snapshot.sessions["n1"].record},
+        group_status={("n2", "web"): status},
+        server_strays={"n1": standby.state.strays},
+    )
+    held, failed = stray_notes(records)
+    assert (held[:2], failed[:2]) == ((True, "group/web"), (False, "resource/db"))
+    assert "clusterctl clear group/web" in held[3]

@@ -1,5 +1,8 @@
 """What a script or agent runs outside its runner is stopped with it, or named in a warning."""
 
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
+
 import pytest
 
 from reconciler.ports.processes import Footprint, FoundProcess
@@ -89,3 +92,36 @@ spec: {group: web, type: application, command: [node, /opt/app.js], env: {PORT: 
     driver = driver_of(resource_from(text), host)
     await driver.spec.stop_stray(driver.place, permit())
     assert bool(host.processes.by_hand) is stays
+
+
+def _document(fields: str) -> str:
+    head = "apiVersion: clusterctl/v1\nkind: Resource\nmetadata: {name: db}\n"
+    return head + f"spec: {{group: web, {fields}}}\n".replace("SH", '{text: "#!/bin/sh\\ntrue"}')
+
+
+@pytest.mark.parametrize(
+    ("fields", "warns"),
+    [
+        ("type: script, start: SH, stop: SH", True),
+        ("type: script, start: SH, status: SH, standbyStart: SH", True),
+        ("type: application, mode: one-shot, command: [up], stopCommand: [down]", True),
+        ("type: script, start: SH, stop: SH, status: SH", False),
+        ("type: script, start: SH", False),
+    ],
+)
+async def test_undetectable_strays_are_named_in_a_warning(fields: str, warns: bool) -> None:
+    driver = driver_of(resource_from(_document(fields)), MemoryHost())
+    found = (await driver.spec.readiness(driver.place)).warnings
+    assert any("is not detected" in one.text for one in found) is warns
+
+
+@pytest.mark.parametrize("primary", [True, False])
+async def test_drbd_that_was_promoted_by_hand_is_found(primary: bool) -> None:
+    host = MemoryHost()
+    host.mirrors = AsyncMock()
+    host.mirrors.view.return_value = SimpleNamespace(serves=primary)
+    fields = "type: mirror-disk, engine: drbd, device: /dev/vg/db, size: 1GiB, "
+    fields += "mountPoint: /srv/db, port: 7801"
+    driver = driver_of(resource_from(_document(fields)), host)
+    expected = Stray("DRBD is primary there", certain=False, likely=True) if primary else None
+    assert await driver.spec.find_stray(driver.place) == expected

@@ -44,7 +44,8 @@ async def kill_list(
         entries += [{**kill_cgroup(one), **block, **terms_of(resource)} for one in claim.cgroups]
     for resource, outside in await host.processes.outside(recorded):
         terms = terms_of(resource)
-        entries += [{**kill_cgroup(place), **terms} for place in outside.cgroups]
+        block = {"block": str(host.units.start_block(resource))}
+        entries += [{**kill_cgroup(place), **block, **terms} for place in outside.cgroups]
         for one in outside.processes:
             entries.append({**kill_process(one.pid, one.start), **terms, "holder": False})
     domains = host.virtual_machines.domains

@@ -40,6 +40,7 @@ class LinuxProcesses:
     def __init__(self, run_directory: Path, units: Units, domains: Domains) -> None:
         self._directory, self._units, self._domains = run_directory / "outside", units, domains
         self._escapes = Escapes()
+        self._guarded: dict[str, list[str]] = {}
         self._tracked = {path.stem: _read(path) for path in json_files(self._directory)}
 
     async def outside(self, records: Sequence[Record]) -> list[tuple[str, Outside]]:
@@ -57,10 +58,18 @@ class LinuxProcesses:
         known = (*old.processes, *found, *(replace(one, cwd="") for one in also))
         alive = tuple(one for one in dict.fromkeys(known) if identify(one.pid) == one)
         new = Outside(alive, tuple(sorted({*old.cgroups, *cgroups})))
-        if new == old:
-            return
+        if new != old:
+            self._record(resource, new)
+        if units and self._guarded.get(resource) != units:
+            await self._units.guard(resource, units)
+            self._guarded[resource] = units
+
+    def _record(self, resource: str, new: Outside) -> None:
         self._tracked[resource] = new
-        content = {"processes": [[one.pid, one.start] for one in alive], "cgroups": new.cgroups}
+        content = {
+            "processes": [[one.pid, one.start] for one in new.processes],
+            "cgroups": new.cgroups,
+        }
         try:
             write_json(self._directory / f"{resource}.json", content)
         except OSError as error:
@@ -73,6 +82,8 @@ class LinuxProcesses:
         return tuple(one for one in dict.fromkeys(found) if identify(one.pid) == one)
 
     def forget(self, resource: str) -> None:
+        self._guarded.pop(resource, None)
+        self._units.unguard(resource)
         if self._tracked.pop(resource, None) is not None:
             with suppress(OSError):  # it was never written
                 (self._directory / f"{resource}.json").unlink()

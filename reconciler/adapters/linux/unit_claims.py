@@ -18,6 +18,7 @@ from reconciler.ports.units import DEFAULT_STOP_S, UnitClaim, UnitTimeouts
 DROP_IN = "zz-clusterctl.conf"
 """Drop-ins are read in the order of their names, whatever their directory: the last one wins."""
 MEMBER_DROP_IN = "zy-clusterctl-{resource}.conf"
+GUARD_DROP_IN = "zx-clusterctl-{resource}.conf"
 DRAIN = "clusterctl-drain.service"
 _TIMEOUT_VARIABLE = "CLUSTER_TIMEOUT_"
 
@@ -112,6 +113,26 @@ class UnitClaims:
             path = self.drop_in(name).with_name(MEMBER_DROP_IN.format(resource=resource))
             changed |= _write(path, text)
         return changed
+
+    def guard(self, resource: str, unit: str) -> None:
+        """Make an unclaimed unit obey the start block."""
+        _write(self._guard_mark(resource), "")
+        path = self.drop_in(unit).with_name(GUARD_DROP_IN.format(resource=resource))
+        _write(path, self._unit_section(resource))
+
+    def unguard(self, resource: str) -> None:
+        try:
+            if self.start_block(resource).exists():  # unlink always fails on a read-only disk
+                self.start_block(resource).unlink()
+            if self._guard_mark(resource).exists():
+                for path in self._units.glob(f"*.d/{GUARD_DROP_IN.format(resource=resource)}"):
+                    path.unlink(missing_ok=True)
+                self._guard_mark(resource).unlink()
+        except OSError as error:
+            raise HostError(f"{error.filename} cannot be removed: {error.strerror}") from error
+
+    def _guard_mark(self, resource: str) -> Path:
+        return self._directory / f"{resource}.guarded"
 
     def unapplied(self, resource: str, units: UnitSet, timeouts: UnitTimeouts) -> list[str]:
         """Return the units whose current drop-in systemd has not read."""

@@ -94,6 +94,20 @@ class LinuxUnits:
     def claims(self) -> Mapping[str, UnitClaim]:
         return self._claims.all()
 
+    async def guard(self, resource: str, units: Sequence[str]) -> None:
+        block, is_outdated = str(self.start_block(resource)), False
+        for unit in (name for name in units if name.endswith(".service")):
+            facts = await self._bus.get(path_of(unit), "Unit")
+            if not facts["Transient"]:
+                self._claims.guard(resource, unit)
+                is_outdated |= block not in (condition[3] for condition in facts["Conditions"])
+        if is_outdated:
+            async with self._reloading:
+                await self._bus.call("Reload", timeout_s=RELOAD_TIMEOUT_S)
+
+    def unguard(self, resource: str) -> None:
+        self._claims.unguard(resource)
+
     async def disclaim(self, resource: str) -> None:
         claim = self._claims.drop(resource)
         for unit in (claim.unit, *claim.members) if claim else ():

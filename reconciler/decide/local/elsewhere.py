@@ -54,7 +54,7 @@ def elsewhere(snapshot: Snapshot | None, resource: str, spec: object = None) -> 
         elif resource in said.running and not _was_stopped(snapshot, server, found):
             runs.append(server)
     if has_run(snapshot, found.spec.group, resource):
-        proven = spec in (None, found.spec) and is_proven(snapshot, resource)
+        proven = is_proven(snapshot, resource, spec)
         return Elsewhere(is_new=False, strays=tuple(runs), is_proven=proven)
     return Elsewhere(tuple(runs), tuple(unknown), tuple(silent))
 
@@ -68,15 +68,17 @@ def _was_stopped(snapshot: Snapshot, server: str, resource: Resource) -> bool:
     return is_clean and has_run(snapshot, group, name)
 
 
-def is_proven(snapshot: Snapshot, resource: str) -> bool:
-    """Return whether the resource has come up with its current spec. A changed one may name, by
-    mistake, an address or a program that has nothing to do with the cluster."""
+def is_proven(snapshot: Snapshot, resource: str, spec: object = None) -> bool:
+    """Return whether the resource has come up with `spec`, or its current one. A changed one may
+    name, by mistake, an address or a program that has nothing to do with the cluster."""
     found = snapshot.specs.resources.get(resource)
     owned = snapshot.ownerships.get(found.spec.group) if found else None
     if found is None or owned is None:
         return False
     told = snapshot.group_status.get((owned.record.owner or "", found.spec.group))
     digests = ((owned.record.proven or {}).get(resource), told and told.proven.get(resource))
+    if spec is not None:
+        found = found.model_copy(update={"spec": spec})
     return resource_digest(found) in digests
 
 

@@ -47,7 +47,9 @@ def may_stop_stray(snapshot: Snapshot, group: str, resource: str) -> bool:
     )
 
 
-def standby_reports(snapshot: Snapshot, group: str) -> Iterator[StrayReport]:
+def standby_reports(
+    snapshot: Snapshot, group: str, *, after_pause: bool = False
+) -> Iterator[StrayReport]:
     """Yield the reports of the group's other servers. One that is down holds up no failover."""
     for server in snapshot.specs.servers_of(group):
         report, session = snapshot.strays.get(server), session_of(snapshot, server)
@@ -58,7 +60,8 @@ def standby_reports(snapshot: Snapshot, group: str) -> Iterator[StrayReport]:
             yield report
         elif session is None and peer is not None and peer.boot_id == report.boot_id:
             # Its agent is away and checks nothing, but what it has found keeps running.
-            yield report.model_copy(update={"pending": ()})
+            unverified = report.unverified if after_pause else ()
+            yield report.model_copy(update={"pending": (), "unverified": unverified})
 
 
 def blocking_stray(snapshot: Snapshot, group: str, reports: list[StrayReport]) -> str:
@@ -73,3 +76,17 @@ def blocking_stray(snapshot: Snapshot, group: str, reports: list[StrayReport]) -
             if is_proven(snapshot, name) or not is_harmless:
                 return f"{name} also runs on {report.server}, and must stop there first"
     return ""
+
+
+def suspects(
+    reports: list[StrayReport], missing: list[str], *, after_pause: bool
+) -> Iterator[tuple[str, str]]:
+    """Yield (resource, server) for each uncertain stray that a start could duplicate.
+
+    Weak evidence counts only after a pause: people have been at work, and one is there to decide.
+    """
+    for report in reports:
+        for name in missing:
+            stray = report.found.get(name)
+            if stray is not None and not stray.certain and (stray.likely or after_pause):
+                yield name, report.server

@@ -37,7 +37,8 @@ class GroupStatus(Record):
     """status/<server>/groups/<group>: what the owner observes. Status is never a proof.
 
     `proven` maps each resource that came up at this epoch to the digest of its spec. `stuck` tells
-    why a resource cannot be stopped; "" if none is stuck.
+    why a resource cannot be stopped; "" if none is stuck. `stray_hold` tells why a start waits
+    for an operator to rule out a stray instance.
     """
 
     group: str
@@ -53,6 +54,7 @@ class GroupStatus(Record):
     retries: tuple[Retry, ...] = ()
     proven: dict[str, str] = Field(default_factory=dict)
     stuck: str = ""
+    stray_hold: str | None = None
 
 
 class FencingTest(Record):

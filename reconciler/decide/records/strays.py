@@ -6,12 +6,13 @@ from reconciler.decide.records.base import Record
 
 
 class FoundStray(Record):
-    """One stray instance. Unless it is `certain`, it is only reported. `error` tells why it could
-    not be stopped."""
+    """One stray instance. Unless it is `certain`, it is not stopped, but one that is `likely`
+    holds up a start. `error` tells why it could not be stopped."""
 
     group: str
     detail: str
     certain: bool = True
+    likely: bool = False
     error: str = ""
 
 
@@ -21,7 +22,8 @@ class StrayReport(Record):
     `pending` are groups that it has not checked since its agent started or since they were paused.
     All paused groups were checked after `pause_revision` of the store. `local_checks` identifies
     the status scripts that are known to describe only the server on which they run. `failed` has
-    the error of each resource whose last check gave no answer.
+    the error of each resource whose last check gave no answer. `unverified` are the pending groups
+    that somebody may have started here in a pause. `revoked_checks` are no longer trusted here.
     """
 
     server: str
@@ -32,3 +34,5 @@ class StrayReport(Record):
     failed: dict[str, str] = Field(default_factory=dict)
     pause_revision: int = 0
     local_checks: dict[str, str] = Field(default_factory=dict)
+    revoked_checks: dict[str, str] = Field(default_factory=dict)
+    unverified: tuple[str, ...] = ()

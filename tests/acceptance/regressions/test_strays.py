@@ -18,7 +18,8 @@ STOP = "[ -e /run/queue ] || exit 0; sleep 2; rm /run/queue; echo stop $(hostnam
 
 
 def _script(start: str, stop: str, flag: str) -> dict[str, object]:
-    texts = {"start": start, "stop": stop, "status": f"[ -e {flag} ] || exit 3"}
+    status = f"[ -e {flag}.broken ] && exit 1; [ -e {flag} ] || exit 3"
+    texts = {"start": start, "stop": stop, "status": status}
     return {"type": "script", **{k: {"text": f"#!/bin/sh\n{v}\n"} for k, v in texts.items()}}
 
 
@@ -36,6 +37,10 @@ def run(*arguments: str) -> str:
     code, output, errors = in_process(*arguments)
     assert code == 0, f"{arguments}: {errors}{output}"
     return output
+
+
+def status() -> str:
+    return " ".join(in_process("status")[1].split())
 
 
 def shell(lab: LabUnderTest, server: str, text: str) -> bool:
@@ -87,3 +92,21 @@ def test_strays_are_stopped_periodically_and_nothing_else_is(lab: LabUnderTest) 
     eventually(lambda: not shell(lab, "n2", left), "all strays are gone", WAIT_S)
     assert shell(lab, "n2", "kill $(cat /run/other)")
     assert not (lab.directory / "shared/stops").exists()
+
+
+def test_a_failed_check_after_a_pause_holds_the_start_until_clear(lab: LabUnderTest) -> None:
+    run("pause", "group/web")
+    assert shell(lab, "n1", STOP)
+    assert shell(lab, "n2", "touch /run/queue.broken")
+    run("resume", "group/web", "--yes")
+    eventually(lambda: "then: clusterctl clear" in status(), "held", WAIT_S)
+    assert "n2 cannot check for a stray" in status()
+    assert not shell(lab, "n1", "[ -e /run/queue ]")
+    run("clear", "group/web")
+    eventually(lambda: shell(lab, "n1", "[ -e /run/queue ]"), "it starts", WAIT_S)
+    assert shell(lab, "n2", "rm /run/queue.broken")
+
+
+def test_a_check_of_shared_state_does_not_hold_a_move(lab: LabUnderTest) -> None:
+    run("move", "group/web", "--to", "n2")
+    eventually(lambda: shell(lab, "n2", "[ -e /run/queue -a -e /srv/flag ]"), "moved", WAIT_S)
