@@ -62,6 +62,7 @@ async def test_during_an_upgrade_the_caller_of_systemctl_decides(
     process(tmp_path, "systemctl", "systemctl", "stop", "db")
     (tmp_path / "proc/7/environ").write_text(variable)
     assert await PackageStops(tmp_path).upgrade("db", 100.0) is found
+    assert await PackageStops(tmp_path).upgrade("unrelated", 100.0) is Upgrade.RUNNING
 
 
 async def test_an_upgrade_that_never_ends_is_not_waited_for(

@@ -41,7 +41,7 @@ class PackageStops:
             return found
         if at != stopped_wall:
             self._deadlines[unit] = time.monotonic() + UPGRADE_S
-        if at != stopped_wall and not await asyncio.to_thread(self._is_cause, stopped_wall):
+        if at != stopped_wall and not await asyncio.to_thread(self._is_cause, unit, stopped_wall):
             found = Upgrade.NONE
         elif time.monotonic() < self._deadlines[unit] and await asyncio.to_thread(self._is_running):
             found = Upgrade.RUNNING
@@ -58,9 +58,10 @@ class PackageStops:
         """Forget the last stop of a unit that is active again."""
         self._stops.pop(unit, None)
 
-    def _is_cause(self, stopped_wall: float) -> bool:
+    def _is_cause(self, unit: str, stopped_wall: float) -> bool:
         """Go by the `systemctl` that waits for the stop. If it has ended, go by the timing."""
-        callers = set(map(_is_called_by_dpkg, (self._root / "proc").glob("[0-9]*"))) - {None}
+        processes = (self._root / "proc").glob("[0-9]*")
+        callers = {_is_called_by_dpkg(process, unit) for process in processes} - {None}
         if callers and (self._root / "var/lib/dpkg").is_dir():
             return True in callers
         return self._is_installing() or self._changed_since(stopped_wall)
@@ -106,7 +107,7 @@ def _is_package_script(process: Path) -> bool:
         return False
 
 
-def _is_called_by_dpkg(process: Path) -> bool | None:
+def _is_called_by_dpkg(process: Path, unit: str) -> bool | None:
     """Return whether a package script runs this `systemctl stop`; None for any other process."""
     try:
         program, *words = (process / "cmdline").read_bytes().split(b"\0")
@@ -115,4 +116,11 @@ def _is_called_by_dpkg(process: Path) -> bool | None:
         variables = (process / "environ").read_bytes()
     except OSError:
         return None
-    return b"DPKG_MAINTSCRIPT_PACKAGE=" in variables if variables else None
+    if b"DPKG_MAINTSCRIPT_PACKAGE=" in variables:
+        return True
+    # Somebody who stops an unrelated unit must not make an upgrade look like a manual stop.
+    return False if variables and _family(os.fsencode(unit)) in map(_family, words) else None
+
+
+def _family(unit: bytes) -> bytes:
+    return unit.removesuffix(b".service").partition(b"@")[0]
