@@ -54,5 +54,6 @@ class Processes(Protocol):
         ...
 
     def forget(self, resource: str) -> None:
-        """End the tracking."""
+        """End the tracking, and unblock its units. Also call this before each start: a late
+        dead-man may have blocked them after the last stop."""
         ...
