@@ -8,6 +8,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass
 from pathlib import Path
 
+from reconciler import __version__
 from reconciler.files import replace_file
 from tests.benchmarks.machine import Machine
 from tests.benchmarks.report import Run
@@ -25,6 +26,7 @@ class Measurement:
     machine: Machine
     runs: Sequence[Run]
     failed: int = 0
+    version: str = __version__
 
 
 def keep(name: str, runs: Iterable[Run], command: str, machine: Machine, failed: int = 0) -> None:

@@ -74,6 +74,7 @@ def _section(measurement: kept.Measurement) -> list[str]:
         f"`{measurement.command}` on {machine.date}: {where}{machine.cores} cores",
         f"({machine.architecture}), Python {machine.python}. Before it began, the cores were",
         f"{machine.busy_percent:.0f} % busy, at load {machine.load:g}.",
+        f"These figures were measured with version {measurement.version}.",
     ]
     if loads := [run["load"] for run in runs if "load" in run]:
         lines.append(f"During the runs the load was {min(loads):g} to {max(loads):g}.")
