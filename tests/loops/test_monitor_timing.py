@@ -58,7 +58,9 @@ def play(
     state.specs.monitors = {
         name: Monitor(metadata=Metadata(name=name), spec=spec) for name, spec in specs.items()
     }
-    state.cache = SimpleNamespace(status_synced=asyncio.Event(), monitor_status={}, maps={})
+    state.cache = SimpleNamespace(
+        status_synced=asyncio.Event(), monitor_status={}, maps={"procedures": {}}
+    )
     state.cache.status_synced.set()
     with closing(SimLoop(1)) as loop:
         state.clock = SimClock(loop)
