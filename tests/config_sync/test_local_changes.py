@@ -47,7 +47,12 @@ async def test_an_update_on_a_standby_that_never_ran_the_group_is_kept(servers: 
     assert await servers.published() == servers.files() == {"a": "updated", "b": "edited"}
 
 
-async def test_a_conflict_warns_until_its_copy_is_removed(servers: Servers) -> None:
+@pytest.mark.parametrize("was_stored", [False, True])
+async def test_a_conflict_warns_until_its_copy_is_removed(
+    servers: Servers, was_stored: bool
+) -> None:
+    if was_stored:  # then only the baseline shows that somebody has edited the file
+        await servers.change(a="mine")
     await servers.change(a="1")
     servers.switch_to("n2")
     await servers.change(a="theirs")

@@ -2,6 +2,7 @@
 
 import pytest
 
+from reconciler.config_sync import ini_keys, tree_keys
 from reconciler.config_sync.key_syntax import UnsupportedContent
 from reconciler.config_sync.single_keys import read_keys, write_keys
 
@@ -115,6 +116,15 @@ def test_an_edit_that_could_change_something_else_is_refused(
 ) -> None:
     with pytest.raises(UnsupportedContent):
         write_keys(target, form, {key: value})
+
+
+@pytest.mark.parametrize("form", ["ini", "yaml"])
+def test_a_faulty_edit_is_noticed(form: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    for module in (ini_keys, tree_keys):
+        monkeypatch.setattr(module, "_edited", lambda *_, **__: "a: 2\nb: 2\n")
+    assert write_keys(b"a: 1\nb: 2\n", form, {"a": b"a: 2\n"}) == b"a: 2\nb: 2\n"
+    with pytest.raises(UnsupportedContent):
+        write_keys(b"a: 1\nb: 1\n", form, {"a": b"a: 2\n"})
 
 
 def test_values_stored_by_the_previous_release_bring_no_neighbours() -> None:
