@@ -344,7 +344,7 @@ def _following(status: MirrorStatus) -> tuple[str, str]:
     if not status.consistent:
         return "copied-to", "its copy is incomplete"
     if status.fresh:
-        return "new", status.content or "it has never received a copy"
+        return "new", status.content or status.problem or "it has never received a copy"
     return ("follows", "") if status.connected else ("not-connected", status.unfit)
 
 

@@ -195,8 +195,8 @@ class OsBlockFile:
         try:
             begin = os.lseek(self._fd, self._begin + offset, os.SEEK_DATA)
             end = os.lseek(self._fd, begin, os.SEEK_HOLE)
-        except OSError:  # ENXIO: only a hole up to the end
-            return None
+        except OSError as error:  # only ENXIO means a hole up to the end
+            return None if error.errno == errno.ENXIO else (offset, self._size)
         return begin - self._begin, end - self._begin
 
     def resize(self, size: int) -> None:

@@ -82,6 +82,7 @@ def full_status(engine: Engine) -> dict[str, Any]:
         "connected": False,
         "address": "",
         "problem": engine.listening.failure,
+        "content": engine.listening.scan.found if engine.listening.scan else "",
         "data_as_of": None,
     }
     if primary is not None:

@@ -74,17 +74,24 @@ def file_systems(disk: BlockFile) -> Iterator[tuple[int, int]]:
 
 
 def describe(disk: BlockFile) -> str:
-    """Return a short description of the disk's data, or "" if it is blank. Raises `OSError`."""
+    """Describe the disk's data; "" if a sample of it is blank. Raises `OSError`."""
     if disk.used(0) is None:
         return ""
     if (found := superblock(disk)) is not None:
         return str(found)
     for offset, length in (*places_of(disk.size), *_allocated(disk)):
         data = disk.read(offset, min(length, disk.size - offset))
-        if data != bytes(len(data)):
-            first = offset + len(data) - len(data.lstrip(b"\0"))
-            return f"unrecognised data at byte {first}"
+        if text := describe_bytes(data, offset):
+            return text
     return ""
+
+
+def describe_bytes(data: bytes, offset: int) -> str:
+    """Describe bytes that were read at `offset`; "" if they are all zeros."""
+    if data == bytes(len(data)):
+        return ""
+    first = offset + len(data) - len(data.lstrip(b"\0"))
+    return f"unrecognised data at byte {first}"
 
 
 def _allocated(disk: BlockFile) -> Iterator[tuple[int, int]]:

@@ -85,7 +85,8 @@ class Engine:
         ready: list[tuple[int, int]] = []
         while not self.quit:
             active = self._active_s() if ready else 0.0
-            ready = self.poll.wait(max(0.0, next_tick - now), active)
+            timeout = 0.0 if self.listening.continue_scan() else max(0.0, next_tick - now)
+            ready = self.poll.wait(timeout, active)
             self.poll.dispatch(ready)
             self._push()
             now = time.monotonic()

@@ -10,9 +10,11 @@ import secrets
 import socket
 import zlib
 from collections.abc import Callable
+from contextlib import suppress
 
+from reconciler.mirror.blank_scan import BlankScan
 from reconciler.mirror.channel import Channel, KeepAlive, at_once, widen
-from reconciler.mirror.content import describe
+from reconciler.mirror.content import MIB, SCAN_BYTES, describe
 from reconciler.mirror.polling import Poll
 from reconciler.mirror.secondary import Refused, Secondary
 from reconciler.mirror.settings import Settings, proof, proves
@@ -168,6 +170,8 @@ class Listening:
         self.applied = 0  # since the engine last read it
         self.sockets: dict[int, socket.socket] = {}
         self.failure = ""
+        self.scan: BlankScan | None = None
+        self._is_scanning = False
 
     def open(self) -> None:
         """Listen on every address that exists. Call it again for those that appear later."""
@@ -212,7 +216,7 @@ class Listening:
 
         If the peer is larger, this side grows to the same size.
         """
-        refusal = self._why_not() or self._unknown_data()
+        refusal = self._why_not() or self._unknown_data(peer.channel, size)
         if refusal is not None:
             return refusal
         try:
@@ -231,15 +235,40 @@ class Listening:
         self.current = peer
         return session
 
-    def _unknown_data(self) -> Refused | None:
-        """Refuse a first copy over existing data, unless an operator has discarded that data."""
+    def continue_scan(self) -> bool:
+        """Read a little more of the disk before a first copy. Return whether more is left."""
+        if self._is_scanning and self.scan is not None:
+            self._is_scanning = False
+            if self._needs_scan() and self._why_not() is None:
+                with suppress(OSError):  # the next admission reads there again, and reports it
+                    self.scan.advance(self.disk.data, MIB)
+                    self._is_scanning = not self.scan.is_finished
+        return self._is_scanning
+
+    def _needs_scan(self) -> bool:
         header = self.disk.metadata.header
-        if not header.fresh or header.discard:
+        return header.fresh and not header.discard
+
+    def _unknown_data(self, channel: Channel, size: int) -> Refused | None:
+        """Refuse a first copy over existing data, unless an operator has discarded that data."""
+        if not self._needs_scan():
             return None
+        size = max(size, self.disk.metadata.header.size)
+        if self.scan is None or self.scan.size != size:
+            self.scan = BlankScan(size)
+        scan, found = self.scan, ""
+        self.keep_alive.begin(channel)  # on a slow disk, every handshake would time out
         try:
-            found = describe(self.disk.data)
+            if not self._is_scanning and not (found := describe(self.disk.data)):
+                scan.advance(self.disk.data, MIB if scan.offset else SCAN_BYTES)
+                found = scan.found
         except OSError as error:
             return Refused(f"its disk cannot be read: {error}", 0)
+        finally:
+            self.keep_alive.end()
+        self._is_scanning = not found and not scan.is_blank
+        if self._is_scanning:
+            return Refused(f"{self.settings.server} {scan.progress}", 0)
         if not found:
             return None
         return Refused(

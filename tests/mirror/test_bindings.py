@@ -4,7 +4,7 @@ import os
 import shutil
 import subprocess
 from collections.abc import Callable
-from contextlib import closing
+from contextlib import ExitStack, closing
 from dataclasses import replace
 from pathlib import Path
 from unittest.mock import AsyncMock
@@ -111,8 +111,13 @@ def test_metadata_of_an_older_version_is_adopted_except_for_a_blank_disk(tmp_pat
     assert bindings.bind(wanted).metadata == wanted.metadata
 
 
-def test_existing_data_must_fit(tmp_path: Path) -> None:
-    mkfs(tmp_path / "one")
+@pytest.mark.parametrize("raw", [False, True])
+def test_existing_data_must_fit(tmp_path: Path, raw: bool) -> None:
+    if raw:
+        (tmp_path / "one").write_bytes(b"raw")
+    else:
+        mkfs(tmp_path / "one")
+    os.truncate(tmp_path / "one", SIZE if raw else SIZE // 2)  # only one of both sizes is too large
     with pytest.raises(HostError, match=f"takes {SIZE} bytes"):
         bindings.bind(replace(plan(tmp_path), size=SIZE // 2))
 
@@ -193,3 +198,34 @@ def test_the_fingerprint_is_kept_while_the_disk_is_absent(tmp_path: Path) -> Non
     bindings.bind(plan(tmp_path))
     away.rename(tmp_path / "one")
     assert bindings.find(plan(tmp_path)) is None
+
+
+def test_a_held_image_that_was_removed_is_created_again(tmp_path: Path) -> None:
+    mkfs(tmp_path / "one")
+    wanted = replace(plan(tmp_path), engine="drbd")
+    assert bindings.bind(wanted).held
+    away = (tmp_path / "one").rename(tmp_path / "away")
+    assert not bindings.bind(wanted).held
+    away.rename(tmp_path / "one")
+    assert bindings.bind(wanted).held
+
+
+@pytest.mark.integration
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_an_incomplete_clone_of_a_device_inherits_nothing(tmp_path: Path) -> None:
+    link, whole, clone = tmp_path / "one", tmp_path / "whole", tmp_path / "clone"
+    with ExitStack() as stack:
+
+        def plug_in(image: Path) -> None:
+            device, held = loop_device.attach(str(image))
+            stack.callback(os.close, held)
+            link.unlink(missing_ok=True)
+            link.symlink_to(device)
+
+        mkfs(whole)
+        plug_in(whole)
+        bindings.seal(built(plan(tmp_path)))
+        assert bindings.find(plan(tmp_path, "renamed")) is not None
+        clone.write_bytes(link.read_bytes()[: 1 << 20].ljust(SIZE, b"\0"))
+        plug_in(clone)
+        assert bindings.find(plan(tmp_path)) is None

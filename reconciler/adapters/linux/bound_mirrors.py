@@ -2,6 +2,7 @@
 
 DRBD copies over any side with new metadata as soon as it connects. So a disk with data of unknown
 lineage is *held*: DRBD gets it only when it was chosen as the source, or discarded by an operator.
+A disk that looks blank is held until all of it has been read.
 The own engine has this guard built in. Hybrid disks carry their metadata and need no binding.
 """
 
@@ -19,12 +20,14 @@ from reconciler.adapters.linux.atomic_file import read_json
 from reconciler.adapters.linux.disk_identity import medium_of
 from reconciler.adapters.linux.mirror_bindings import Binding
 from reconciler.adapters.linux.mirror_engines import LinuxMirrorEngines
+from reconciler.mirror.blank_scan import BlankScan
 from reconciler.mirror.header import Header
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import EngineView, MirrorPlan
 
 DISK_TIMEOUT_S = 20.0
 POLL_S = 0.2
+SCAN_S = 2.0
 WANTED_FOR_S = 6.0
 """A mirror that is in the specs asks for its engine more often than this."""
 
@@ -51,6 +54,7 @@ class BoundMirrors(LinuxMirrorEngines):
         super().__init__(run_directory, cluster_key, boot, pki)
         self._root, self._boot = run_directory / "mirrors", boot
         self._sides: dict[str, _Side] = {}
+        self._scans: dict[tuple[str, int], BlankScan] = {}
         self._problems: dict[str, str] = {}
         self._wanted: dict[str, tuple[str, float]] = {}
         self._locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
@@ -83,6 +87,9 @@ class BoundMirrors(LinuxMirrorEngines):
             binding = await self._io(name, bindings.bind, plan)
         if binding.held and plan.engine != "drbd":
             binding = replace(binding, held="")
+        scan = await self._scan(plan, binding.held) if binding.held else None
+        if scan is not None and scan.is_blank:
+            binding, scan = await self._release(name, binding), None
         if not binding.held:
             await super().ensure(_bound(plan, binding))
             if view is None or not binding.identity.medium:
@@ -95,7 +102,23 @@ class BoundMirrors(LinuxMirrorEngines):
             await self._io(name, bindings.save, binding)
         found = await self._io(name, bindings.holds, plan.data) if fresh else ""
         layout = await self._io(name, bindings.layout, plan.data)
+        found = found or (scan.found if scan else "")
         self._sides[name] = _Side(plan, binding, found, layout)
+
+    async def _scan(self, plan: MirrorPlan, held: str) -> BlankScan | None:
+        """Read more of a held disk. Return None if a sample already shows data."""
+        if await self._io(plan.name, bindings.holds, plan.data):
+            self._scans.pop((held, plan.size), None)
+            return None
+        scan = self._scans.setdefault((held, plan.size), BlankScan(plan.size))
+        await self._io(plan.name, lambda at: bindings.continue_scan(at, scan, SCAN_S), plan.data)
+        return scan
+
+    async def _release(self, name: str, binding: Binding) -> Binding:
+        self._scans = {key: one for key, one in self._scans.items() if key[0] != binding.held}
+        binding = replace(binding, held="")
+        await self._io(name, bindings.save, binding)
+        return binding
 
     async def _kept(self, plan: MirrorPlan, view: EngineView) -> Binding | None:
         """Return the binding of the running engine, or end that engine if it has another disk."""
@@ -162,21 +185,26 @@ class BoundMirrors(LinuxMirrorEngines):
         side = self._sides.get(name)
         if side is not None and side.binding.held:
             header = Header(name, side.plan.size, side.binding.held)
-            view: EngineView | None = EngineView(False, 0, "", False, "", header, self._boot)
+            scan, details = self._scans.get((side.binding.held, side.plan.size)), {}
+            if scan is not None and not scan.is_finished:
+                details["problem"] = f"it {scan.progress}"
+            view: EngineView | None = EngineView(
+                False, 0, "", False, "", header, self._boot, details
+            )
         else:
             view = await super().view(name)
         if view is None:
             return None
         if side is None or side is not self._sides.get(name):
             return replace(view, inspected=bool(self._started_with(name).get("shared")))
-        header = view.header
+        header, content = view.header, side.content or str(view.details.get("content", ""))
         return replace(
             view,
             header=replace(header, discard=True)
             if side.binding.discard and header.fresh
             else header,
             disk=side.plan.data,
-            content=side.content if header.fresh else "",
+            content=content if header.fresh else "",
             file_systems=side.layout,
         )
 
@@ -184,12 +212,14 @@ class BoundMirrors(LinuxMirrorEngines):
         async with self._locks[name]:
             side = self._sides.get(name)
             if side is not None and side.binding.held:
-                if named != side.binding.held:
-                    raise HostError(f"the data on {side.plan.data} was not chosen as the source")
-                await self._drbd.adopt(_bound(side.plan, side.binding), named)
-                binding = replace(side.binding, held="")
-                await self._io(name, bindings.save, binding)
-                self._sides[name] = replace(side, binding=binding)
+                plan = _bound(side.plan, side.binding)
+                if named == side.binding.held:
+                    await self._drbd.adopt(plan, named)
+                elif named or side.content:
+                    raise HostError(f"the data on {plan.data} was not chosen as the source")
+                else:  # nothing is copied onto the first primary, so it need not finish its scan
+                    await super().ensure(plan)
+                self._sides[name] = replace(side, binding=await self._release(name, side.binding))
             return await super().prepare(name, named)
 
     async def ask(self, name: str, request: Mapping[str, Any]) -> Mapping[str, Any]:

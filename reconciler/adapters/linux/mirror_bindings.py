@@ -11,6 +11,7 @@ import fcntl
 import json
 import os
 import secrets
+import time
 from collections.abc import Container
 from contextlib import closing, suppress
 from dataclasses import asdict, dataclass, fields, replace
@@ -23,6 +24,7 @@ from reconciler.adapters.linux.atomic_file import is_there, read_json
 from reconciler.adapters.linux.disk_identity import Identity, identify, reading
 from reconciler.files import replace_file
 from reconciler.mirror import content
+from reconciler.mirror.blank_scan import BlankScan
 from reconciler.mirror.blockfile import OsBlockFile
 from reconciler.mirror.metadata import Metadata, MetadataDamaged
 from reconciler.mirror.opening import is_made
@@ -76,9 +78,11 @@ def bind(plan: MirrorPlan) -> Binding:
     identity = identify(plan.data)
     binding = replace(find(plan) or _new(plan), name=plan.name, data=plan.data)
     is_absent = bool(binding.identity.medium) and not identity.medium
+    if is_absent and binding.held:  # the data was removed; if it returns, it is held again
+        binding = replace(binding, held="", identity=identity)
     if identity.medium != binding.identity.medium and not is_absent:
         binding = replace(binding, identity=identity)
-    if plan.engine == "drbd" and not is_used(binding) and holds(plan.data):
+    if plan.engine == "drbd" and not is_used(binding) and not _is_surely_blank(plan):
         binding = replace(binding, held=f"{secrets.randbits(60) << 4:016X}")
     if binding.held:
         refuse_unfit(plan)
@@ -153,6 +157,24 @@ def holds(path: str) -> str:
     return ""
 
 
+def continue_scan(path: str, scan: BlankScan, seconds: float) -> None:
+    """Advance the scan by at least one step, and for about this long."""
+    deadline = time.monotonic() + seconds
+    with reading(path) as disk:
+        scan.advance(disk, content.SCAN_BYTES)
+        while not scan.is_finished and time.monotonic() < deadline:
+            scan.advance(disk, content.MIB)
+
+
+def _is_surely_blank(plan: MirrorPlan) -> bool:
+    scan = BlankScan(plan.size)
+    try:
+        continue_scan(plan.data, scan, 0.0)
+    except FileNotFoundError:
+        return True
+    return scan.is_blank and not holds(plan.data)
+
+
 def layout(path: str) -> tuple[tuple[int, int], ...]:
     """Return (offset, size) of the file systems on a disk."""
     with suppress(FileNotFoundError), reading(path) as disk:
@@ -165,8 +187,9 @@ def _describes(binding: Binding, plan: MirrorPlan, identity: Identity) -> bool:
     if not identity.medium or not binding.identity.medium:
         # With this metadata, the engine refuses to create an empty file in place of a missing one.
         return binding.data == plan.data and (binding.name == plan.name or not sealed)
-    if sealed and binding.data == plan.data and identity.uuid:
-        # An exact copy of an idle disk may take its place; the fingerprint decides.
+    if sealed and binding.data == plan.data and identity.uuid and Path(plan.data).is_file():
+        # An exact copy of an idle image may take its place: `cp -a` sets the modification time
+        # last. The fingerprint of a device would also match an incomplete clone.
         identity = replace(identity, medium=binding.identity.medium)
     if not identity.continues(binding.identity):
         return False
