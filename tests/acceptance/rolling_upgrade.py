@@ -5,6 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+from reconciler import __version__
 from tests.acceptance import columns
 from tests.acceptance.cluster import Cluster, Failed, other
 from tests.acceptance.installation import TREE
@@ -54,5 +55,19 @@ def _upgrade(cluster: Cluster, server: str) -> None:
             sleep 0.5
         done
     """
+    previous = _version(cluster, server)
     with cluster.undisturbed():
         cluster.shell(server, script)
+    if previous == __version__ or _version(cluster, server) != __version__:
+        raise Failed(f"the agent of {server} went from {previous} to {_version(cluster, server)}")
+
+
+def _version(cluster: Cluster, server: str) -> str:
+    versions: dict[str, str] = {}
+
+    def obstacles() -> list[str]:
+        versions.update({one["name"]: one["version"] for one in cluster.status()["servers"]})
+        return [] if versions.get(server) else [f"{server} reports no version"]
+
+    cluster.wait(obstacles)
+    return versions[server]

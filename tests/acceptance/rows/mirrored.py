@@ -36,7 +36,8 @@ POSTGRES = Row(
     mirror_mib=192,
     install=f"""
         settings=/etc/postgresql/{_RELEASE}/main
-        test -e $settings || pg_createcluster {_RELEASE} main -- --no-sync
+        test ! -e $settings || pg_dropcluster {_RELEASE} main  # the server's copy of this machine's
+        pg_createcluster --port 5432 {_RELEASE} main -- --no-sync
         echo manual >$settings/start.conf
         echo "listen_addresses = '*'" >$settings/conf.d/cluster.conf
         echo 'host all all 10.77.2.0/24 scram-sha-256' >>$settings/pg_hba.conf
