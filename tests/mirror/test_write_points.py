@@ -255,7 +255,7 @@ def _stand_in(side: Serving | None, box: Box) -> Any:
     engine = SimpleNamespace(
         disk=box.disk,
         primary=side.primary if side else None,
-        settings=SimpleNamespace(resource="md"),
+        settings=SimpleNamespace(resource="md", shared=False, metadata=""),
         listening=SimpleNamespace(dismiss=lambda reason: None),
         dialing=None,
         front=None,
@@ -321,7 +321,7 @@ def test_growing_and_copying_again_are_durable_when_they_are_answered() -> None:
 
 def test_metadata_is_made_where_nothing_is() -> None:
     meta = File(bytearray(Geometry().file_size(SIZE)), name="meta")
-    settings = SimpleNamespace(resource="md", size=SIZE, metadata="x")
+    settings = SimpleNamespace(resource="md", size=SIZE, metadata="x", shared=False)
     made = opening._metadata(settings, meta)  # type: ignore[arg-type]
     assert Metadata.open(meta).header == made.header
 
