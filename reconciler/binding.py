@@ -89,6 +89,9 @@ class BoundDriver:
             raise ResourceError(text) from None
         await self._begin_upkeep(permit)
 
+    async def refresh(self, permit: Permit) -> bool:
+        return await self.spec.refresh_observation(self.place, permit)
+
     async def _given_up(self, permit: Permit) -> str:
         try:
             async with asyncio.timeout(GIVE_UP_TIMEOUT_S):

@@ -231,6 +231,13 @@ class ResourceType(_Typed, ResourceSpec):
         """Start; returns when the resource serves. `permit.check()` right before each irreversible
         step. Idempotent; `prepare` ran before it, unless the resource was active already."""
 
+    async def refresh_observation(self, place: Place, permit: Permit) -> bool:  # noqa: ARG002
+        """Repeat the periodic check whose result `observe` returns, if the type has one.
+
+        Called before a later resource of the group starts. Return False if this one is down.
+        """
+        return True
+
     async def give_up(self, place: Place, epoch: int) -> str:  # noqa: ARG002 - most need not
         """`activate` was cancelled at its time-out: end what still works on the start. What it says
         is added to the reason. Bounded; raises `HostError`."""

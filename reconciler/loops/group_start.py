@@ -15,7 +15,7 @@ from reconciler.loops.group_slots import GroupSlots
 from reconciler.loops.start_order import levels, ordered
 from reconciler.loops.start_retries import StartRetries
 from reconciler.loops.state import AgentState
-from reconciler.ports.driver import Permit, PermitExpired, ResourceError
+from reconciler.ports.driver import Permit, PermitExpired, Refreshes, ResourceError, ResourceState
 from specs.resource import Resource
 
 
@@ -95,9 +95,14 @@ class GroupStart:
         """
         proven = self.proven(resources, want)
         out = set(self.retries.resting())
+        earlier: list[str] = []
         for level in levels(resources):
             waits = self._rest(out, resources, proven).waits if out else frozenset()
             chosen = [name for name in level if name in names and name not in waits]
+            if chosen:
+                await self._require_up(earlier, want.epoch)
+                earlier.clear()
+            earlier += [name for name in level if name not in names]
             if not chosen:
                 continue
             failed = await self._activate({n: resources[n] for n in chosen}, want.epoch)
@@ -112,6 +117,20 @@ class GroupStart:
         if out:
             waits = self._rest(out, resources, proven).waits
             await self._here.look_at({name: resources[name] for name in sorted(waits)})
+
+    async def _require_up(self, names: Collection[str], epoch: int) -> None:
+        """Raise `PermitExpired` if one of these went down since its last periodic check.
+
+        The runner then repairs it first. Otherwise a program could start on the empty mount point
+        of a file system that somebody has just unmounted.
+        """
+        for name in names:
+            slot = self._here.slots.get(name)
+            if slot is None or slot.state is not ResourceState.ACTIVE:
+                continue
+            driver = slot.driver
+            if isinstance(driver, Refreshes) and not await driver.refresh(self._permit(epoch)):
+                raise PermitExpired(f"{name} is down, and must be started first")
 
     def _rest(
         self, missing: Collection[str], resources: Mapping[str, Resource], proven: frozenset[str]

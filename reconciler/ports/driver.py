@@ -124,6 +124,15 @@ class Driver(Protocol):
 
 
 @runtime_checkable
+class Refreshes(Protocol):
+    """A driver whose `observe` may return the result of an earlier, periodic check."""
+
+    async def refresh(self, permit: Permit) -> bool:
+        """Repeat that check now. Return False if it shows that the resource is down."""
+        ...
+
+
+@runtime_checkable
 class KeepsUp(Protocol):
     """A driver that has work to do while its resource is active."""
 

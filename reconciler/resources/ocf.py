@@ -357,6 +357,12 @@ class Ocf(ResourceType):
         # all resources at once would keep a busy server from anything else.
         return Observation(state, reason, view.epoch)
 
+    async def refresh_observation(self, place: Place, permit: Permit) -> bool:
+        heard = await self._monitor(place, permit.epoch)
+        permit.check()  # the answer of a frozen group does not count
+        place.host.agents.note(place.name, heard)
+        return heard.runs
+
     async def find_stray(self, place: Place) -> Stray | None:
         if (await place.host.agents.find(self.agent)).lacks:
             return None
@@ -512,7 +518,9 @@ class Ocf(ResourceType):
             return True
         if _judge(view)[0] is not ResourceState.ACTIVE:
             return False
-        if (await self.observe(place)).state is not ResourceState.ACTIVE:
+        # A mount is not adopted unchecked: what starts next would write to the directory below it.
+        is_mount = self.level == StartLevel.DISK
+        if is_mount or (await self.observe(place)).state is not ResourceState.ACTIVE:
             # Somebody may have started it since the last monitor, as at the end of a pause.
             place.host.agents.note(place.name, await self._monitor(place, view.epoch or 0))
         return (await self.observe(place)).state is ResourceState.ACTIVE
