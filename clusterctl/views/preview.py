@@ -197,6 +197,8 @@ def _grown(
         if was is not None and now is not None and was.size < now.size:
             how = "at its restart" if name in again else "while in use"
             yield f"{name} grows from {format_size(was.size)} to {format_size(now.size)} {how}"
+            if not now.file:
+                yield f"{name} overwrites the added range of its device on both sides"
 
 
 def _with_dependents(names: set[str], resources: Mapping[str, Resource]) -> list[str]:

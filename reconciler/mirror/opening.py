@@ -61,7 +61,7 @@ def open_disk(settings: Settings) -> Disk:
             f"{settings.data} has {data.size} bytes, its mirror {metadata.header.size}"
         )
     reserve_metadata(settings)
-    return Disk(data, metadata, settings.boot, file)
+    return Disk(data, metadata, settings.boot, file, SHARED_METADATA if settings.shared else 0)
 
 
 def reserve_metadata(settings: Settings) -> None:

@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Protocol
 
+from reconciler.mirror.added_range import find_signature
 from reconciler.mirror.blockfile import BlockFile
 from reconciler.mirror.metadata import Metadata
 
@@ -25,6 +26,7 @@ class Disk:
     metadata: Metadata
     boot: str
     metadata_file: BlockFile
+    data_offset: int = 0  # where `data` begins on its device
 
 
 class Front(Protocol):
@@ -78,6 +80,12 @@ def grow(disk: Disk, size: int) -> bool:
         return False
     disk.data.resize(old)  # cut off what lies behind the end of the mirror: it was never mirrored
     disk.data.resize(size)
+    if found := find_signature(disk.data, old, size):
+        kind, offset = found
+        raise OSError(
+            f"growing would overwrite {kind} at byte {disk.data_offset + offset} of the device: "
+            "save that data, then fill it with zeros"
+        )
     disk.data.flush()
     runs = used_runs(disk.data, old, size, disk.metadata.geometry.block_shift)
     disk.metadata.grow(size, list(runs))
