@@ -147,6 +147,7 @@ class Agent:
         self.posts = Posts(self.state)
         directories = (config.state_directory, config.run_directory)
         self.system_disk = SystemDisk(directories, self.clock, self.events)
+        self.state.check_system_disk = self.system_disk.current_problems
         ports = AgentPorts(
             version=VERSION,
             specs=RepositorySpecs(self.store, self.keys, self.clock, self.events, self._read_head),

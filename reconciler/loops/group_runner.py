@@ -408,6 +408,7 @@ class GroupRunner:
         """Look at a resource. Return whether it must be started again, or the group has failed."""
         slot = self.slots[name]
         observation = await self._freeze.look_at(slot)
+        disks = await self._disk_problems(slot.resource, observation.state)
         if self._is_paused():
             return True
         if observation.state is ResourceState.UNKNOWN:
@@ -425,7 +426,7 @@ class GroupRunner:
             return False
         if slot.is_mere_drift(observation.state):
             slot.repairs += 1
-        elif slot.resource.spec.mirror() is not None and (disks := self._disk_problems()):
+        elif disks:
             # A restart would make this side the only current one, and could strand the group here.
             self._fail(f"{name} is {observation.state.value}, and {disks[0]}")
             return True
@@ -452,8 +453,13 @@ class GroupRunner:
         )
         await self._deactivate(names, self._epoch)
 
-    def _disk_problems(self) -> tuple[str, ...]:
-        return self._state.readiness.disk_problems if self._state.readiness else ()
+    async def _disk_problems(self, resource: Resource, found: ResourceState) -> tuple[str, ...]:
+        """Check the system disk when a mirror has failed. The periodic check may come too late."""
+        if found in (ResourceState.ACTIVE, ResourceState.UNKNOWN) or resource.spec.mirror() is None:
+            return ()
+        known = self._state.readiness.disk_problems if self._state.readiness else ()
+        check = self._state.check_system_disk
+        return known or (await check() if check else ())
 
     def _may_restart(self) -> bool:
         if self.restarts_left <= 0:

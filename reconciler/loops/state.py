@@ -98,6 +98,7 @@ class AgentState:
         self.mirror_sides: dict[str, MirrorStatus] = {}
         self.mirror_sides_known = False  # whether `mirror_sides` is complete
         self.readiness: ServerReadiness | None = None
+        self.check_system_disk: Callable[[], Awaitable[tuple[str, ...]]] | None = None
         self.strays: StrayReport | None = None
         self.finds_instance: Callable[[str], Awaitable[bool]] | None = None
         self.local_fences: dict[str, LocalFence] = {}

@@ -1,5 +1,6 @@
 """What a stop needs works on a file system that is full or read-only."""
 
+import asyncio
 import os
 import subprocess
 from collections.abc import Iterator
@@ -80,6 +81,16 @@ def test_the_disk_is_named(disk: Disk, tmp_path: Path) -> None:
     assert watch.check() == ()
     disk.fail()
     assert watch.check() == (f"the disk of {disk.path} is {disk.fault}",)
+
+
+async def test_checks_on_demand_see_a_new_problem(
+    disk: Disk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("reconciler.adapters.linux.system_disk.CHECK_TIMEOUT_S", None)
+    watch = SystemDisk((disk.path,), RealClock(), Recorder())
+    assert not any(await asyncio.gather(*(watch.current_problems() for _ in range(20))))
+    disk.fail()
+    assert await watch.current_problems() == (f"the disk of {disk.path} is {disk.fault}",)
 
 
 def test_a_log_on_a_full_disk_raises_nothing() -> None:

@@ -6,6 +6,8 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
 
+import pytest
+
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.decide.actions import LocalWant, Want
 from reconciler.decide.records import Cause, Phase
@@ -13,7 +15,7 @@ from reconciler.decide.snapshot import resource_digest
 from reconciler.loops.group_runner import GroupRunner
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import Permit, ResourceError
-from specs.resource import Resource
+from specs.resource import Mirror, Resource
 from tests.decide.build import KEYS, Scene
 from tests.loops.peers import StillPeers
 from tests.loops.test_group_runner import GatedDriver, Machine, until
@@ -267,6 +269,24 @@ async def test_a_repair_that_does_not_hold_moves_the_group() -> None:
             await until(lambda: group.drivers["site"].is_active or bool(runner.failure))
             group.drivers["site"].take_away()
         assert runner.failure == "site is inactive again and again"
+
+
+async def test_a_mirror_is_not_restarted_on_a_disk_that_has_just_filled_up(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    async def check() -> tuple[str, ...]:
+        return ("the disk is full",)
+
+    group = Group("data")
+    async with running(group) as runner:
+        await until(lambda: runner.phase is Phase.ONLINE)
+        slot = runner.slots["data"]
+        monkeypatch.setattr(type(slot.resource.spec), "mirror", lambda _: Mirror(port=1))
+        monkeypatch.setattr(type(slot), "is_mere_drift", lambda *_: False)
+        group.state.check_system_disk = check
+        group.drivers["data"].take_away()
+        await until(lambda: bool(runner.failure or slot.restarts))
+        assert (runner.failure, slot.restarts) == ("data is inactive, and the disk is full", 0)
 
 
 async def test_what_never_ran_is_known_when_it_cannot_be_stopped() -> None:

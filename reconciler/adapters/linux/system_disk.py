@@ -13,6 +13,7 @@ from reconciler.ports.clock import Clock
 from reconciler.ports.events import Events
 
 CHECK_INTERVAL_S = 5.0
+CHECK_TIMEOUT_S = 2.0
 _STATES = {errno.ENOSPC: "is full", errno.EDQUOT: "is full", errno.EROFS: "is read-only"}
 
 
@@ -22,10 +23,11 @@ class SystemDisk:
     def __init__(self, directories: Sequence[Path], clock: Clock, events: Events) -> None:
         self._directories, self._clock, self._events = directories, clock, events
         self.problems: tuple[str, ...] = ()
+        self._check: asyncio.Future[tuple[str, ...]] | None = None
 
     async def run(self, on_change: Callable[[], None]) -> None:
         while True:
-            found = await asyncio.to_thread(self.check)
+            found = await self._shared_check()
             if found != self.problems:
                 self.problems = found
                 if found:
@@ -34,6 +36,19 @@ class SystemDisk:
                     self._events.emit("system_disk_writable")
                 on_change()
             await self._clock.sleep(CHECK_INTERVAL_S)
+
+    async def current_problems(self) -> tuple[str, ...]:
+        """Check now. If the disk is too slow, return the result of the last check."""
+        try:
+            return await asyncio.wait_for(self._shared_check(), CHECK_TIMEOUT_S)
+        except TimeoutError:
+            return self.problems
+
+    async def _shared_check(self) -> tuple[str, ...]:
+        """Join a running check, because two at once would remove each other's probe file."""
+        if self._check is None or self._check.done():
+            self._check = asyncio.get_running_loop().run_in_executor(None, self.check)
+        return await asyncio.shield(self._check)
 
     def check(self) -> tuple[str, ...]:
         states = ((directory, _state(directory)) for directory in self._directories)
