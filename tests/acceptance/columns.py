@@ -12,6 +12,8 @@ Event = Callable[[Cluster, str], None]
 
 _STOPPING = ("--stop", "--yes", "--wait-timeout", "4m")
 _FILLER = "/var/lib/clusterctl/filler"
+# A step is refused until all agents have reported the keys of the previous one.
+_ROTATE = "for try in $(seq 30); do clusterctl cluster rotate-key && exit; sleep 2; done; false"
 _UNRELATED = """
 apiVersion: clusterctl/v1
 kind: Group
@@ -104,8 +106,7 @@ def resync(cluster: Cluster, server: str) -> None:
 
 def key_rotation(cluster: Cluster, server: str) -> None:
     for _ in range(2):
-        # A step is refused until all agents have reported the keys of the previous one.
-        cluster.shell("n1", "until clusterctl cluster rotate-key; do test $? = 5; sleep 1; done")
+        cluster.shell("n1", _ROTATE)
         for name in SERVERS[1:]:
             cluster.shell(name, "clusterctl cluster refresh")
 
