@@ -6,14 +6,12 @@ for the cluster to recover by itself, and asks the judge.
 
 from collections.abc import Callable
 
-from tests.acceptance.cluster import SERVERS, Cluster, other
+from tests.acceptance.cluster import SERVERS, Cluster, Failed, other
 
 Event = Callable[[Cluster, str], None]
 
 _STOPPING = ("--stop", "--yes", "--wait-timeout", "4m")
 _FILLER = "/var/lib/clusterctl/filler"
-# A step is refused until all agents have reported the keys of the previous one.
-_ROTATE = "for try in $(seq 30); do clusterctl cluster rotate-key && exit; sleep 2; done; false"
 _UNRELATED = """
 apiVersion: clusterctl/v1
 kind: Group
@@ -105,10 +103,23 @@ def resync(cluster: Cluster, server: str) -> None:
 
 
 def key_rotation(cluster: Cluster, server: str) -> None:
-    for _ in range(2):
-        cluster.shell("n1", _ROTATE)
+    """A step is refused until all servers use the previous keys; do what the refusal advises."""
+
+    def refresh() -> None:
         for name in SERVERS[1:]:
             cluster.shell(name, "clusterctl cluster refresh")
+
+    def refusals() -> list[str]:
+        try:
+            cluster.shell("n1", "clusterctl cluster rotate-key")
+        except Failed as refusal:
+            return [str(refusal)]
+        finally:
+            refresh()
+        return []
+
+    for _ in range(2):
+        cluster.wait(refusals)
 
 
 def _isolate_secondaries(cluster: Cluster) -> None:
