@@ -10,7 +10,7 @@ import ipaddress
 import logging
 import secrets
 import time
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
@@ -108,13 +108,13 @@ class Enrolment:
         self,
         authority: certificates.Authority,
         facts: Facts,
-        cluster_key: bytes,
+        read_cluster_key: Callable[[], bytes],
         store: Store,
         admin: Admin,
     ) -> None:
         self._authority = authority
         self._facts = facts
-        self._cluster_key = cluster_key
+        self._read_cluster_key = read_cluster_key
         self._store = store
         self._admin = admin
         self._keys = Keys(facts.cluster)
@@ -175,7 +175,7 @@ class Enrolment:
         log.info("server %s enrolled", request.server)
         return {
             "facts": self._facts.model_dump(),
-            "cluster_key": self._cluster_key.decode(),
+            "cluster_key": self._read_cluster_key().decode(),
             "certificates": {name: pem.decode() for name, pem in signed.items()},
             "endpoints": endpoints,
             "initial_cluster": initial,
@@ -231,7 +231,7 @@ class Enrolment:
                 f"no server {request.server} has joined with this key; join it again with a token"
             )
         log.info("server %s fetched the cluster key", request.server)
-        return {"cluster_key": self._cluster_key.decode()}
+        return {"cluster_key": self._read_cluster_key().decode()}
 
     async def _admit(self, request: EnrolRequest, digest: str) -> tokens.StoredToken:
         """Check the token, and bind it to the joiner's key.

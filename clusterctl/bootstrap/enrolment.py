@@ -65,7 +65,7 @@ async def run(layout: Layout) -> None:
     config = load_config(layout.agent_config)
     store = open_store(layout, facts.cluster, config.endpoints)
     admin: EtcdAdmin = open_admin(layout, config.endpoints)
-    enrolment = Enrolment(authority, facts, layout.cluster_key.read_bytes(), store, admin)
+    enrolment = Enrolment(authority, facts, layout.cluster_key.read_bytes, store, admin)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.load_cert_chain(layout.certificate("server"), layout.key("server"))
@@ -96,11 +96,11 @@ async def run(layout: Layout) -> None:
 
 
 async def _until_files_change(layout: Layout) -> Literal[True]:
-    """Wait until certificates or keys change.
+    """Wait until certificates change.
 
     They are read at the start, so a new process must follow.
     """
-    paths = [layout.certificate(name) for name in ("server", "admin")] + [layout.cluster_key]
+    paths = [layout.certificate(name) for name in ("server", "admin")]
 
     def state() -> list[int]:
         return [path.stat().st_mtime_ns if path.exists() else 0 for path in paths]

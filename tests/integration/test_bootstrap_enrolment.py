@@ -112,8 +112,8 @@ class Cluster:
         self.store = MemoryStore(MemoryState(MonotonicClock()))
         self.admin = FakeAdmin()
         self.authority = certificates.make_authority("demo")
-        key = json.dumps({"keys": ["00" * 32]}).encode()
-        self.enrolment = Enrolment(self.authority, FACTS, key, self.store, self.admin)
+        self.key = json.dumps({"keys": ["00" * 32]}).encode()
+        self.enrolment = Enrolment(self.authority, FACTS, lambda: self.key, self.store, self.admin)
 
     async def token(self, **wishes: Any) -> tokens.JoinToken:
         options = {"lifetime_s": 600.0, **wishes}

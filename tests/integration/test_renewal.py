@@ -153,6 +153,14 @@ async def test_only_what_the_own_ca_signed_for_the_own_keys_is_written(layout: L
     assert layout.certificate("agent").read_bytes() == before
 
 
+async def test_a_rotated_cluster_key_is_handed_out_at_once(layout: Layout) -> None:
+    cluster = Cluster()
+    await joined(layout, cluster)
+    cluster.key = json.dumps({"keys": ["11" * 32, "00" * 32]}).encode()
+    ask = renewal.make_ask(layout, "n2", "cluster-key", request=renewal.requests(layout)["agent"])
+    assert (await cluster.enrolment.answer(ask))["cluster_key"] == cluster.key.decode()
+
+
 async def test_the_cluster_key_goes_to_servers_that_joined_only(layout: Layout) -> None:
     cluster = Cluster()
     await joined(layout, cluster)
