@@ -29,4 +29,12 @@ DEFAULT = (
 
 # Long tests that run in addition to regressions/. Each entry holds the arguments of one pytest
 # process, such as "tests/faults/test_power.py" or "tests/mirror -m long".
-LONG_TESTS: tuple[str, ...] = ("tests/simulation/test_guards.py",)
+LONG_TESTS: tuple[str, ...] = (
+    "tests/simulation -m long -k 'guards or history or ordinary_life or regressions or quiet'",
+    "tests/integration/test_service_sets.py tests/integration/test_disk_release.py -m long",
+    "tests/monitors/real/test_harmlessness.py",
+    "tests/mirror/test_consent_lab.py",
+    "tests/maintenance -m long -k stories",
+    "tests/clusterctl tests/language tests/sync -m 'long and not integration' -k 'not random'",
+    "tests/configure tests/api/test_rest.py -m 'long and not integration' -k 'not browser'",
+)
