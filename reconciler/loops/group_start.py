@@ -119,18 +119,20 @@ class GroupStart:
             await self._here.look_at({name: resources[name] for name in sorted(waits)})
 
     async def _require_up(self, names: Collection[str], epoch: int) -> None:
-        """Raise `PermitExpired` if one of these went down since its last periodic check.
+        """Raise `PermitExpired` unless those of these that were up are still known to be.
 
         The runner then repairs it first. Otherwise a program could start on the empty mount point
         of a file system that somebody has just unmounted.
         """
         for name in names:
             slot = self._here.slots.get(name)
-            if slot is None or slot.state is not ResourceState.ACTIVE:
+            if slot is None or not slot.is_up or slot.is_left:
                 continue
             driver = slot.driver
-            if isinstance(driver, Refreshes) and not await driver.refresh(self._permit(epoch)):
-                raise PermitExpired(f"{name} is down, and must be started first")
+            is_up = not isinstance(driver, Refreshes) or await driver.refresh(self._permit(epoch))
+            # The slot keeps its state, so that the runner reports and counts the deviation.
+            if not is_up or (await driver.observe()).state is not ResourceState.ACTIVE:
+                raise PermitExpired(f"{name} is not known to be active, and must start first")
 
     def _rest(
         self, missing: Collection[str], resources: Mapping[str, Resource], proven: frozenset[str]
