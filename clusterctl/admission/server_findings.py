@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from clusterctl.admission.rule import Change
 from clusterctl.views.readiness import merged_warnings
-from reconciler.decide.local.user_ids import mismatches, moves_files
+from reconciler.decide.local.user_ids import groups_with_files, mismatches
 from specs.errors import SpecProblem
 from specs.spec_set import ObjectRef
 
@@ -12,6 +12,7 @@ from specs.spec_set import ObjectRef
 def check_findings(change: Change) -> Iterator[SpecProblem]:
     """Yield the servers' warnings, and the users whose numeric IDs differ between them."""
     specs, answers = change.proposal.new, change.survey.findings
+    with_files = groups_with_files(specs.resources.values())
     for resource in change.survey.resources:
         name, group = resource.metadata.name, resource.spec.group
         item = specs.objects[ObjectRef("Resource", name)]
@@ -19,7 +20,7 @@ def check_findings(change: Change) -> Iterator[SpecProblem]:
         found = {server: answers[server][name] for server in servers}
         for warning in merged_warnings({server: one.warnings for server, one in found.items()}):
             yield item.problem(("spec",), warning.text, "W0645", at="key")
-        if moves_files(specs.resources.values(), group):
+        if group in with_files:
             for server in servers[1:]:
                 first = servers[0]
                 for lack in mismatches(server, found[server].facts, first, found[first].facts):

@@ -9,7 +9,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass
 
-from reconciler.decide.local.user_ids import mismatches, moves_files, user_ids, working_on
+from reconciler.decide.local.user_ids import groups_with_files, mismatches, user_ids, working_on
 from reconciler.decide.records.readiness import (
     ExistingData,
     Findings,
@@ -280,7 +280,7 @@ class ReadinessLoop:
             return {}
         for name, known in compared.items():
             group = known.resource.spec.group
-            if not moves_files(snapshot.specs.resources_of(group).values(), group):
+            if not groups_with_files(snapshot.specs.resources_of(group).values()):
                 continue
             server = working_on(snapshot, group, name) or self._worked_on.get(name, "")
             self._worked_on[name] = server

@@ -45,6 +45,9 @@ class Fake:
     def fault(self, word: str) -> None:
         Path(f"{self.state}.fault").write_text(word)
 
+    def has_child(self) -> bool:
+        return Path(f"{self.state}.child").exists()
+
     def child(self) -> int:
         return int(Path(f"{self.state}.child").read_text())
 
@@ -185,7 +188,7 @@ async def test_nothing_of_a_hanging_program_is_left(fake: Fake, limit: str) -> N
         device = fake.device(timeout=f"{seconds}s" if limit == "timeout" else "60s")
         with pytest.raises(FenceError) as raised:
             await device.power_off(later() if limit == "timeout" else CLOCK.now() + seconds)
-        if Path(f"{fake.state}.child").exists():
+        if fake.has_child():
             break
     raised.match("was killed")
     child = fake.child()

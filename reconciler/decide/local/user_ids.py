@@ -18,10 +18,13 @@ def user_ids(facts: Mapping[str, str]) -> dict[str, str]:
     return {what: value for what, value in facts.items() if what.startswith(_FACT)}
 
 
-def moves_files(resources: Iterable[Resource], group: str) -> bool:
-    """Return whether files move between servers with the group."""
-    specs = [one.spec for one in resources if one.spec.group == group]
-    return any(spec.one_writer or any(use.is_mount_point for use in spec.uses()) for spec in specs)
+def groups_with_files(resources: Iterable[Resource]) -> set[str]:
+    """Return the groups whose files move between servers with them."""
+    return {
+        one.spec.group
+        for one in resources
+        if one.spec.one_writer or any(use.is_mount_point for use in one.spec.uses())
+    }
 
 
 def working_on(snapshot: Snapshot, group: str, resource: str) -> str:
