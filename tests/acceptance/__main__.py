@@ -14,6 +14,7 @@ from pathlib import Path
 from tests.acceptance import selection
 from tests.acceptance.columns import COLUMNS
 from tests.acceptance.jobs import Job, pytest_job, run_all, scenario_job
+from tests.acceptance.rolling_upgrade import RELEASE, has_release
 from tests.acceptance.rows import ROWS
 from tests.acceptance.scenario import Scenario
 from tests.integration.lab_under_test import SOURCE, missing
@@ -48,7 +49,11 @@ def choose(options: argparse.Namespace) -> list[Job]:
             for lab in labs
         ]
     else:
-        scenarios = [*selection.DEFAULT, selection.ROLLING_UPGRADE]
+        scenarios = [*selection.DEFAULT]
+        if has_release():
+            scenarios.append(selection.ROLLING_UPGRADE)
+        else:
+            print(f"SKIPPED rolling-upgrade: git lacks {RELEASE}; next: git fetch --unshallow")
         modules = sorted(SOURCE.glob("tests/acceptance/regressions/test_*.py"))
         tests = [*(str(path.relative_to(SOURCE)) for path in modules), *selection.LONG_TESTS]
     jobs = [scenario_job(scenario, output) for scenario in scenarios]

@@ -15,6 +15,12 @@ RELEASE = "a825891"
 _PARTS = ("specs", "reconciler", "clusterctl", "packaging")
 
 
+def has_release() -> bool:
+    """Return whether the release is there; a shallow clone or a source archive lacks it."""
+    command = ["git", "-C", str(SOURCE), "cat-file", "-e", RELEASE]
+    return subprocess.run(command, capture_output=True, timeout=120, check=False).returncode == 0
+
+
 def unpack_release(directory: Path) -> Path:
     command = ["git", "-C", str(SOURCE), "archive", RELEASE, *_PARTS]
     archive = subprocess.run(command, capture_output=True, timeout=120, check=False)
