@@ -8,7 +8,13 @@ from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe
 @recipe(needs_address=False)
 @click.option("--start", required=True, metavar="LINE", help="Shell command that starts it.")
 @click.option("--stop", required=True, metavar="LINE", help="Shell command that stops it.")
-def command(basics: Basics, start: str, stop: str) -> Recipe:
+@click.option(
+    "--status",
+    metavar="LINE",
+    help="Shell command that exits with 0 while it runs on this server, and otherwise with 3. "
+    "Without it, neither a crash nor a second instance is noticed.",
+)
+def command(basics: Basics, start: str, stop: str, status: str | None) -> Recipe:
     """Print a group with a start script and a stop script.
 
     \b
@@ -20,8 +26,10 @@ def command(basics: Basics, start: str, stop: str) -> Recipe:
         "start": {"text": f"#!/bin/sh\nset -e\n{start}\n"},
         "stop": {"text": f"#!/bin/sh\nset -e\n{stop}\n"},
     }
+    if status:
+        spec["status"] = {"text": f"#!/bin/sh\n{status}\n"}
     notes = {"stop": "It must also succeed if nothing runs: a failed stop resets the server."}
-    scripts = Piece("Resource", basics.named("scripts"), spec, "Both run as root.", notes)
+    scripts = Piece("Resource", basics.named("scripts"), spec, "The scripts run as root.", notes)
     return Recipe(
         f"Group {basics.name}: your own scripts, on one server at a time.",
         (Step("Install what the scripts call."),),

@@ -30,7 +30,10 @@ LINES: dict[str, Sequence[Sequence[str]]] = {
         (*AT, "--shared", "/dev/disk/by-id/wwn-0x6001405a3f1e22bd"),
     ),
     "program": (("--command", "serve 'a b'", "--port", "80", *AT),),
-    "script": (("--start", "ctl open", "--stop", "ctl close"),),
+    "script": (
+        ("--start", "ctl open", "--stop", "ctl close"),
+        ("--start", "ctl open", "--stop", "ctl close", "--status", "ctl check"),
+    ),
     "vm": (("--image", "/root/mail.qcow2", *TWO),),
     "web": (AT,),
 }

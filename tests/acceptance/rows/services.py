@@ -100,9 +100,17 @@ SCRIPT = Row(
     host=125,
     port=8125,
     process=_process("script"),
-    recipe=("script", "--start", _START, "--stop", _STOP),
+    recipe=(
+        "script",
+        "--start",
+        _START,
+        "--stop",
+        _STOP,
+        "--status",
+        f"{_DAEMON} --status || exit 3",
+    ),
     before=("n1", _numbers("script")),
-    by_hand=(f"{_STOP}; {_START}", ""),
+    by_hand=(_STOP, _START),
 )
 
 # The shape of Debian's postgresql.service: the member does the work, and stops after the umbrella.
