@@ -65,6 +65,15 @@ async def test_during_an_upgrade_the_caller_of_systemctl_decides(
     assert await PackageStops(tmp_path).upgrade("unrelated", 100.0) is Upgrade.RUNNING
 
 
+async def test_a_manual_stop_by_pattern_wins_over_another_package(tmp_path: Path) -> None:
+    (tmp_path / "var/lib/dpkg").mkdir(parents=True)
+    for pid, unit, variable in ((1, "d*", "HOME=/"), (2, "web", "DPKG_MAINTSCRIPT_PACKAGE=web")):
+        (folder := tmp_path / f"proc/{pid}").mkdir(parents=True)
+        (folder / "cmdline").write_text(f"systemctl\0stop\0{unit}")
+        (folder / "environ").write_text(variable)
+    assert await PackageStops(tmp_path).upgrade("db", 100.0) is Upgrade.NONE
+
+
 async def test_an_upgrade_that_never_ends_is_not_waited_for(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

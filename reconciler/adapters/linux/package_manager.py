@@ -11,6 +11,7 @@ import struct
 import time
 from collections.abc import Iterable
 from contextlib import suppress
+from fnmatch import fnmatchcase
 from pathlib import Path
 
 from reconciler.ports.units import UPGRADE_S, Upgrade
@@ -63,7 +64,7 @@ class PackageStops:
         processes = (self._root / "proc").glob("[0-9]*")
         callers = {_is_called_by_dpkg(process, unit) for process in processes} - {None}
         if callers and (self._root / "var/lib/dpkg").is_dir():
-            return True in callers
+            return False not in callers
         return self._is_installing() or self._changed_since(stopped_wall)
 
     def _is_running(self) -> bool:
@@ -119,7 +120,8 @@ def _is_called_by_dpkg(process: Path, unit: str) -> bool | None:
     if b"DPKG_MAINTSCRIPT_PACKAGE=" in variables:
         return True
     # Somebody who stops an unrelated unit must not make an upgrade look like a manual stop.
-    return False if variables and _family(os.fsencode(unit)) in map(_family, words) else None
+    is_named = any(fnmatchcase(_family(os.fsencode(unit)), _family(word)) for word in words)
+    return False if variables and is_named else None
 
 
 def _family(unit: bytes) -> bytes:
