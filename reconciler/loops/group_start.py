@@ -12,11 +12,16 @@ from reconciler.decide.local.ordering import OrderError
 from reconciler.decide.local.partial_runs import Rest, rest_without
 from reconciler.decide.snapshot import resource_digest
 from reconciler.loops.group_slots import GroupSlots
-from reconciler.loops.start_order import levels, ordered
+from reconciler.loops.resource_slot import ResourceSlot
+from reconciler.loops.start_order import levels, ordered, prerequisites, with_dependents
 from reconciler.loops.start_retries import StartRetries
 from reconciler.loops.state import AgentState
+from reconciler.plugin import StartLevel
 from reconciler.ports.driver import Permit, PermitExpired, Refreshes, ResourceError, ResourceState
 from specs.resource import Resource
+
+MAX_UNKNOWN_S = 60.0
+"""About how long a restart waits for a prerequisite that cannot be observed."""
 
 
 class GroupStart:
@@ -95,14 +100,13 @@ class GroupStart:
         """
         proven = self.proven(resources, want)
         out = set(self.retries.resting())
-        earlier: list[str] = []
+        running = resources.keys() - set(names)
         for level in levels(resources):
             waits = self._rest(out, resources, proven).waits if out else frozenset()
             chosen = [name for name in level if name in names and name not in waits]
-            if chosen:
-                await self._require_up(earlier, want.epoch)
-                earlier.clear()
-            earlier += [name for name in level if name not in names]
+            if chosen and running:
+                held = await self._postpone(chosen, running, resources, want)
+                chosen, out = [name for name in chosen if name not in held], out | held
             if not chosen:
                 continue
             failed = await self._activate({n: resources[n] for n in chosen}, want.epoch)
@@ -118,21 +122,51 @@ class GroupStart:
             waits = self._rest(out, resources, proven).waits
             await self._here.look_at({name: resources[name] for name in sorted(waits)})
 
-    async def _require_up(self, names: Collection[str], epoch: int) -> None:
-        """Raise `PermitExpired` unless those of these that were up are still known to be.
+    async def _postpone(
+        self,
+        chosen: Collection[str],
+        running: Collection[str],
+        resources: Mapping[str, Resource],
+        want: LocalWant,
+    ) -> set[str]:
+        """Schedule a retry for each chosen resource whose prerequisite is in doubt; return them.
 
-        The runner then repairs it first. Otherwise a program could start on the empty mount point
-        of a file system that somebody has just unmounted.
+        Otherwise a program could start on the empty mount point of its file system. Raises
+        `PermitExpired` if a prerequisite must be repaired first, and `ResourceError` if its state
+        has been unknown for so long that another server should take over.
         """
-        for name in names:
-            slot = self._here.slots.get(name)
-            if slot is None or not slot.is_up or slot.is_left:
+        held: set[str] = set()
+        proven = self.proven(resources, want)
+        for needed in sorted(prerequisites(chosen, resources).intersection(running)):
+            slot = self._here.slots.get(needed)
+            if slot is None or await self._is_usable(slot, want.epoch):
                 continue
-            driver = slot.driver
-            is_up = not isinstance(driver, Refreshes) or await driver.refresh(self._permit(epoch))
-            # The slot keeps its state, so that the runner reports and counts the deviation.
-            if not is_up or (await driver.observe()).state is not ResourceState.ACTIVE:
-                raise PermitExpired(f"{name} is not known to be active, and must start first")
+            reason = f"{needed} is not known to be active, and must start first"
+            for name in with_dependents([needed], resources):
+                if name in chosen and name not in held:
+                    held.add(name)
+                    backoff_s = self.retries.add(resources[name], reason)
+                    if backoff_s > MAX_UNKNOWN_S and name in proven and not slot.is_left:
+                        raise ResourceError(f"{name}: {reason}")
+        if held:
+            # Their dependents start with them; an overdue retry would keep waking the runner.
+            self.retries.forget(self._rest(held, resources, proven).waits - held)
+        return held
+
+    async def _is_usable(self, slot: ResourceSlot, epoch: int) -> bool:
+        """Check a prerequisite again. Raises `PermitExpired` if it has gone down unnoticed."""
+        if slot.is_left:
+            return not _is_storage(slot.resource)
+        if not slot.is_up:
+            return True  # `partial_runs` decides what may run without it
+        driver = slot.driver
+        runs = not isinstance(driver, Refreshes) or await driver.refresh(self._permit(epoch))
+        # The slot keeps its state, so that the runner reports and counts the deviation.
+        state = (await driver.observe()).state
+        if state not in (ResourceState.ACTIVE, ResourceState.UNKNOWN):
+            name = slot.resource.metadata.name
+            raise PermitExpired(f"{name} is not known to be active, and must start first")
+        return runs and state is ResourceState.ACTIVE
 
     def _rest(
         self, missing: Collection[str], resources: Mapping[str, Resource], proven: frozenset[str]
@@ -183,3 +217,8 @@ class GroupStart:
             if not isinstance(error, ResourceError):
                 raise error
         return failed
+
+
+def _is_storage(resource: Resource) -> bool:
+    mounts = any(use.is_mount_point for use in resource.spec.uses())
+    return mounts or ordered(resource).level == StartLevel.DISK

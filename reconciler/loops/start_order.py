@@ -56,6 +56,15 @@ def with_dependents(names: Iterable[str], resources: Mapping[str, Resource]) -> 
     return sorted(chosen)
 
 
+def prerequisites(names: Iterable[str], resources: Mapping[str, Resource]) -> set[str]:
+    """Return everything that these resources depend on, directly or indirectly."""
+    known, found, more = set(resources), set[str](), set(names)
+    needs = dependencies({name: ordered(r).within(known) for name, r in resources.items()})
+    while more := {needed for name in more for needed in needs[name]} - found:
+        found |= more
+    return found
+
+
 def _needs(resources: Mapping[str, Resource]) -> dict[str, frozenset[str]]:
     try:
         return dependencies({name: ordered(r) for name, r in resources.items()})

@@ -4,8 +4,13 @@ import asyncio
 
 import pytest
 
+from reconciler.loops import group_start
 from reconciler.loops.group_runner import GroupRunner
+from reconciler.loops.resource_slot import ResourceSlot
+from reconciler.loops.start_order import prerequisites
+from reconciler.plugin import StartLevel
 from reconciler.ports.driver import Observation, ResourceState
+from tests.decide.build import Scene
 from tests.loops.test_group_runner import RUN, running, until
 from tests.resources.memory_host import DUMMY, MemoryHost
 from tests.resources.places import driver_of, permit, resource_from
@@ -46,38 +51,81 @@ async def test_a_new_agent_checks_a_mount_before_it_adopts_it() -> None:
         assert host.agents.running == {"state"}
 
 
-async def test_any_type_is_observed_again_before_a_restart(monkeypatch: pytest.MonkeyPatch) -> None:
+class Unnoticed:
+    """A driver whose notification of a change has not arrived yet."""
+
+    def __init__(self, starts):
+        self.starts, self.state = starts, ResourceState.INACTIVE
+
+    async def observe(self):
+        return Observation(self.state)
+
+    async def activate(self, permit):
+        self.state = ResourceState.ACTIVE
+        self.starts.append(self)
+
+    async def deactivate(self, epoch):
+        self.state = ResourceState.INACTIVE
+
+    async def changed(self):
+        await asyncio.Event().wait()
+
+    async def close(self):
+        pass
+
+
+@pytest.fixture
+async def group(monkeypatch):
+    """A running group: its runner, a prerequisite, its dependent, and all later starts."""
     monkeypatch.setattr(GroupRunner, "_why_not", lambda *_: None)
-    active, starts = set(), []
-
-    class Unnoticed:
-        """A driver whose notification of a change has not arrived yet."""
-
-        def __init__(self, name):
-            self.name = name
-
-        async def observe(self):
-            is_up = self.name in active
-            return Observation(ResourceState.ACTIVE if is_up else ResourceState.INACTIVE)
-
-        async def activate(self, permit):
-            active.add(self.name)
-            starts.append(self.name)
-
-        async def deactivate(self, epoch):
-            active.discard(self.name)
-
-        async def changed(self):
-            await asyncio.Event().wait()
-
-        async def close(self):
-            pass
-
-    async with running(Unnoticed("address"), program=Unnoticed("program")) as runner:
+    starts = []
+    base, program = Unnoticed(starts), Unnoticed(starts)
+    async with running(base, program=program) as runner:
         runner.want(RUN)
         await until(lambda: runner.is_settled)
-        active.clear()
         starts.clear()
-        assert runner.restart("program", "it does not answer")
-        await until(lambda: "program" in active)
-    assert starts == ["address", "program"]
+        yield runner, base, program, starts
+
+
+async def test_any_type_is_observed_again_before_a_restart(group):
+    runner, base, program, starts = group
+    base.state = ResourceState.INACTIVE
+    assert runner.restart("program", "it does not answer")
+    await until(lambda: program in starts)
+    assert starts == [base, program]
+
+
+async def test_an_unknown_prerequisite_postpones_a_restart_visibly(group):
+    runner, base, program, starts = group
+    base.state = ResourceState.UNKNOWN
+    assert runner.restart("program", "it does not answer")
+    await until(lambda: "address is not known" in runner.status().model_dump_json())
+    assert starts == []
+    base.state = ResourceState.ACTIVE
+    await until(lambda: starts == [program])
+
+
+async def test_a_prerequisite_that_stays_unknown_fails_the_group(group, monkeypatch):
+    runner, base, _, starts = group
+    monkeypatch.setattr(group_start, "MAX_UNKNOWN_S", 0.0)
+    base.state = ResourceState.UNKNOWN
+    assert runner.restart("program", "it does not answer")
+    await until(lambda: "address is not known" in runner.failure)
+    assert starts == []
+
+
+@pytest.mark.parametrize("is_disk", [True, False])
+async def test_only_a_disk_that_is_left_stopped_holds_a_restart(group, monkeypatch, is_disk):
+    runner, base, program, starts = group
+    monkeypatch.setattr(ResourceSlot, "is_left", property(lambda slot: slot.driver is base))
+    if is_disk:
+        monkeypatch.setattr("reconciler.loops.start_order.DEFAULT_LEVEL", StartLevel.DISK)
+    assert runner.restart("program", "it does not answer")
+    await until(lambda: starts or "program" in runner._start.retries)
+    assert starts == ([] if is_disk else [program])
+
+
+def test_independent_resources_are_no_prerequisites():
+    scene = Scene().resource("disk").resource("other").resource("db", dependsOn=["disk"])
+    resources = scene.resource("app", dependsOn=["db"]).snapshot().specs.resources_of("web")
+    assert prerequisites(["app"], resources) == {"db", "disk"}
