@@ -156,7 +156,7 @@ class StrayLoop:
         owned = snapshot.ownerships.get(name)
         is_recent = snapshot.now < group.paused_at + RETRY_AFTER_PAUSE_S
         return any(
-            is_recent or not self._place(resource).circumstances().active_on
+            is_recent or not _managed_on(self._place(resource))
             for each, resource in snapshot.specs.resources_of(name).items()
             if each in self._errors and not (owned and each in owned.record.stopped_resources)
         )
@@ -166,7 +166,7 @@ class StrayLoop:
         if spec is None or self._started(spec.group):
             return
         place = self._place(resource)
-        owner = place.circumstances().active_on if spec.stray_check_id else ""
+        owner = _managed_on(place) if spec.stray_check_id else ""
         try:
             stray = await _find(spec, place)
         except Exception as error:  # noqa: BLE001 - whatever a type raises must not end the agent
@@ -175,7 +175,7 @@ class StrayLoop:
                 self._emit("stray_check_failed", resource, reason=reason)
             return  # unknown: the last finding stands
         self._errors.pop(name, None)
-        is_active = bool(owner) and owner == place.circumstances().active_on
+        is_active = bool(owner) and owner == _managed_on(place)
         if check := spec.stray_check_id:
             self._trust.note_answer(name, check, found=stray is not None, owner_runs_it=is_active)
         is_local = not check or self._trust.is_local(name, check, self._state.cache.strays.values())
@@ -234,7 +234,7 @@ class StrayLoop:
             self._trust.note_stop(name)
             left = await _find(spec, place)
             reason = "it still runs after its stop" if left and left.certain else ""
-            if reason and spec.stray_check_id and place.circumstances().active_on:
+            if reason and spec.stray_check_id and _managed_on(place):
                 self._trust.revoke(name, spec.stray_check_id)
         except PermitExpired:
             return True
@@ -293,3 +293,9 @@ def _searched(resource: Resource) -> ResourceType | None:
 async def _find(spec: ResourceType, place: Place) -> Stray | None:
     async with asyncio.timeout(CHECK_TIMEOUT_S):
         return await spec.find_stray(place)
+
+
+def _managed_on(place: Place) -> str:
+    """Return the owner that runs the resource. During a pause, its periodic check may be stale."""
+    found = place.circumstances()
+    return "" if found.paused else found.active_on

@@ -97,3 +97,10 @@ def test_a_factor_is_for_stops() -> None:
 def test_any_sentence_fits_into_an_environment() -> None:
     assert len(variables("n1", cause="x\0" * 100_000)["CLUSTER_CAUSE"]) == 1000
     assert "\0" not in variables("n1", cause="x\0y")["CLUSTER_CAUSE"]
+
+
+def test_a_pause_does_not_hide_the_owners_instance(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Standbys stop a second service or domain only while they see the first one."""
+    monkeypatch.setattr("reconciler.decide.local.circumstances.pause_of_group", lambda *_: "pause")
+    scene = Scene().resource("site").own("n2", epoch=5).status("n2", 5, site="active")
+    assert (found(scene, "site").active_on, found(scene, "site").paused) == ("n2", True)

@@ -23,8 +23,8 @@ TEXT_LIMIT = 1000
 class Circumstances:
     """Why a group starts or stops. `event` is START, FAILOVER or RECOVER; `factor` says why it
     stops, if it does. `servers` are those of the group, the preferred ones first. `active_on` is
-    another server, the group's owner, if it reports that the resource is active there. It is
-    empty during a pause, when no instance may be stopped in favour of the owner's.
+    another server, the group's owner, if it reports that the resource is active there. `paused`
+    means that the group is paused.
 
     `receives` is the epoch at which this server gets the group while it runs (0: it does not).
     `migrated` means that it has come that way: what was copied here is to be resumed. `deleted`
@@ -41,6 +41,7 @@ class Circumstances:
     receives: int = 0
     migrated: bool = False
     deleted: bool = False
+    paused: bool = False
 
 
 def circumstances(snapshot: Snapshot | None, group: str, resource: str = "") -> Circumstances:
@@ -65,6 +66,7 @@ def circumstances(snapshot: Snapshot | None, group: str, resource: str = "") -> 
         receives=receives_at(snapshot, record),
         migrated=resumes(snapshot, record),
         deleted=bool(resource) and resource not in snapshot.specs.resources,
+        paused=pause_of_group(snapshot, group) is not None,
     )
 
 
@@ -76,8 +78,6 @@ def _active_on(snapshot: Snapshot, record: Ownership, resource: str) -> str:
     session = session_of(snapshot, owner)
     if session is None or session.record.boot_id != record.boot_id:
         return ""  # the report has outlived the boot that made it
-    if pause_of_group(snapshot, record.group) is not None:
-        return ""
     active = any(one.name == resource and one.state == "active" for one in report.resources)
     return owner if active else ""
 
