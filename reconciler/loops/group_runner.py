@@ -22,7 +22,7 @@ from reconciler.loops.group_pause import GroupPause
 from reconciler.loops.group_slots import GroupSlots, MakeDriver
 from reconciler.loops.group_start import GroupStart
 from reconciler.loops.resource_slot import UNKNOWN_PAUSE_S, ResourceSlot, first_change
-from reconciler.loops.start_order import wanted, with_dependents
+from reconciler.loops.start_order import with_dependents
 from reconciler.loops.state import AgentState
 from reconciler.loops.stray_gate import StrayGate
 from reconciler.ports.driver import Permit, PermitExpired, ResourceError, ResourceState
@@ -287,7 +287,7 @@ class GroupRunner:
         if specs is None or self.group not in specs.groups:
             # The grant arrived before the specs. An unknown group must not count as one that is up.
             raise PermitExpired("the group's specs are not read here yet")
-        resources = wanted(self._specified(), want.stopped_resources)
+        resources = self._start.wanted(self._specified(), want)
         await self._gate.require_open(resources)
         known = {**resources, **self._here.rested}
         self._here.hold({n: r for n, r in self._specified().items() if n not in known})
@@ -346,7 +346,7 @@ class GroupRunner:
         Their start ends with this call.
         """
         if self._later:
-            resources = wanted(self._specified(), want.stopped_resources)
+            resources = self._start.wanted(self._specified(), want)
             beside = asyncio.create_task(self._start.start(self._later, resources, want))
             beside.add_done_callback(lambda _: self._alarm.set())
             self._beside = beside

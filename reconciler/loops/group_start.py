@@ -13,10 +13,16 @@ from reconciler.decide.local.partial_runs import Rest, rest_without
 from reconciler.decide.snapshot import resource_digest
 from reconciler.loops.group_slots import GroupSlots
 from reconciler.loops.resource_slot import ResourceSlot
-from reconciler.loops.start_order import levels, ordered, prerequisites, with_dependents
+from reconciler.loops.start_order import (
+    is_storage,
+    levels,
+    ordered,
+    prerequisites,
+    wanted,
+    with_dependents,
+)
 from reconciler.loops.start_retries import StartRetries
 from reconciler.loops.state import AgentState
-from reconciler.plugin import StartLevel
 from reconciler.ports.driver import Permit, PermitExpired, Refreshes, ResourceError, ResourceState
 from specs.resource import Resource
 
@@ -67,6 +73,12 @@ class GroupStart:
             return frozenset(resources)  # granted by an older coordinator, which does not say
         digests = {*self.came_up.values(), *(want.proven or ())}
         return frozenset(n for n, r in resources.items() if resource_digest(r) in digests)
+
+    def wanted(self, resources: Mapping[str, Resource], want: LocalWant) -> dict[str, Resource]:
+        """Return those of the group's resources that should run."""
+        stopped = {name: resources[name] for name in want.stopped_resources if name in resources}
+        unused = stopped.keys() - self.proven(stopped, want) - self.came_up.keys()
+        return wanted(resources, want.stopped_resources, unused)
 
     def beside(
         self, missing: Collection[str], resources: Mapping[str, Resource], want: LocalWant
@@ -156,7 +168,7 @@ class GroupStart:
     async def _is_usable(self, slot: ResourceSlot, epoch: int) -> bool:
         """Check a prerequisite again. Raises `PermitExpired` if it has gone down unnoticed."""
         if slot.is_left:
-            return not _is_storage(slot.resource)
+            return not is_storage(slot.resource)
         if not slot.is_up:
             return True  # `partial_runs` decides what may run without it
         driver = slot.driver
@@ -217,8 +229,3 @@ class GroupStart:
             if not isinstance(error, ResourceError):
                 raise error
         return failed
-
-
-def _is_storage(resource: Resource) -> bool:
-    mounts = any(use.is_mount_point for use in resource.spec.uses())
-    return mounts or ordered(resource).level == StartLevel.DISK

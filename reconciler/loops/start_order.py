@@ -3,10 +3,11 @@
 Every function raises `ResourceError` if the dependencies allow no order.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 from reconciler.decide.local.ordering import Ordered, OrderError, dependencies
 from reconciler.decide.local.ordering import levels as start_levels
+from reconciler.plugin import StartLevel
 from reconciler.ports.driver import ResourceError
 from specs.resource import Resource
 
@@ -24,15 +25,26 @@ def ordered(resource: Resource) -> Ordered:
     )
 
 
-def wanted(resources: Mapping[str, Resource], stopped: Iterable[str]) -> dict[str, Resource]:
+def is_storage(resource: Resource) -> bool:
+    """Return whether its dependents would write to the wrong place without this resource."""
+    mounts = any(use.is_mount_point for use in resource.spec.uses())
+    return mounts or ordered(resource).level == StartLevel.DISK
+
+
+def wanted(
+    resources: Mapping[str, Resource], stopped: Iterable[str], unused: Collection[str] = ()
+) -> dict[str, Resource]:
     """Return the resources of a group that should run.
 
-    That is all but the stopped ones, and those that name one of these in dependsOn.
+    That is all but the stopped ones, those that name one of these in dependsOn, and those that
+    start after stopped storage. `unused` resources have never come up, so no data is on them.
     """
     rest = set(stopped)
     needs = _needs(resources)
     explicit = {n for n, r in resources.items() if r.spec.depends_on is not None}
-    while more := {n for n in explicit if needs[n] & rest} - rest:
+    storage = {n for n, r in resources.items() if rest and n not in unused and is_storage(r)}
+    binding = {n: on if n in explicit else on & storage for n, on in needs.items()}
+    while more := {n for n, on in binding.items() if on & rest} - rest:
         rest |= more
     return {name: r for name, r in resources.items() if name not in rest}
 
