@@ -307,6 +307,8 @@ class GroupRunner:
             await self._deactivate_all(want, ending)
         began = self._state.clock.now()
         missing = [name for name in resources if not self._here.is_up(name)]
+        # Somebody may have started one by hand; its overdue retry would keep waking the runner.
+        self._start.retries.forget(resources.keys() - set(missing))
         beside = self._start.beside(missing, resources, want)
         first = [name for name in missing if name not in beside]
         if first and (self.phase is not Phase.ONLINE or not self.slots):
