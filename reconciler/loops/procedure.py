@@ -39,6 +39,7 @@ class ProcedureLoop:
     def __init__(self, state: AgentState, runners: Runners, shut_down: ShutDown) -> None:
         self._state, self._runners, self._shut_down = state, runners, shut_down
         self._wake = state.new_wake()
+        self._unlaunched = ""  # the attempt that this agent has announced, but not yet started
         self._problem = ""  # why the step that was begun last could not be taken
         self._is_ending = False
 
@@ -71,6 +72,8 @@ class ProcedureLoop:
             await self._begin(stored)
         elif self._problem:
             await self._store(stored, result=CommandResult(problem=self._problem))
+        elif procedure.step is ProcedureStep.COMMAND and self._unlaunched == _name(procedure):
+            await self._launch(procedure)  # the announcement was stored, but its reply was lost
         elif procedure.step is ProcedureStep.COMMAND:
             if (result := await self._result(procedure)) is not None:
                 self._state.on_update()
@@ -92,10 +95,15 @@ class ProcedureLoop:
         if not self._may_begin(procedure):
             return
         self._problem, self._is_ending = "", False
-        _, order = await read_record(state, state.keys.update_command, UpdateCommand)
+        self._unlaunched = _name(procedure)
         is_stored = await self._store(stored, begun=(*procedure.begun, state.me))
-        if not is_stored or procedure.step is not ProcedureStep.COMMAND:
-            return
+        if is_stored and procedure.step is ProcedureStep.COMMAND:
+            await self._launch(procedure)
+
+    async def _launch(self, procedure: Procedure) -> None:
+        state = self._state
+        _, order = await read_record(state, state.keys.update_command, UpdateCommand)
+        self._unlaunched = ""
         if order is None or order.id != procedure.id:
             raise HostError("no administrator has stored a command for this update")
         await self._require_idle()

@@ -89,6 +89,10 @@ class LinuxRunners:
             return RunnerView(RunnerState.ABSENT)
         state, left = RunnerState.LOST, None
         is_held = records.is_alive(record.holder)
+        if not is_held and record.state != records.EXITED:
+            # The holder may have recorded the exit and ended since the record was read.
+            self._records.pop(name, None)
+            record = self._read(name) or record
         if record.state == records.EXITED:
             state, left = RunnerState.EXITED, 0
         elif is_held:
