@@ -59,6 +59,7 @@ from reconciler.loops.facts import FactsLoop
 from reconciler.loops.followers import Follow
 from reconciler.loops.job_records import StoreJobRecords
 from reconciler.loops.logs import LogsLoop
+from reconciler.loops.mirror_checkpoints import MirrorCheckpointLoop
 from reconciler.loops.mirror_records import StoreMirrorRecords
 from reconciler.loops.posts import Posts
 from reconciler.loops.procedure import ProcedureLoop
@@ -190,6 +191,7 @@ class Agent:
                 tasks.create_task(Sidecars(self.state, self.config, self.events, VERSION).run())
                 tasks.create_task(self._facts().run())
                 tasks.create_task(publish_vocabulary(self.state, describe_vocabulary))
+                tasks.create_task(MirrorCheckpointLoop(self.state, self.host.mirrors).run())
                 tasks.create_task(self.decisions.run())
                 tasks.create_task(self.system_disk.run(self.state.on_update))
                 reader = partial(answers, self.config, network=self.host.network)

@@ -167,6 +167,9 @@ class Keys:
     def server_strays(self, server: str) -> str:
         return f"{self.root}status/{server}/strays"
 
+    def mirror_checkpoints(self, server: str) -> str:
+        return f"{self.root}status/{server}/checkpoints"
+
     def agent_answer(self, server: str, inquiry: str) -> str:
         return f"{self.root}status/{server}/agents/{inquiry}"
 

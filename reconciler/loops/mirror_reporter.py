@@ -49,6 +49,7 @@ class MirrorReporter:
         self._wake, self._new_specs = state.new_wake(), state.new_spec_wake()
         self._results: dict[str, dict[str, MirrorResult]] = {}
         self._whole: dict[str, float | None] = {}
+        self._mirrored_disks: dict[str, str] = {}
         self._looked_wall = 0.0
         self._has_retired = False
         self._names: tuple[int, tuple[str, ...]] = (-1, ())
@@ -126,10 +127,23 @@ class MirrorReporter:
             if old is not None and 0 < old.size < new.size:
                 events = self._state.events
                 events.emit("mirror_grown", resource=name, size=new.size, before=old.size)
+            self._report_lost_lineage(new)
             if old is None or _differs(old, new):
                 sides[name] = new
                 self._publish()
         self._state.mirror_sides_known = True
+
+    def _report_lost_lineage(self, side: MirrorStatus) -> None:
+        """Emit an event when a disk that was mirrored counts as unknown data from now on."""
+        name = side.resource
+        if name not in self._mirrored_disks:
+            stored = self._state.cache.mirror_status.get((self._state.me, name))
+            if stored is not None and stored.disk and not stored.fresh:
+                self._mirrored_disks[name] = stored.disk
+        if side.disk:
+            if side.fresh and not side.discard and self._mirrored_disks.get(name) == side.disk:
+                self._state.events.emit("mirror_lineage_lost", resource=name, disk=side.disk)
+            self._mirrored_disks[name] = "" if side.fresh else side.disk
 
     # -- requests ----------------------------------------------------------------------------
 

@@ -22,6 +22,7 @@ from reconciler.mirror.metadata import Metadata, MetadataDamaged
 from reconciler.mirror.opening import open_disk, reserve_metadata
 from reconciler.mirror.polling import READ, Poll
 from reconciler.mirror.primary import Primary
+from reconciler.mirror.seal import drop_lineage_if_changed, seal
 from reconciler.mirror.secondary import Refused
 from reconciler.mirror.settings import Settings
 from reconciler.mirror.side import grow, prepare
@@ -32,6 +33,10 @@ ACTIVE_S = 30e-6
 LISTEN_EVERY_S = 1.0
 BACKLOG_LIMIT = 16 << 20
 STOP_LIMIT_S = 5.0
+SEAL_AFTER_S = 1.0
+"""A side that is promoted or reconnected sooner does not have to wait for a seal."""
+
+CHECK_SEAL_EVERY_S = 10.0
 
 
 class EngineError(Exception):
@@ -59,6 +64,9 @@ class Engine:
         self._stop: tuple[float, Answer] | None = None
         self._told: dict[str, Any] = {}
         self.listening = self._listen()
+        self._seal_at = time.monotonic() + SEAL_AFTER_S
+        with suppress(OSError):  # the check is repeated before the disk is used
+            self._check_seal()
         self.do: Callable[[dict[str, Any], Answer], None] = lambda *_: None
         self.control = Control(settings.control, self.poll, self._do)
 
@@ -160,7 +168,26 @@ class Engine:
         header = self.disk.metadata.header
         if header.isolated and time.time() > header.isolated_until:
             self.rejoin()
+        if self.primary is not None or self.listening.current is not None:
+            self._seal_at = now + SEAL_AFTER_S
+        elif now >= self._seal_at:
+            self._seal_at = now + CHECK_SEAL_EVERY_S
+            self._seal()
         self._tell_changes()
+
+    def _seal(self) -> None:
+        """Check the seal of an idle disk, or create it."""
+        # A shared disk may belong to another server by now, so it gets no unsolicited write.
+        if not self.settings.shared and not self.failure:
+            with suppress(OSError):  # a disk that fails is noticed at its next use
+                self._check_seal()
+                seal(self.disk, self.settings.data)
+
+    def _check_seal(self) -> None:
+        """Call this before the disk is used. Raises `OSError`."""
+        if drop_lineage_if_changed(self.disk, self.settings.data):
+            self.listening.scan = None
+            self.tell("mirror_changed_outside")
 
     def _forgive(self) -> None:
         for peer in self.listening.incoming.values():
@@ -180,6 +207,9 @@ class Engine:
             self.disk.data.flush()
         except OSError as error:
             self.tell("mirror_failed", reason=f"the disk cannot be flushed: {error}")
+        else:
+            if self.primary is None or not self.primary.over:
+                self._seal()
         self.control.close()
 
     # -- what the roles need: World, Front, RecordKeeper -------------------------------------------
@@ -244,6 +274,10 @@ class Engine:
             return Refused("it serves itself", self.disk.metadata.header.floor)
         if self.failure:
             return Refused(self.failure, 0)
+        try:
+            self._check_seal()
+        except OSError as error:
+            return Refused(f"its disk cannot be read: {error}", 0)
         return None
 
     def _disk_failed(self, reason: str) -> None:
@@ -257,6 +291,11 @@ class Engine:
         if self.failure:
             raise EngineError(self.failure)
         self.listening.dismiss("this side is about to serve")
+        before = self.disk.metadata.header.current
+        self._check_seal()
+        if self.disk.metadata.header.current != before:
+            raise EngineError("its disk was changed outside the mirror")
+        self._seal_at = time.monotonic() + SEAL_AFTER_S
         generation = self.new_id()
         prepare(self.disk, named, generation)
         return generation
@@ -345,6 +384,7 @@ class Engine:
         self.disk.data.flush()
         until = time.time() + seconds
         self.disk.metadata.save(isolated=True, isolated_until=until)
+        self._seal()
         self.tell("mirror_isolated", seconds=round(seconds))
 
     def rejoin(self) -> None:
@@ -370,6 +410,8 @@ class Engine:
             theirs = self.dialing.peer_size if self.dialing is not None else 0
             if primary.link is not None and theirs < size:
                 raise EngineError(f"the other side has {theirs} bytes, it must grow first")
+        if size > old:
+            self._check_seal()
         if not grow(self.disk, size):
             return
         reserve_metadata(self.settings)

@@ -26,6 +26,7 @@ class Header:
     isolated        this side is a detached snapshot, until the wall-clock second `isolated_until`
     order_kept      this side follows an asynchronous mirror
     as_of           wall-clock second of the newest data
+    seal            fingerprint of the disk while no engine writes to it, see `seal`
     """
 
     resource: str
@@ -45,6 +46,7 @@ class Header:
     isolated_until: float = 0.0
     order_kept: bool = False
     as_of: float = 0.0
+    seal: str = ""
 
     def with_generation(self, generation: str) -> "Header":
         """Return a header that begins a new generation. The old one becomes a base of the peer."""

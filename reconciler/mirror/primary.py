@@ -162,6 +162,7 @@ class Primary:
                 clean=False,
                 boot=self.disk.boot,
                 discard=False,
+                seal="",
             )
         )
 
@@ -178,6 +179,7 @@ class Primary:
     def _write(self, token: int, offset: int, data: "bytes | memoryview") -> None:
         blocks = self._metadata.geometry.span(offset, len(data))
         link = None if self._only_marks() else self.link
+        self.disk.last_writes.append(offset)
         try:
             self._metadata.touch(offset, len(data))
             if link is not None:

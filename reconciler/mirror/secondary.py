@@ -82,6 +82,7 @@ class Secondary:
                 clean=False,
                 boot=self.disk.boot,
                 fresh=False,
+                seal="",
                 order_kept=bool(found["order_kept"]),
                 consistent=header.consistent and not inconsistent,
             )
@@ -97,6 +98,7 @@ class Secondary:
             raise ProtocolError("a copy onto a side that counts as consistent")
         if message.offset + len(message.payload) > header.size:
             raise ProtocolError("a write behind the end")
+        self.disk.last_writes.append(message.offset)
         self.disk.data.write(message.offset, message.payload)
 
     def _end(self, message: Message) -> None:

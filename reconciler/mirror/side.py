@@ -1,7 +1,8 @@
 """What both roles of a side share: its two files, and the ports that the engine implements."""
 
+from collections import deque
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Protocol
 
@@ -27,6 +28,7 @@ class Disk:
     boot: str
     metadata_file: BlockFile
     data_offset: int = 0  # where `data` begins on its device
+    last_writes: deque[int] = field(default_factory=lambda: deque(maxlen=32))  # their offsets
 
 
 class Front(Protocol):
@@ -78,6 +80,8 @@ def grow(disk: Disk, size: int) -> bool:
     old = disk.metadata.header.size
     if size <= old:
         return False
+    if disk.metadata.header.seal:
+        disk.metadata.save(seal="")
     disk.data.resize(old)  # cut off what lies behind the end of the mirror: it was never mirrored
     disk.data.resize(size)
     if found := find_signature(disk.data, old, size):

@@ -168,6 +168,14 @@ class DiskBindings(Protocol):
         """Return why the last `ensure` failed, or ""."""
         ...
 
+    def use_checkpoints(self, published: Mapping[str, int]) -> None:
+        """Take the counters that the store has. A side that is behind them loses its lineage."""
+        ...
+
+    async def advance_checkpoints(self) -> Mapping[str, int]:
+        """Raise the counters of the disks that were written, and return all that are durable."""
+        ...
+
 
 class RecordUnavailable(Exception):
     """The store could not be asked, so nothing is known."""

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator, Callable
 from dataclasses import replace
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -106,6 +107,16 @@ async def test_a_side_without_an_engine_says_so(monkeypatch: pytest.MonkeyPatch)
     async with cared.running():
         await cared.until(lambda: "data" in cared.state.mirror_sides)
     assert not cared.state.mirror_sides["data"].engine
+
+
+async def test_a_lost_lineage_is_reported_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    cared = Cared(mirrored(), monkeypatch)
+    monkeypatch.setattr(cared.state.events, "emit", emit := Mock())
+    for fresh in (True, False, True, True):
+        found = replace(view(fresh=fresh), disk="/dev/sdb")
+        monkeypatch.setattr(cared.mirrors, "view", AsyncMock(return_value=found))
+        await cared.loop._look(cared.scene.snapshot(), ("data",))
+    emit.assert_called_once_with("mirror_lineage_lost", resource="data", disk="/dev/sdb")
 
 
 async def test_other_servers_say_nothing(monkeypatch: pytest.MonkeyPatch) -> None:

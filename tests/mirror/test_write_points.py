@@ -18,6 +18,7 @@ from reconciler.mirror.engine import Engine
 from reconciler.mirror.header import Header
 from reconciler.mirror.metadata import Geometry, Metadata
 from reconciler.mirror.primary import Primary
+from reconciler.mirror.seal import drop_lineage_if_changed, seal
 from reconciler.mirror.secondary import Secondary
 from reconciler.mirror.side import Stage, prepare
 from reconciler.mirror.wire import Message, Op, to_json
@@ -261,6 +262,8 @@ def _stand_in(side: Serving | None, box: Box) -> Any:
         front=None,
         tell=lambda *args, **fields: None,
         checking=None,
+        _seal=lambda: None,
+        _check_seal=lambda: None,
     )
     for name in ("isolate", "rejoin", "grow"):
         setattr(engine, name, getattr(Engine, name).__get__(engine))
@@ -317,6 +320,20 @@ def test_growing_and_copying_again_are_durable_when_they_are_answered() -> None:
         done = side.box.at
         for at, _, found in side.box.crashes():
             assert at < done or wanted <= set(found.dirty)
+
+
+def test_a_seal_and_the_loss_of_a_lineage_are_complete_or_absent() -> None:
+    for name in ("seal", "fresh"):
+        box = Box()
+        box.disk.metadata.save(fresh=False, seal=":old:0:0" if name == "fresh" else "")
+        box.start["meta"] = bytes(box.disk.metadata_file.read(0, GEOMETRY.file_size(SIZE)))
+        box.joint.clear()
+        before = box.disk.metadata.header
+        (seal if name == "seal" else drop_lineage_if_changed)(box.disk, __file__)
+        after = box.disk.metadata.header
+        assert getattr(after, name)
+        for done, _, found in box.crashes():
+            assert found.header in ((before, after) if done < box.at else (after,))
 
 
 def test_metadata_is_made_where_nothing_is() -> None:

@@ -12,10 +12,12 @@ from collections import defaultdict
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 
 from reconciler.adapters.linux import mirror_bindings as bindings
+from reconciler.adapters.linux import mirror_checkpoints as checkpoints
 from reconciler.adapters.linux.atomic_file import read_json
 from reconciler.adapters.linux.disk_identity import medium_of
 from reconciler.adapters.linux.mirror_bindings import Binding
@@ -26,10 +28,13 @@ from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import EngineView, MirrorPlan
 
 DISK_TIMEOUT_S = 20.0
+STORE_TIMEOUT_S = 10.0
 POLL_S = 0.2
 SCAN_S = 2.0
 WANTED_FOR_S = 6.0
 """A mirror that is in the specs asks for its engine more often than this."""
+
+_RESET = "its disk was reset to a snapshot"
 
 _A = TypeVar("_A")
 _T = TypeVar("_T")
@@ -59,12 +64,45 @@ class BoundMirrors(LinuxMirrorEngines):
         self._wanted: dict[str, tuple[str, float]] = {}
         self._locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
         self._pending: dict[str, asyncio.Future[Any]] = {}
+        self._published: Mapping[str, int] = {}
+        self._has_published = asyncio.Event()
 
     def problem(self, name: str) -> str:
         return self._problems.get(name, "")
 
     async def retire_unbound(self, in_use: frozenset[str]) -> None:
         await self._io("metadata", bindings.retire_unbound, in_use)
+
+    def use_checkpoints(self, published: Mapping[str, int]) -> None:
+        self._published = published
+        self._has_published.set()
+
+    async def advance_checkpoints(self) -> Mapping[str, int]:
+        counts = {}
+        for name, side in tuple(self._sides.items()):
+            if not side.binding.held:
+                advance = partial(checkpoints.advance, published=self._published)
+                with suppress(HostError):  # a full system disk only postpones it
+                    # In a queue of its own, so that a failover does not wait for this write.
+                    found = await self._io(f"{name} (checkpoint)", advance, side.binding)
+                    counts[found.id] = found.count
+        return counts
+
+    async def _was_reset(self, name: str, binding: Binding) -> bool:
+        check = partial(checkpoints.was_reset, published=self._published)
+        return await self._io(name, check, binding)
+
+    async def _retire_if_reset(self, plan: MirrorPlan) -> None:
+        """Keep an engine from starting with metadata that a snapshot has brought back."""
+        binding = await self._io(plan.name, bindings.find, plan)
+        if binding is None or await self._io(plan.name, checkpoints.load, binding) is None:
+            return
+        try:
+            await asyncio.wait_for(self._has_published.wait(), STORE_TIMEOUT_S)
+        except TimeoutError:
+            raise HostError("the store has not confirmed that its disk is up to date") from None
+        if await self._was_reset(plan.name, binding):
+            await self._io(plan.name, checkpoints.retire, binding)
 
     async def ensure(self, plan: MirrorPlan) -> None:
         if plan.shared:
@@ -84,6 +122,7 @@ class BoundMirrors(LinuxMirrorEngines):
         binding = await self._kept(plan, view) if view is not None else None
         if binding is None:
             await self._free_disk(plan)
+            await self._retire_if_reset(plan)
             binding = await self._io(name, bindings.bind, plan)
         if binding.held and plan.engine != "drbd":
             binding = replace(binding, held="")
@@ -123,7 +162,11 @@ class BoundMirrors(LinuxMirrorEngines):
     async def _kept(self, plan: MirrorPlan, view: EngineView) -> Binding | None:
         """Return the binding of the running engine, or end that engine if it has another disk."""
         binding = await self._running(plan.name)
-        if binding is not None and binding.data == plan.data and not binding.held:
+        if binding is not None and await self._was_reset(plan.name, binding):
+            if view.serves:
+                await self.abort(plan.name, _RESET)
+                raise HostError(_RESET)
+        elif binding is not None and binding.data == plan.data and not binding.held:
             binding = await self._refreshed(plan.name, binding, view)
             # DRBD must not be set up again with new metadata in place of a lost file.
             is_guarded = view.serves or plan.engine != "drbd"
@@ -211,6 +254,8 @@ class BoundMirrors(LinuxMirrorEngines):
     async def prepare(self, name: str, named: str) -> str:
         async with self._locks[name]:
             side = self._sides.get(name)
+            if side is not None and await self._was_reset(name, side.binding):
+                raise HostError(_RESET)
             if side is not None and side.binding.held:
                 plan = _bound(side.plan, side.binding)
                 if named == side.binding.held:

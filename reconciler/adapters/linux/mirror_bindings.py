@@ -59,6 +59,11 @@ class Binding:
         """The file with the disk's fingerprint. It exists only while no engine uses the disk."""
         return _file_of(self.metadata).with_suffix(".seal")
 
+    @property
+    def checkpoint(self) -> Path:
+        """The file of `mirror_checkpoints`."""
+        return _file_of(self.metadata).with_suffix(".checkpoint")
+
 
 def find(plan: MirrorPlan) -> Binding | None:
     """Return the binding with the lineage of the plan's disk, or None. This changes nothing."""

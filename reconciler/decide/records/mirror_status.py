@@ -125,3 +125,12 @@ class MirrorStatus(Record):
     pending: tuple[str, ...] = ()
     floor: int = 0
     lacks_generation: str | None = None
+
+
+class MirrorCheckpoints(Record):
+    """status/<server>/checkpoints: the highest counter that each mirror's metadata has reached.
+
+    A server whose own counter is lower was reset to a snapshot.
+    """
+
+    counts: dict[str, int]

@@ -26,6 +26,13 @@ EVENTS: tuple[EventType, ...] = (
         "resource group servers reason",
         "A new, renamed or re-created mirror starts from the data on these servers.",
     ),
+    warning(
+        "mirror_lineage_lost",
+        "resource disk",
+        "This server's disk was replaced, reset to a snapshot, or changed outside the mirror. It "
+        "is not served, and data on it is not overwritten.",
+        "Check `clusterctl mirror status`; `clusterctl mirror discard` lets it be overwritten.",
+    ),
     error(
         "mirror_tail_at_risk",
         "resource reason",

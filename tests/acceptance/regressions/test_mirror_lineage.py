@@ -6,6 +6,7 @@ from typing import Any
 
 import pytest
 
+from clusterctl.lab import plan
 from tests.integration.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
 from tests.mirror.pair import run, usable
 
@@ -143,6 +144,33 @@ def test_a_disk_is_recognised_after_a_power_loss(lab: LabUnderTest) -> None:
     lab.lab("power", "n1", "on")
     eventually(lambda: holds(lab, "n1", "books", "wednesday-night"), "n1 has caught up", 90)
     until("books", state="in-sync")
+
+
+def test_a_server_that_is_reset_to_a_snapshot_gets_no_partial_resync(lab: LabUnderTest) -> None:
+    root = plan.load(lab.directory).node_directory("n1")
+    files = [next(root.rglob("books.img")), *(root / "state/mirrors").glob("[!.]*")]
+    snapshot = {file: file.read_bytes() for file in files}
+
+    def counters() -> int:
+        saved = (file.read_text() for file in files if file.suffix == ".checkpoint")
+        return sum(json.loads(text)["count"] for text in saved)
+
+    def has_moved_on() -> bool:
+        write(lab, "wednesday-late")
+        return counters() >= before + 2  # the first of the two is in the store by then
+
+    before = counters()
+    eventually(has_moved_on, "the checkpoint has advanced", 90)
+    lab.lab("power", "n1", "off")
+    for file, content in snapshot.items():
+        file.write_bytes(content)
+    lab.lab("power", "n1", "on")
+    until("books", next="clusterctl mirror discard books --server n1", holders=["n2"])
+    eventually(lambda: "mirror_lineage_lost" in clusterctl("events").stdout, "it is reported")
+    clusterctl("mirror", "discard", "books", "--server", "n1")
+    until("books", state="in-sync")
+    assert holds(lab, "n1", "books", "wednesday-late")
+    until("one", state="in-sync")  # nothing was written to it since the snapshot
 
 
 def test_a_replaced_disk_with_data_is_overwritten_only_with_consent(lab: LabUnderTest) -> None:

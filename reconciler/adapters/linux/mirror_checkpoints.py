@@ -1,0 +1,77 @@
+"""Detects that a mirror's metadata was reset to an older state, as by a snapshot of its server.
+
+Data and metadata still agree after such a reset, so no engine can notice it. A counter beside the
+metadata, the *checkpoint*, rises while the disk is written, and `loops.mirror_checkpoints` copies
+it to the store. It is durable here first, so only a reset can make it lower than the store's.
+
+Every function blocks on disk I/O, and raises `OSError`.
+"""
+
+import json
+import os
+import secrets
+import stat
+from collections.abc import Mapping
+from dataclasses import asdict, dataclass, replace
+from pathlib import Path
+
+from reconciler.adapters.linux import mirror_bindings as bindings
+from reconciler.adapters.linux.atomic_file import read_json
+from reconciler.adapters.linux.mirror_bindings import Binding
+from reconciler.files import replace_file
+
+_SECTORS_WRITTEN = 6
+
+
+@dataclass(frozen=True, slots=True)
+class Checkpoint:
+    """`id` survives renames. `writes` is a value that changes with each write to the disk."""
+
+    id: str
+    count: int
+    writes: str
+
+
+def load(binding: Binding) -> Checkpoint | None:
+    stored = read_json(binding.checkpoint) or {}
+    try:
+        return Checkpoint(str(stored["id"]), int(stored["count"]), str(stored["writes"]))
+    except (KeyError, TypeError, ValueError):
+        return None
+
+
+def was_reset(binding: Binding, published: Mapping[str, int]) -> bool:
+    found = load(binding)
+    return found is not None and found.count < published.get(found.id, 0)
+
+
+def retire(binding: Binding) -> None:
+    """Give up the lineage of a side that was reset. No engine may be using the disk."""
+    bindings.save(replace(binding, retired=True))
+    binding.checkpoint.unlink()
+
+
+def advance(binding: Binding, published: Mapping[str, int]) -> Checkpoint:
+    """Raise the counter if the disk was written, and return it.
+
+    It stays at most one ahead of the store, so a counter that was reset cannot catch up unseen.
+    """
+    found = load(binding) or Checkpoint(secrets.token_hex(8), 0, "")
+    writes = _writes(binding.data)
+    if found.count == published.get(found.id, 0) and writes != found.writes:
+        found = Checkpoint(found.id, found.count + 1, writes)
+        replace_file(binding.checkpoint, json.dumps(asdict(found)), durable=True)
+    return found
+
+
+def _writes(path: str) -> str:
+    found = Path(path).stat()
+    if not stat.S_ISBLK(found.st_mode):
+        return str(found.st_mtime_ns)
+    counters = Path(f"/sys/dev/block/{os.major(found.st_rdev)}:{os.minor(found.st_rdev)}/stat")
+    try:
+        sectors = counters.read_text().split()[_SECTORS_WRITTEN]
+    except (OSError, IndexError):
+        sectors = "0"
+    # Without I/O statistics, every interval counts as one with writes.
+    return sectors if sectors != "0" else secrets.token_hex(8)

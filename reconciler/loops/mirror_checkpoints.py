@@ -1,0 +1,60 @@
+"""Keeps the checkpoints of this server's mirrors in the store, where no snapshot of it resets them.
+
+`adapters.linux.mirror_checkpoints` explains what they detect.
+"""
+
+from contextlib import suppress
+
+from reconciler.decide.records.mirror_status import MirrorCheckpoints
+from reconciler.loops.owned_records import TIMEOUT_S, NotRead, read_record
+from reconciler.loops.state import AgentState
+from reconciler.ports.mirrors import DiskBindings
+from reconciler.ports.store import Put, StoreError, Transaction, Unchanged
+
+INTERVAL_S = 5.0
+RETRY_S = 0.2
+MAX_KEPT = 1024
+"""Checkpoints of deleted mirrors are kept, because their disks may return."""
+
+
+class MirrorCheckpointLoop:
+    """Writes only while mirrored disks are written."""
+
+    def __init__(self, state: AgentState, mirrors: DiskBindings) -> None:
+        self._state, self._mirrors = state, mirrors
+        self._revision: int | None = None  # None: the stored record is unknown
+        self._counts: dict[str, int] = {}
+        self._session = ""
+
+    async def run(self) -> None:
+        while True:
+            with suppress(NotRead, StoreError):  # other loops report an unreachable store
+                await self.step()
+            await self._state.clock.sleep(RETRY_S if self._revision is None else INTERVAL_S)
+
+    async def step(self) -> None:
+        """Publish the counters that have risen. Raises `NotRead` and `StoreError`."""
+        state = self._state
+        key = state.keys.mirror_checkpoints(state.me)
+        # A snapshot with memory resets this agent too. It then has to open a new session.
+        session = state.own_session.incarnation if state.own_session else ""
+        if self._revision is None or session != self._session:
+            self._revision = None
+            revision, record = await read_record(state, key, MirrorCheckpoints)
+            self._revision, self._session = revision, session
+            self._counts = dict(record.counts) if record else {}
+            self._mirrors.use_checkpoints(self._counts)
+        local = await self._mirrors.advance_checkpoints()
+        raised = {one: count for one, count in local.items() if count > self._counts.get(one, 0)}
+        if not raised:
+            return
+        others = [item for item in self._counts.items() if item[0] not in local]
+        current = {one: max(count, self._counts.get(one, 0)) for one, count in local.items()}
+        counts = dict(others[-MAX_KEPT:]) | current
+        put = Put(key, MirrorCheckpoints(nonce=state.nonce(), counts=counts).to_bytes())
+        transaction = Transaction((Unchanged(key, self._revision),), (put,), guard=key)
+        self._revision = None
+        result = await state.store.commit(transaction, timeout_s=TIMEOUT_S)
+        if result.succeeded:
+            self._revision, self._counts = result.revision, counts
+            self._mirrors.use_checkpoints(counts)
