@@ -89,9 +89,7 @@ class OsBlockFile:
         self._direct = -1
         if direct:
             with suppress(OSError):  # not every file system supports it
-                self._direct = os.open(
-                    f"/proc/self/fd/{fd}", os.O_RDWR | os.O_CLOEXEC | os.O_DIRECT
-                )
+                self._direct = os.open(self.opened_as, os.O_RDWR | os.O_CLOEXEC | os.O_DIRECT)
         self._reading = memoryview(b"")
         self._unflushed = _FEW + 1
 
@@ -120,6 +118,11 @@ class OsBlockFile:
     @property
     def size(self) -> int:
         return self._size
+
+    @property
+    def opened_as(self) -> str:
+        """A path to this very file, even after another one has taken its name."""
+        return f"/proc/self/fd/{self._fd}"
 
     def _measure(self) -> int:
         if self._device:
@@ -210,6 +213,17 @@ class OsBlockFile:
         os.close(self._fd)
         if self._direct >= 0:
             os.close(self._direct)
+
+
+def open_uncached(path: Path | str) -> int:
+    """Open a disk for aligned reads that bypass the page cache, where that is supported."""
+    flags = os.O_RDONLY | os.O_CLOEXEC
+    try:
+        return os.open(path, flags | os.O_DIRECT)
+    except OSError as error:
+        if error.errno != errno.EINVAL:
+            raise
+        return os.open(path, flags)  # this file system does not support direct I/O
 
 
 def _is_aligned(offset: int, data: bytes | bytearray | memoryview) -> bool:

@@ -181,11 +181,11 @@ class Engine:
         if not self.settings.shared and not self.failure:
             with suppress(OSError):  # a disk that fails is noticed at its next use
                 self._check_seal()
-                seal(self.disk, self.settings.data)
+                seal(self.disk)
 
     def _check_seal(self) -> None:
         """Call this before the disk is used. Raises `OSError`."""
-        if drop_lineage_if_changed(self.disk, self.settings.data):
+        if drop_lineage_if_changed(self.disk):
             self.listening.scan = None
             self.tell("mirror_changed_outside")
 

@@ -216,7 +216,12 @@ class Listening:
 
         If the peer is larger, this side grows to the same size.
         """
-        refusal = self._why_not() or self._unknown_data(peer.channel, size)
+        self.keep_alive.begin(peer.channel)  # the check of the seal reads the disk
+        try:
+            refusal = self._why_not()
+        finally:
+            self.keep_alive.end()
+        refusal = refusal or self._unknown_data(peer.channel, size)
         if refusal is not None:
             return refusal
         try:

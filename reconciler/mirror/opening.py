@@ -16,6 +16,7 @@ from pathlib import Path
 from reconciler.mirror.blockfile import OsBlockFile
 from reconciler.mirror.header import Header
 from reconciler.mirror.metadata import Geometry, Metadata, MetadataDamaged
+from reconciler.mirror.seal import sampled_offsets
 from reconciler.mirror.settings import SHARED_METADATA, Settings
 from reconciler.mirror.side import Disk
 from reconciler.mirror.signature_places import places_of
@@ -61,7 +62,10 @@ def open_disk(settings: Settings) -> Disk:
             f"{settings.data} has {data.size} bytes, its mirror {metadata.header.size}"
         )
     reserve_metadata(settings)
-    return Disk(data, metadata, settings.boot, file, SHARED_METADATA if settings.shared else 0)
+    offset = SHARED_METADATA if settings.shared else 0
+    disk = Disk(data, metadata, settings.boot, file, offset, data.opened_as)
+    disk.last_writes.extend(sampled_offsets(metadata.header))
+    return disk
 
 
 def reserve_metadata(settings: Settings) -> None:

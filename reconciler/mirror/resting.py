@@ -8,6 +8,7 @@ import mmap
 import os
 from pathlib import Path
 
+from reconciler.mirror.blockfile import open_uncached
 from reconciler.mirror.header import Header
 from reconciler.mirror.metadata import Metadata
 from reconciler.mirror.pages import SLOT
@@ -19,22 +20,12 @@ def look(path: Path | str) -> tuple[Header, int]:
     The read bypasses this server's caches, because another server may have written since. Raises
     `OSError`, and `MetadataDamaged` if the disk holds no mirror.
     """
-    file = _ReadOnly(_open(path))
+    file = _ReadOnly(open_uncached(path))
     try:
         found = Metadata.open(file)
     finally:
         file.close()
     return found.header, found.dirty.count << found.geometry.block_shift
-
-
-def _open(path: Path | str) -> int:
-    flags = os.O_RDONLY | os.O_CLOEXEC
-    try:
-        return os.open(path, flags | os.O_DIRECT)
-    except OSError as error:
-        if error.errno != errno.EINVAL:
-            raise
-        return os.open(path, flags)  # this file system does not support direct I/O
 
 
 class _ReadOnly:

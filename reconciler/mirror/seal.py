@@ -6,12 +6,13 @@ before its own first write. A side whose seal does not match loses its lineage.
 """
 
 import hashlib
+import mmap
 import os
 import secrets
 import stat
-from collections.abc import Iterable
 from dataclasses import replace
 
+from reconciler.mirror.blockfile import open_uncached
 from reconciler.mirror.header import Header
 from reconciler.mirror.side import Disk
 
@@ -22,14 +23,20 @@ SAMPLE_BYTES = 64 << 10
 """Read at each of the last writes, which a snapshot that was taken earlier does not contain."""
 
 
-def seal(disk: Disk, path: str) -> None:
+def seal(disk: Disk) -> None:
     """Store the fingerprint of a side that has a lineage and no seal yet. Raises `OSError`."""
     header = disk.metadata.header
     if not header.fresh and not header.seal:
-        disk.metadata.save(seal=_fingerprint(path, header.size, sorted(set(disk.last_writes))))
+        offsets = sorted({offset - offset % SAMPLE_BYTES for offset in disk.last_writes})
+        disk.metadata.save(seal=_fingerprint(disk, offsets))
 
 
-def drop_lineage_if_changed(disk: Disk, path: str) -> bool:
+def sampled_offsets(header: Header) -> list[int]:
+    """Return the places of the last writes before the seal was made."""
+    return [int(offset) for offset in header.seal.partition(":")[0].split()]
+
+
+def drop_lineage_if_changed(disk: Disk) -> bool:
     """Compare the disk with its seal, and return whether it has changed. Raises `OSError`.
 
     A changed side counts as existing data that was never mirrored. It is neither served nor
@@ -38,27 +45,26 @@ def drop_lineage_if_changed(disk: Disk, path: str) -> bool:
     header = disk.metadata.header
     if not header.seal:
         return False
-    offsets, digest, size, modified = header.seal.split(":")
-    now = _fingerprint(path, header.size, map(int, offsets.split())).split(":")
+    _, digest, size, modified = header.seal.split(":")
+    _, new_digest, new_size, new_modified = _fingerprint(disk, sampled_offsets(header)).split(":")
     # An engine enlarges an image when it opens it for a larger spec, which changes its time.
-    if now[1] == digest and (now[2] != size or now[3] == modified):
+    if new_digest == digest and (new_size != size or new_modified == modified):
         return False
-    new = Header(header.resource, header.size, secrets.token_hex(8))
-    disk.metadata.replace(replace(new, floor=header.floor, discard=header.discard))
+    new = Header(header.resource, header.size, secrets.token_hex(8), floor=header.floor)
+    disk.metadata.replace(replace(new, consistent=header.consistent, discard=header.discard))
     return True
 
 
-def _fingerprint(path: str, size: int, offsets: Iterable[int]) -> str:
+def _fingerprint(disk: Disk, offsets: list[int]) -> str:
     """Return "offsets:digest:size:modification time". The last two are 0 for a device."""
-    offsets, digest = list(offsets), hashlib.blake2b(digest_size=16)
-    fd = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+    digest, size = hashlib.blake2b(digest_size=16), disk.metadata.header.size
+    fd = open_uncached(disk.opened_as)  # storage can be reset to a snapshot below the page cache
     try:
         os.fsync(fd)  # the seal must still match after a power loss
-        # Storage can be reset below the page cache. Dropping a range would keep large folios.
-        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
-        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_RANDOM)
-        for offset, length in ((0, HEAD_BYTES), *((at, SAMPLE_BYTES) for at in offsets)):
-            digest.update(os.pread(fd, min(length, size - offset), offset))
+        with mmap.mmap(-1, HEAD_BYTES) as aligned, memoryview(aligned) as buffer:
+            for offset, length in ((0, HEAD_BYTES), *((at, SAMPLE_BYTES) for at in offsets)):
+                count = os.preadv(fd, [buffer[:length]], offset)
+                digest.update(buffer[: min(count, size - offset)])
         found = os.fstat(fd)
     finally:
         os.close(fd)

@@ -28,6 +28,7 @@ class Disk:
     boot: str
     metadata_file: BlockFile
     data_offset: int = 0  # where `data` begins on its device
+    opened_as: str = ""  # see `OsBlockFile.opened_as`
     last_writes: deque[int] = field(default_factory=lambda: deque(maxlen=32))  # their offsets
 
 

@@ -229,3 +229,19 @@ def test_an_incomplete_clone_of_a_device_inherits_nothing(tmp_path: Path) -> Non
         clone.write_bytes(link.read_bytes()[: 1 << 20].ljust(SIZE, b"\0"))
         plug_in(clone)
         assert bindings.find(plan(tmp_path)) is None
+
+
+async def test_a_side_that_has_just_lost_its_lineage_is_not_reported_as_blank(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    header = Header("a", SIZE, "g1", fresh=False)
+    view = AsyncMock(side_effect=lambda _: EngineView(False, 0, "", False, "", header, "boot"))
+    monkeypatch.setattr(LinuxMirrors, "view", view)
+    monkeypatch.setattr(LinuxMirrors, "ensure", AsyncMock())
+    monkeypatch.setattr(LinuxMirrors, "quit", AsyncMock())
+    built(plan(tmp_path))
+    await (mirrors := BoundMirrors(tmp_path, None, "boot")).ensure(plan(tmp_path))
+    header = Header("a", SIZE, "new")
+    assert not (await mirrors.view("a")).inspected
+    await mirrors.ensure(plan(tmp_path))
+    assert "ext4" in (await mirrors.view("a")).content

@@ -62,7 +62,7 @@ def test_the_connection_is_kept_alive_while_the_disk_is_read(
     monkeypatch.setattr(listening, "describe", calls.describe)
     target = listening.Listening(settings, disk, Mock(), calls, lambda: None, Mock(), Mock())
     target.admit(Mock(), 1, "b", settings.size)
-    assert [call[0] for call in calls.method_calls] == ["begin", "describe", "end"]
+    assert [call[0] for call in calls.method_calls][-3:] == ["begin", "describe", "end"]
 
 
 async def test_drbd_gets_a_target_only_after_all_of_it_was_read(

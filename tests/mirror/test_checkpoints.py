@@ -17,6 +17,7 @@ from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import EngineView, MirrorPlan
 from tests.loops.test_act import World
 from tests.mirror.test_bindings import SIZE, built, plan, state_directory
+from tests.mirror.test_seal import device, needs_engines
 
 __all__ = ["state_directory"]
 
@@ -140,3 +141,16 @@ def test_a_counter_does_not_catch_up_while_the_store_is_unreachable(tmp_path: Pa
     for second in range(3):
         os.utime(binding.data, (second, second))
         assert mirror_checkpoints.advance(binding, {}).count == 1
+
+
+@needs_engines
+@pytest.mark.integration
+def test_the_counter_of_a_device_rises_only_after_a_write(tmp_path: Path) -> None:
+    with device(tmp_path / "image") as path:
+        binding = replace(built(plan(tmp_path)), data=path)
+        first = mirror_checkpoints.advance(binding, {})
+        assert mirror_checkpoints.advance(binding, {first.id: 1}).count == 1
+        with Path(path).open("r+b", buffering=0) as disk:
+            disk.write(b"row")
+            os.fsync(disk.fileno())
+        assert mirror_checkpoints.advance(binding, {first.id: 1}).count == 2

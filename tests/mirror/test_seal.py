@@ -28,30 +28,45 @@ def sealed(settings: Settings) -> Disk:
     disk = open_disk(settings)
     disk.metadata.save(fresh=False, floor=7, history=("g0",))
     os.utime(settings.data, (0, 0))  # a later write changes the time, however soon it comes
-    seal(disk, settings.data)
+    seal(disk)
     return disk
 
 
 def test_any_write_to_an_image_ends_the_lineage(settings: Settings) -> None:
     disk = sealed(settings)
     before = disk.metadata.header.current
-    assert not drop_lineage_if_changed(disk, settings.data)
+    assert not drop_lineage_if_changed(disk)
     poke(Path(settings.data), 9 << 20, b"by hand")
-    assert drop_lineage_if_changed(disk, settings.data)
+    assert drop_lineage_if_changed(disk)
     header = open_disk(settings).metadata.header
     assert (header.fresh, header.history, header.floor, header.seal) == (True, (), 7, "")
     assert header.current != before
 
 
+def test_an_incomplete_copy_stays_incomplete(settings: Settings) -> None:
+    disk = sealed(settings)
+    disk.metadata.save(consistent=False)
+    os.utime(settings.data)
+    assert drop_lineage_if_changed(disk)
+    assert not disk.metadata.header.consistent
+
+
+def test_another_file_under_the_same_path_costs_the_original_nothing(settings: Settings) -> None:
+    disk, path = sealed(settings), Path(settings.data)
+    path.rename(path.with_suffix(".good"))
+    path.write_bytes(b"a backup")
+    assert not drop_lineage_if_changed(disk)
+
+
 def test_growing_keeps_the_lineage(settings: Settings) -> None:
     sealed(settings)
     disk = open_disk(replace(settings, size=2 * SIZE))
-    assert not drop_lineage_if_changed(disk, settings.data)
+    assert not drop_lineage_if_changed(disk)
     disk.metadata.save(seal="")
     os.utime(settings.data, (0, 0))
-    seal(disk, settings.data)
+    seal(disk)
     assert grow(disk, 2 * SIZE)
-    assert not drop_lineage_if_changed(disk, settings.data)
+    assert not drop_lineage_if_changed(disk)
 
 
 @contextmanager
@@ -105,6 +120,10 @@ def test_a_device_that_was_reset_to_a_snapshot_gets_no_partial_resync(tmp_path: 
         write(a, 0, b"monday")
         snapshot = b.content()
         write(a, 9 << 20, b"tuesday")
+        shut_down(b)
+        a.wait(stage="alone")
+        b.start()  # the next engine must still know the last writes
+        a.wait(stage="both")
         shut_down(b)
         a.wait(stage="alone")
         (tmp_path / "two").write_bytes(snapshot)

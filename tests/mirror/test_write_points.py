@@ -329,7 +329,8 @@ def test_a_seal_and_the_loss_of_a_lineage_are_complete_or_absent() -> None:
         box.start["meta"] = bytes(box.disk.metadata_file.read(0, GEOMETRY.file_size(SIZE)))
         box.joint.clear()
         before = box.disk.metadata.header
-        (seal if name == "seal" else drop_lineage_if_changed)(box.disk, __file__)
+        box.disk.opened_as = __file__
+        (seal if name == "seal" else drop_lineage_if_changed)(box.disk)
         after = box.disk.metadata.header
         assert getattr(after, name)
         for done, _, found in box.crashes():

@@ -42,11 +42,11 @@ _T = TypeVar("_T")
 
 @dataclass(frozen=True, slots=True)
 class _Side:
-    """`plan` is as the spec gives it. `content` is set only for data without a lineage."""
+    """`plan` is as the spec gives it. `content` is read only for data without a lineage."""
 
     plan: MirrorPlan
     binding: Binding
-    content: str
+    content: str | None
     layout: tuple[tuple[int, int], ...]
 
 
@@ -142,7 +142,7 @@ class BoundMirrors(LinuxMirrorEngines):
         found = await self._io(name, bindings.holds, plan.data) if fresh else ""
         layout = await self._io(name, bindings.layout, plan.data)
         found = found or (scan.found if scan else "")
-        self._sides[name] = _Side(plan, binding, found, layout)
+        self._sides[name] = _Side(plan, binding, found if fresh else None, layout)
 
     async def _scan(self, plan: MirrorPlan, held: str) -> BlankScan | None:
         """Read more of a held disk. Return None if a sample already shows data."""
@@ -240,6 +240,9 @@ class BoundMirrors(LinuxMirrorEngines):
             return None
         if side is None or side is not self._sides.get(name):
             return replace(view, inspected=bool(self._started_with(name).get("shared")))
+        if view.header.fresh and side.content is None:
+            # The engine has just dropped the lineage. Until the disk is read, it is not blank.
+            return replace(view, inspected=False)
         header, content = view.header, side.content or str(view.details.get("content", ""))
         return replace(
             view,

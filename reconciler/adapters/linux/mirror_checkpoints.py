@@ -12,6 +12,7 @@ import os
 import secrets
 import stat
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 
@@ -58,20 +59,21 @@ def advance(binding: Binding, published: Mapping[str, int]) -> Checkpoint:
     """
     found = load(binding) or Checkpoint(secrets.token_hex(8), 0, "")
     writes = _writes(binding.data)
-    if found.count == published.get(found.id, 0) and writes != found.writes:
+    is_due = not found.count or writes not in ("", found.writes)
+    if is_due and found.count == published.get(found.id, 0):
         found = Checkpoint(found.id, found.count + 1, writes)
         replace_file(binding.checkpoint, json.dumps(asdict(found)), durable=True)
     return found
 
 
 def _writes(path: str) -> str:
+    """Return a value that changes with each write, or "" if there was none in this boot."""
     found = Path(path).stat()
     if not stat.S_ISBLK(found.st_mode):
         return str(found.st_mtime_ns)
-    counters = Path(f"/sys/dev/block/{os.major(found.st_rdev)}:{os.minor(found.st_rdev)}/stat")
-    try:
-        sectors = counters.read_text().split()[_SECTORS_WRITTEN]
-    except (OSError, IndexError):
-        sectors = "0"
-    # Without I/O statistics, every interval counts as one with writes.
-    return sectors if sectors != "0" else secrets.token_hex(8)
+    device = Path(f"/sys/dev/block/{os.major(found.st_rdev)}:{os.minor(found.st_rdev)}").resolve()
+    whole = device.parent if (device / "partition").exists() else device
+    with suppress(OSError, IndexError):
+        if (whole / "queue/iostats").read_text().strip() == "1":
+            return (device / "stat").read_text().split()[_SECTORS_WRITTEN].lstrip("0")
+    return secrets.token_hex(8)  # without I/O statistics, every interval may have had writes
