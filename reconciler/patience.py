@@ -5,11 +5,12 @@ long: otherwise a busy server would call healthy resources broken.
 """
 
 import asyncio
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import asynccontextmanager, contextmanager, suppress
 from contextvars import ContextVar
 
 _timer: ContextVar[asyncio.Timeout | None] = ContextVar("timer", default=None)
+_tell: ContextVar[Callable[[str], None] | None] = ContextVar("tell", default=None)
 
 
 @asynccontextmanager
@@ -29,6 +30,23 @@ def extend(seconds: float) -> None:
     if timer is not None and (until := timer.when()) is not None:
         with suppress(RuntimeError):  # it has expired, or this task has outlived the block
             timer.reschedule(max(until, asyncio.get_running_loop().time() + seconds))
+
+
+@contextmanager
+def reporting(tell: Callable[[str], None]) -> Iterator[None]:
+    """Pass on to `tell` what the block says with `report`, and "" at its end."""
+    token = _tell.set(tell)
+    try:
+        yield
+    finally:
+        _tell.reset(token)
+        tell("")
+
+
+def report(progress: str) -> None:
+    """Say why the current action takes long, for the status of its resource."""
+    if (tell := _tell.get()) is not None:
+        tell(progress)
 
 
 @asynccontextmanager

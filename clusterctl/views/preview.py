@@ -198,7 +198,7 @@ def _grown(
             how = "at its restart" if name in again else "while in use"
             yield f"{name} grows from {format_size(was.size)} to {format_size(now.size)} {how}"
             if not now.file:
-                yield f"{name} overwrites the added range of its device on both sides"
+                yield f"{name} grows only once the added range of both devices is all zeros"
 
 
 def _with_dependents(names: set[str], resources: Mapping[str, Resource]) -> list[str]:

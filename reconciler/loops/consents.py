@@ -26,6 +26,11 @@ class StoreConsents:
         if found.record is None:
             await self._commit(found, ())
 
+    async def check(
+        self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""
+    ) -> None:
+        await self._unused(resource, group, epoch, consent, disk)
+
     async def use(
         self,
         resource: str,
@@ -36,20 +41,7 @@ class StoreConsents:
         begun: bool = False,
         disk: str = "",
     ) -> None:
-        found = await self._read(resource, group, epoch)
-        if consent in found.used:
-            server = found.record.server if found.record is not None else ""
-            raise ConsentRefused(
-                f"formatConsent {consent!r} was used before, by {server}; next: give another word "
-                f"in resource/{resource} and apply",
-                retry=False,
-            )
-        if disk and (former := await self._former_user(disk, consent)):
-            raise ConsentRefused(
-                f"formatConsent {consent!r} was used for {disk} before, by resource/{former}; "
-                f"next: give another word in resource/{resource} and apply",
-                retry=False,
-            )
+        found = await self._unused(resource, group, epoch, consent, disk)
         await self._commit(found, (*found.used, consent), disk)
         if begun and found.record is None:
             raise ConsentRefused(
@@ -64,6 +56,26 @@ class StoreConsents:
         found = await self._read(resource, group, epoch)
         if consent not in found.used or (found.record is not None and found.record.disk != disk):
             await self._commit(found, tuple(dict.fromkeys((*found.used, consent))), disk)
+
+    async def _unused(
+        self, resource: str, group: str, epoch: int, consent: str, disk: str
+    ) -> "_Found":
+        """Read the record. Raises `ConsentRefused` if the consent was used before."""
+        found = await self._read(resource, group, epoch)
+        if consent in found.used:
+            server = found.record.server if found.record is not None else ""
+            raise ConsentRefused(
+                f"formatConsent {consent!r} was used before, by {server}; next: give another word "
+                f"in resource/{resource} and apply",
+                retry=False,
+            )
+        if disk and (former := await self._former_user(disk, consent)):
+            raise ConsentRefused(
+                f"formatConsent {consent!r} was used for {disk} before, by resource/{former}; "
+                f"next: give another word in resource/{resource} and apply",
+                retry=False,
+            )
+        return found
 
     async def _former_user(self, disk: str, consent: str) -> str:
         """Return the resource that used this consent for this disk, or ""."""

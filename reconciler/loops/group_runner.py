@@ -621,6 +621,7 @@ class GroupRunner:
             f"{r.resource} cannot start: {r.reason}; tried again at {clock_time(r.next_wall)}"
             for r in retries
         ]
+        waits += [slot.progress for _, slot in sorted(self.slots.items())]
         still = FROZEN if self._freeze.is_on else self._gate.reason
         reasons = tuple(text for text in (self.failure, self.stuck, still, *left, *waits) if text)
         slots = self._here.shown(self._specified())

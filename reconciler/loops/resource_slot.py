@@ -9,6 +9,7 @@ from typing import Any
 from reconciler.decide.records import ResourceStatus
 from reconciler.decide.wall_time import clock_time
 from reconciler.loops.state import AgentState
+from reconciler.patience import reporting
 from reconciler.ports.driver import (
     Driver,
     Observation,
@@ -44,7 +45,7 @@ class ResourceSlot:
         self.resource, self.driver, self._state = resource, driver, state
         self.name = resource.metadata.name
         self.state = ResourceState.UNKNOWN
-        self.reason = ""
+        self.reason = self.progress = ""
         self.since_wall = state.clock.wall()
         self.start_ms: float | None = None
         self.stop_ms: float | None = None
@@ -82,7 +83,8 @@ class ResourceSlot:
         began = self._state.clock.now()
         for attempt in range(retries + 1):
             try:
-                await self.driver.activate(permit)
+                with reporting(self._show_progress):
+                    await self.driver.activate(permit)
                 break
             except ResourceError as error:
                 self._note(ResourceState.FAILED, str(error))
@@ -99,6 +101,11 @@ class ResourceSlot:
         self._note(ResourceState.ACTIVE, "")
         self._emit("resource_started", permit.epoch, duration_ms=round(self.start_ms, 1))
         self.end_drift(permit.epoch, repaired=True)
+
+    def _show_progress(self, progress: str) -> None:
+        if progress != self.progress:
+            self.progress = progress
+            self._state.wake()
 
     async def migrate(self, epoch: int, to: str) -> bool:
         """Copy the resource to another server. Return whether it has arrived, and ended here."""

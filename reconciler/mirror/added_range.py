@@ -1,48 +1,121 @@
-"""Looks for known signatures in the part of a device that a growing mirror would overwrite.
+"""Checks that the range which a growing mirror would overwrite holds only zeros.
 
-Bytes other than zeros prove nothing there: an extended logical volume usually has leftovers. Only a
-few places are read, because the engine serves no requests meanwhile.
+`side.grow` is asked again and again until the scan has ended. The engine's loop reads in between.
 """
 
-import struct
-from collections.abc import Iterator
+import math
+import os
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from pathlib import Path
 
-from reconciler.mirror.blockfile import BlockFile
-from reconciler.mirror.content import MIB, superblock
+from reconciler.mirror.blank_scan import BLOCK, BlankScan, Readable, zeroing_command
+from reconciler.mirror.content import MIB
 
-_BOUNDARIES = 16
-_GPT_ENTRIES = 128
-_SIGNATURES = (
-    ("LUKS", 0, b"LUKS\xba\xbe"),
-    ("NTFS", 3, b"NTFS    "),
-    ("LVM", 512, b"LABELONE"),
-    ("GPT", 512, b"EFI PART"),
-    ("RAID", 4096, b"\xfc\x4e\x2b\xa9\x01\0\0\0"),
-)
+VALID_S = 120.0
+"""A scan that nobody asks about for this long is dropped: the range may be used otherwise again."""
 
-
-def find_signature(disk: BlockFile, begin: int, end: int) -> tuple[str, int] | None:
-    """Return the kind and offset of the first signature in a range. Raises `OSError`."""
-    if disk.used(begin) is None:
-        return None
-    boundaries = range(-(-begin // MIB) * MIB, end, MIB)[:_BOUNDARIES]
-    partitions = (offset for offset in _partition_starts(disk) if begin <= offset < end)
-    for offset in sorted({begin, *boundaries, *partitions}):
-        if (found := superblock(disk, offset)) is not None:
-            return found.kind, offset
-        for kind, at, magic in _SIGNATURES:
-            if disk.read(offset + at, len(magic)) == magic:
-                return kind, offset
-    return None
+BUSY_PAUSE = 3.0
+"""While the engine has other work, it pauses this many times as long as a step took."""
 
 
-def _partition_starts(disk: BlockFile) -> Iterator[int]:
-    """Read the backup GPT in the last sector. The mirror has overwritten the primary one."""
-    for sector in (512, 4096):
-        header = disk.read(max(0, disk.size - sector), 88)
-        table, count, length = struct.unpack_from("<QII", header, 72)
-        if header.startswith(b"EFI PART") and table * sector < disk.size:
-            for number in range(min(count, _GPT_ENTRIES)):
-                entry = disk.read(table * sector + number * length, 40)
-                if any(entry[:16]):
-                    yield int.from_bytes(entry[32:], "little") * sector
+class Scanning(OSError):
+    """The range was not read completely yet."""
+
+    def __init__(self, percent: int) -> None:
+        super().__init__(f"it is checking that the added range is blank ({percent}%)")
+        self.percent = percent
+
+
+@dataclass(slots=True)
+class AddedRange:
+    """The scans of one side, by (old size, new size).
+
+    The data begins at byte `shift` of the device or file `path`. `directory` is the engine's.
+    """
+
+    path: str = ""
+    shift: int = 0
+    directory: str = ""
+    now: Callable[[], float] = time.monotonic
+    _scans: dict[tuple[int, int], tuple[BlankScan, float]] = field(default_factory=dict)
+    _due: float = 0.0
+    _was_busy: bool = False
+
+    def check(self, data: Readable, begin: int, end: int) -> None:
+        """Return only if the whole range was read and is zero. Raises `Scanning` and `OSError`."""
+        self._expire()
+        scan, _ = self._scans.get((begin, end), (BlankScan(end, begin), 0.0))
+        was_refused = bool(scan.found)
+        self._scans[begin, end] = scan, self.now()
+        self._advance(scan, data)
+        if was_refused and not scan.found:
+            # Somebody has written to the range, so what was read before proves nothing.
+            scan = BlankScan(end, begin)
+            self._scans[begin, end] = scan, self.now()
+            self._advance(scan, data)
+        if scan.is_blank:
+            self.forget()
+            return
+        if not scan.found:
+            raise Scanning(100 * (scan.offset - begin) // (end - begin))
+        raise OSError(
+            f"growing would overwrite data at byte {self.shift + scan.found_at} of {self.path}; "
+            f"next: save it if it is needed, then run on that server: {self._command(begin, scan)}"
+        )
+
+    def continue_scan(self, data: Readable, *, is_busy: bool) -> float:
+        """Read a little more if that is due. Return the seconds until the next call is wanted."""
+        if not self._scans:
+            return math.inf
+        self._expire()
+        key = next((key for key, (scan, _) in self._scans.items() if not scan.is_finished), None)
+        if key is None:
+            return math.inf
+        self._was_busy |= is_busy
+        began = self.now()
+        if began < self._due:
+            return self._due - began
+        with suppress(OSError):  # `check` reads there again, and raises the error
+            self._advance(self._scans[key][0], data)
+        ended = self.now()
+        pause = (ended - began) * BUSY_PAUSE if self._was_busy else 0.0
+        self._due, self._was_busy = ended + pause, False
+        return pause
+
+    def forget(self) -> None:
+        """Drop all scans, and disable the commands that were handed out. Raises `OSError`."""
+        self._scans.clear()
+        for link in Path(self.directory).glob("added-*") if self.directory else ():
+            link.unlink()
+
+    def _advance(self, scan: BlankScan, data: Readable) -> None:
+        try:
+            scan.advance(data, MIB)
+        except OSError:
+            scan.found = "unreadable"  # stops the scan there, like data
+            raise
+
+    def _expire(self) -> None:
+        oldest = self.now() - VALID_S
+        self._scans = {key: one for key, one in self._scans.items() if one[1] >= oldest}
+
+    def _command(self, begin: int, scan: BlankScan) -> str:
+        """Return a command that zeroes the rest of the range, and can never hit the mirror's data.
+
+        It names a link that is removed before the mirror grows, so it fails if it is repeated
+        later. It zeroes the block that stops the scan last, so the mirror cannot grow meanwhile.
+        """
+        link = os.path.join(self.directory, f"added-{begin}")
+        is_device = not os.path.isfile(self.path)
+        with suppress(FileExistsError):
+            os.symlink(self.path, link)
+        first = max(begin, scan.found_at - scan.found_at % BLOCK)
+        rest = min(first + BLOCK, scan.size)
+        return " && ".join(
+            zeroing_command(link, self.shift + start, self.shift + stop, is_device=is_device)
+            for start, stop in ((rest, scan.size), (first, rest))
+            if start < stop
+        )

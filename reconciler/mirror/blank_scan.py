@@ -1,21 +1,43 @@
-"""Reads everything that a first copy would overwrite, in steps, because that may take hours.
+"""Reads everything that a first copy, growth or mkfs would overwrite, in steps: it may take hours.
 
 `content.describe` reads only a sample. Raw data without a signature can lie anywhere else.
 """
 
+import shlex
 from dataclasses import dataclass
+from typing import Protocol
 
-from reconciler.mirror.blockfile import BlockFile
 from reconciler.mirror.content import MIB, describe_bytes
+
+BLOCK = 4096
+"""A multiple of every sector size, to which `blkdiscard` must be aligned."""
+
+
+class Readable(Protocol):
+    """The part of `BlockFile` that a scan needs."""
+
+    def used(self, offset: int) -> tuple[int, int] | None: ...
+
+    def view(self, offset: int, length: int) -> bytes | memoryview: ...
+
+
+def zeroing_command(path: str, begin: int, end: int, *, is_device: bool) -> str:
+    """Return the shell command that zeroes a range, even while an engine holds the disk open."""
+    program = "blkdiscard -f -z" if is_device else "fallocate -p"
+    return f"{program} -o {begin} -l {end - begin} {shlex.quote(path)}"
 
 
 @dataclass(slots=True)
 class BlankScan:
-    """A scan of the first `size` bytes. All before `offset` are zeros; `found` describes data."""
+    """A scan up to byte `size`, which has seen only zeros before `offset`.
+
+    `found` describes the data that stopped it, which begins at `found_at`.
+    """
 
     size: int
     offset: int = 0
     found: str = ""
+    found_at: int = 0
 
     @property
     def is_blank(self) -> bool:
@@ -29,7 +51,7 @@ class BlankScan:
     def progress(self) -> str:
         return f"is checking that its disk is blank ({100 * self.offset // self.size}%)"
 
-    def advance(self, disk: BlockFile, budget: int) -> None:
+    def advance(self, disk: Readable, budget: int) -> None:
         """Read about `budget` more bytes, skipping holes. Raises `OSError`.
 
         The scan does not pass data, so it continues by itself once that data has been erased.
@@ -43,6 +65,9 @@ class BlankScan:
                 return
             else:
                 begin, end = used[0], min(used[1], used[0] + MIB, self.size)
-                self.found = describe_bytes(bytes(disk.view(begin, end - begin)), begin)
+                data = bytes(disk.view(begin, end - begin))
+                self.found = describe_bytes(data, begin)
+                if self.found:
+                    self.found_at = end - len(data.lstrip(b"\0"))
                 self.offset = begin if self.found else end
                 budget -= end - begin

@@ -15,13 +15,15 @@ verify {id}                       compare both sides; the result is in the statu
 discard {confirm: RESOURCE}       give up this side's data (after a split brain)
 accept {confirm: RESOURCE}        -> {generation}: let this side serve although it lacks data
 isolate {seconds} / rejoin        refuse the other side's stream for a while
-grow {size}                       enlarge this side; the other one must grow first
+grow {size}                       -> {size, scanned}: enlarge this side, after the other one. Ask
+                                  again while `scanned` says how many percent were checked
 quit                              end the engine
 """
 
 from dataclasses import dataclass
 from typing import Any
 
+from reconciler.mirror.added_range import Scanning
 from reconciler.mirror.checking import Checking
 from reconciler.mirror.control import Answer
 from reconciler.mirror.engine import STOP_LIMIT_S, Engine, EngineError
@@ -256,7 +258,10 @@ def _rejoin(asked: Asked) -> dict[str, Any]:
 
 
 def _grow(asked: Asked) -> dict[str, Any]:
-    asked.engine.grow(int(asked.request["size"]))
+    try:
+        asked.engine.grow(int(asked.request["size"]))
+    except Scanning as scan:
+        return {"size": asked.engine.disk.metadata.header.size, "scanned": scan.percent}
     return {"size": asked.engine.disk.metadata.header.size}
 
 

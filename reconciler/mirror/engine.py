@@ -52,6 +52,7 @@ class Engine:
         settings.keys()
         os.makedirs(settings.directory, mode=0o700, exist_ok=True)
         self.disk = open_disk(settings)
+        self.disk.added.forget()
         self._keep_alive = KeepAlive(settings.timeout_s / 6)
         self.front: FuseFile | None = None
         self.primary: Primary | None = None
@@ -94,7 +95,8 @@ class Engine:
         while not self.quit:
             active = self._active_s() if ready else 0.0
             timeout = 0.0 if self.listening.continue_scan() else max(0.0, next_tick - now)
-            ready = self.poll.wait(timeout, active)
+            pause = self.disk.added.continue_scan(self.disk.data, is_busy=bool(ready))
+            ready = self.poll.wait(min(timeout, pause), active)
             self.poll.dispatch(ready)
             self._push()
             now = time.monotonic()
@@ -201,6 +203,8 @@ class Engine:
         if self.dialing is not None:
             self.dialing.close()
         self.listening.close()
+        with suppress(OSError):
+            self.disk.added.forget()
         try:
             # Another server may read a shared disk next, so nothing may reach it later from our
             # cache.
@@ -266,6 +270,9 @@ class Engine:
             self.reply(token, 5)
         else:
             self.primary.flush(token)
+
+    def used(self, offset: int) -> tuple[int, int] | None:
+        return self.disk.data.used(offset)
 
     # -- roles -----------------------------------------------------------------------------------
 
@@ -397,7 +404,7 @@ class Engine:
         """Enlarge this side. If the other side is connected, it must have grown already.
 
         On the serving side this reconnects, so that both sides compare what they have. Raises
-        `OSError` and `EngineError`.
+        `OSError`, which includes `Scanning`, and `EngineError`.
         """
         old, primary = self.disk.metadata.header.size, self.primary
         if size < old:

@@ -19,12 +19,13 @@ _IN_BYTES = 40
 _HEAD_BYTES = 80
 """Size of the kernel's header and of the arguments of a read or write. The data follows them."""
 
-_IN = struct.Struct("<4xIQ32xQI")  # op, token, offset, length; the last two of a read or write only
+_IN = struct.Struct("<4xIQ32xQI")  # op, token, offset, length; of a seek: offset, whence
 _OUT = struct.Struct("<IiQ")
 _WRITTEN = struct.Struct("<IiQII")
 
 _LOOKUP, _FORGET, _GETATTR, _SETATTR, _OPEN, _READ, _WRITE, _STATFS = 1, 2, 3, 4, 14, 15, 16, 17
 _RELEASE, _FSYNC, _FLUSH, _INIT, _DESTROY, _BATCH_FORGET, _INTERRUPT = 18, 20, 25, 26, 38, 42, 36
+_LSEEK = 46
 _FEATURES = 1 | 1 << 5 | 1 << 15 | 1 << 22  # async read, big writes, async direct I/O, max pages
 _BACKGROUND = 64
 
@@ -40,6 +41,10 @@ class Requests(Protocol):
     def write(self, token: int, offset: int, data: memoryview) -> None: ...
 
     def flush(self, token: int) -> None: ...
+
+    def used(self, offset: int) -> tuple[int, int] | None:
+        """Return the next range that may hold data, like `BlockFile.used`."""
+        ...
 
 
 class FuseFile:
@@ -102,8 +107,22 @@ class FuseFile:
                 self._requests.read(token, offset, max(0, min(length, self._size - offset)))
             elif op == _FSYNC:
                 self._requests.flush(token)
+            elif op == _LSEEK:
+                self._seek(token, offset, whence=length)
             else:
                 self._other(op, token)
+
+    def _seek(self, token: int, offset: int, whence: int) -> None:
+        """Answer SEEK_DATA and SEEK_HOLE, so that a scan can skip the holes of an image."""
+        begin, end = self._requests.used(offset) or (self._size, self._size)
+        if whence == os.SEEK_HOLE and offset < self._size:
+            self._answer(
+                token, struct.pack("<Q", offset if begin > offset else min(end, self._size))
+            )
+        elif begin < self._size:
+            self._answer(token, struct.pack("<Q", begin))
+        else:
+            self._answer(token, error=errno.ENXIO)
 
     def _other(self, op: int, token: int) -> None:
         if op in (_GETATTR, _SETATTR):

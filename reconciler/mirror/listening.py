@@ -12,6 +12,7 @@ import zlib
 from collections.abc import Callable
 from contextlib import suppress
 
+from reconciler.mirror.added_range import Scanning
 from reconciler.mirror.blank_scan import BlankScan
 from reconciler.mirror.channel import Channel, KeepAlive, at_once, widen
 from reconciler.mirror.content import MIB, SCAN_BYTES, describe
@@ -230,6 +231,8 @@ class Listening:
                 self._tell("mirror_grown", size=size)
         except Refused as error:
             return error
+        except Scanning as scan:
+            return Refused(f"{self.settings.server} must grow: {scan}", 0)
         except OSError as error:
             reason = f"this side cannot have {size} bytes as the serving one has: {error}"
             return Refused(reason, self.disk.metadata.header.floor)

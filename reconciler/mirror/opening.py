@@ -13,6 +13,7 @@ import time
 from contextlib import closing, suppress
 from pathlib import Path
 
+from reconciler.mirror.added_range import AddedRange
 from reconciler.mirror.blockfile import OsBlockFile
 from reconciler.mirror.header import Header
 from reconciler.mirror.metadata import Geometry, Metadata, MetadataDamaged
@@ -62,8 +63,8 @@ def open_disk(settings: Settings) -> Disk:
             f"{settings.data} has {data.size} bytes, its mirror {metadata.header.size}"
         )
     reserve_metadata(settings)
-    offset = SHARED_METADATA if settings.shared else 0
-    disk = Disk(data, metadata, settings.boot, file, offset, data.opened_as)
+    added = AddedRange(settings.data, SHARED_METADATA if settings.shared else 0, settings.directory)
+    disk = Disk(data, metadata, settings.boot, file, added, data.opened_as)
     disk.last_writes.extend(sampled_offsets(metadata.header))
     return disk
 

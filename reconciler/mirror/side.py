@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Protocol
 
-from reconciler.mirror.added_range import find_signature
+from reconciler.mirror.added_range import AddedRange
 from reconciler.mirror.blockfile import BlockFile
 from reconciler.mirror.metadata import Metadata
 
@@ -27,7 +27,7 @@ class Disk:
     metadata: Metadata
     boot: str
     metadata_file: BlockFile
-    data_offset: int = 0  # where `data` begins on its device
+    added: AddedRange = field(default_factory=AddedRange)
     opened_as: str = ""  # see `OsBlockFile.opened_as`
     last_writes: deque[int] = field(default_factory=lambda: deque(maxlen=32))  # their offsets
 
@@ -75,22 +75,17 @@ def used_runs(data: BlockFile, begin: int, end: int, shift: int) -> Iterator[tup
 def grow(disk: Disk, size: int) -> bool:
     """Enlarge this side to `size`, durably. Return False if it is that large already.
 
-    Blocks of the new part that may hold something else than zeros count as different. If this
-    raises `OSError`, nothing has changed.
+    The new part must be zeros; this raises `Scanning` until all of it was read. Its allocated
+    blocks count as different, because an older peer has not checked its own. If this raises
+    `OSError`, the mirror has not changed.
     """
     old = disk.metadata.header.size
     if size <= old:
         return False
     if disk.metadata.header.seal:
         disk.metadata.save(seal="")
-    disk.data.resize(old)  # cut off what lies behind the end of the mirror: it was never mirrored
-    disk.data.resize(size)
-    if found := find_signature(disk.data, old, size):
-        kind, offset = found
-        raise OSError(
-            f"growing would overwrite {kind} at byte {disk.data_offset + offset} of the device: "
-            "save that data, then fill it with zeros"
-        )
+    disk.data.resize(max(size, disk.data.size))
+    disk.added.check(disk.data, old, size)
     disk.data.flush()
     runs = used_runs(disk.data, old, size, disk.metadata.geometry.block_shift)
     disk.metadata.grow(size, list(runs))

@@ -140,6 +140,12 @@ class Consents(Protocol):
         """Record that no consent was used for a new disk yet, unless there is a record already."""
         ...
 
+    async def check(
+        self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""
+    ) -> None:
+        """Fail like `use` if the consent was used before, but record nothing."""
+        ...
+
     async def use(
         self,
         resource: str,
@@ -170,6 +176,11 @@ class NoConsents:
 
     async def begin(self, resource: str, group: str, epoch: int) -> None:
         """Do nothing, since there is no store."""
+
+    async def check(
+        self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""
+    ) -> None:
+        await self.use(resource, group, epoch, consent, disk=disk)
 
     async def use(
         self,

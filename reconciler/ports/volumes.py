@@ -36,6 +36,15 @@ class Mounted:
     read_only: bool = False
 
 
+@dataclass(frozen=True, slots=True)
+class Scanned:
+    """A scan has seen only zeros before `offset`, and goes on to `end` unless it found data."""
+
+    offset: int
+    end: int
+    data_at: int | None = None
+
+
 class Volumes(Protocol):
     """Devices and mounts.
 
@@ -65,11 +74,15 @@ class Volumes(Protocol):
         ...
 
     async def is_blank(self, device: str) -> bool:
-        """Return whether the device holds no data that anybody could miss.
+        """Return whether the device looks blank. Only `scan` can prove that it is.
 
         That means no known signature, and zeros wherever signatures and their copies are stored. A
         damaged file system is not blank.
         """
+        ...
+
+    async def scan(self, disk: str, begin: int, end: int | None) -> Scanned:
+        """Read a disk from `begin` for a moment, skipping holes. None means to its end."""
         ...
 
     async def make_file_system(self, device: str, system: FileSystem, permit: Permit) -> None:

@@ -9,13 +9,17 @@ from dataclasses import dataclass
 from pathlib import PurePosixPath
 
 from reconciler.decide.records.readiness import LackCode
+from reconciler.mirror.blank_scan import BLOCK, zeroing_command
+from reconciler.mirror.settings import SHARED_METADATA
 from reconciler.plugin import Place
 from reconciler.ports.driver import Permit, ResourceError
 from reconciler.ports.host import HostError
 from reconciler.ports.inventory import Need
-from reconciler.ports.volumes import UNMOUNT_LIMIT_S, FileSystem
-from reconciler.resources._consents import use_consent
+from reconciler.ports.mirrors import MirrorPlan
+from reconciler.ports.volumes import UNMOUNT_LIMIT_S, FileSystem, Scanned
+from reconciler.resources._consents import check_consent, use_consent
 from reconciler.resources._release import release_disk
+from reconciler.resources._scanning import refusal, scan
 from specs.volume_layout import Extent
 
 SERVED = ("/dev/loop", "/dev/drbd")
@@ -46,6 +50,14 @@ class DiskVolume:
     def label(self, disk: str) -> str:
         """Return the name for a sentence."""
         return f"volume {self.extent.name}" if self.extent.name else disk
+
+    def limit(self, size: int) -> int:
+        """Return the size of its device on a disk of `size` bytes; 0 means up to the end.
+
+        A device's limit cannot be changed while it is mounted. So the last volume has none, and can
+        grow with the disk.
+        """
+        return self.extent.size if self.extent.name and self.extent.end < size else 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,7 +109,9 @@ class FileSystems:
         names = ", ".join(one.extent.name for one in lost)
         return f"not mounted: {names}" if names else ""
 
-    async def mount(self, place: Place, permit: Permit, disk: str, size: int) -> None:
+    async def mount(
+        self, place: Place, permit: Permit, plan: MirrorPlan, disk: str, size: int
+    ) -> None:
         """Mount the missing volumes. `disk` is the served file of `size` bytes.
 
         Raises `HostError`, `ResourceError` and `PermitExpired`.
@@ -107,7 +121,7 @@ class FileSystems:
             text = f"volume {last.extent.name} begins at byte {last.extent.offset}, the mirror has"
             raise ResourceError(f"{text} {size}")
         await self.refuse_strangers(place)
-        making = _Making(place, permit, self.consent)
+        making = _Making(place, permit, self, plan, disk, size)
         fresh: list[PurePosixPath] = []
         for volume in self._parents_first():
             path = PurePosixPath(volume.directory)
@@ -129,11 +143,8 @@ class FileSystems:
         making: "_Making",
     ) -> None:
         extent, volumes = volume.extent, place.host.volumes
-        # A device's limit cannot be changed while it is mounted. So the last volume has none, and
-        # can grow with the disk.
-        limit = extent.size if extent.name and extent.end < size else 0
         permit.check()
-        device = await volumes.attach(disk, offset=extent.offset, size=limit)
+        device = await volumes.attach(disk, offset=extent.offset, size=volume.limit(size))
         try:
             if extent.end <= size:
                 await making.make_if_blank(volume, device)
@@ -195,8 +206,18 @@ class _Making:
     be emptied on the other side too. One consent is enough for all volumes that are blank now.
     """
 
-    def __init__(self, place: Place, permit: Permit, consent: str | None) -> None:
-        self._place, self._permit, self._consent = place, permit, consent
+    def __init__(
+        self,
+        place: Place,
+        permit: Permit,
+        systems: FileSystems,
+        plan: MirrorPlan,
+        disk: str,
+        size: int,
+    ) -> None:
+        self._place, self._permit, self._systems = place, permit, systems
+        self._plan, self._disk, self._size = plan, disk, size
+        self._scans: dict[Extent, Scanned] = {}
         self._may = False
 
     async def make_if_blank(self, volume: DiskVolume, device: str) -> None:
@@ -204,11 +225,40 @@ class _Making:
         place, system = self._place, volume.system
         if not await place.host.volumes.is_blank(device):
             return
+        consent, what = self._systems.consent, volume.label(place.name)
         if not self._may:
-            await use_consent(
-                place, self._permit, self._consent, volume.label(place.name), begun=True
-            )
+            await check_consent(place, self._permit, consent, what)
+        await self._refuse_data(volume)
+        if not self._may:
+            # All long reads come first, so that a start that ends during one keeps its consent.
+            for other in self._systems.volumes:
+                if other.extent.end <= self._size:
+                    await self._scan(other)
+            await use_consent(place, self._permit, consent, what, begun=True)
             self._may = True
         await place.host.volumes.make_file_system(device, system, self._permit)
         name = volume.extent.name
         place.events.emit("mirror_formatted", resource=place.name, kind=system.kind, volume=name)
+
+    async def _scan(self, volume: DiskVolume) -> Scanned:
+        """Read a volume once, from the served file: its loop device would hide the holes."""
+        place, extent = self._place, volume.extent
+        if extent not in self._scans:
+            what, timeout_s = volume.label(place.name), volume.system.mount_timeout_s
+            end = extent.end if volume.limit(self._size) else None
+            self._scans[extent] = await scan(place, what, self._disk, timeout_s, extent.offset, end)
+        return self._scans[extent]
+
+    async def _refuse_data(self, volume: DiskVolume) -> None:
+        found = await self._scan(volume)
+        if found.data_at is None:
+            return
+        place, path = self._place, self._plan.data
+        shift = SHARED_METADATA if self._plan.shared else 0
+        at, end = shift + found.data_at, shift + found.end
+        command = zeroing_command(path, at - at % BLOCK, end, is_device=path.startswith("/dev/"))
+        advice = (
+            f"stop group/{place.group} and save the data, then zero it on both sides (on "
+            f"{place.server}: `{command}`)"
+        )
+        raise refusal(volume.label(place.name), path, at, advice)

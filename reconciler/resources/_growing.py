@@ -8,11 +8,13 @@ calls this while the disk is active.
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
+from reconciler import patience
 from reconciler.plugin import Place
 from reconciler.ports.driver import Permit, PermitExpired, ResourceError
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import EngineView, MirrorPlan
 from reconciler.resources._file_systems import DiskVolume, FileSystems
+from reconciler.resources._scanning import Progress
 from specs.scalars import format_size
 
 LOOK_EVERY_S = 2.0
@@ -23,28 +25,55 @@ AGAIN_S = 30.0
 PATIENCE_S = 10.0
 """The other side grows some seconds later. This is reported only if it takes longer."""
 
+_ADDED = "the added range"
+
 
 class _Waits(Exception):
     """The growth cannot continue yet. The message is one sentence."""
 
 
-async def grow_following(place: Place, name: str, size: int) -> None:
-    """Grow a side that follows, once.
+class Following:
+    """Grows a side that follows. The serving side may only grow after it."""
 
-    The serving side may only grow after it. Raises `HostError`.
-    """
-    view = await place.host.mirrors.view(name)
-    if view is not None and not view.serves and view.header.size < size:
-        await place.host.mirrors.ask(name, {"do": "grow", "size": size})
+    def __init__(self, place: Place) -> None:
+        self._place, self._progress = place, Progress(place, _ADDED)
+        self._told = ("", "")
+
+    async def look(self, name: str, size: int) -> None:
+        """Let the engine grow if that is due, and report a refusal once. Raises `HostError`."""
+        place = self._place
+        view = await place.host.mirrors.view(name)
+        if view is None or view.serves or view.header.size >= size:
+            self._progress, self._told = Progress(place, _ADDED), ("", "")
+            return
+        try:
+            await _ask(place, name, size, self._progress)
+        except HostError as error:
+            # While it is connected, the serving side waits for it and the replication goes on.
+            follows = bool(view.details.get("connected"))
+            told = ("waits" if follows else "alone", str(error))
+            if told != self._told and follows:
+                place.events.emit("mirror_growth_waits", resource=place.name, reason=str(error))
+            elif told != self._told:
+                place.events.emit("mirror_not_following", resource=place.name, reason=str(error))
+            self._told = told
+
+
+async def _ask(place: Place, name: str, size: int, progress: Progress) -> bool:
+    """Ask the engine to grow. Return False while it still reads the added range."""
+    answer = await place.host.mirrors.ask(name, {"do": "grow", "size": size})
+    if "scanned" in answer:
+        progress.show(int(answer["scanned"]))
+    return "scanned" not in answer
 
 
 async def keep_following(place: Place, plan: Callable[[Place], MirrorPlan]) -> None:
     """Grow a side that follows whenever its spec says so, for ever."""
-    told = ""
+    told, following = "", Following(place)
     while True:
         try:
             wanted = plan(place)
-            await grow_following(place, wanted.name, wanted.size)
+            await following.look(wanted.name, wanted.size)
             told = ""
         except (HostError, ResourceError) as error:
             told = _tell(place, str(error), told)
@@ -60,6 +89,10 @@ class Growing:
     plan: Callable[[Place], MirrorPlan]
     systems: FileSystems
     _done: dict[str, tuple[str, int, int]] = field(default_factory=dict)
+    _progress: Progress = field(init=False)
+
+    def __post_init__(self) -> None:
+        self._progress = Progress(self.place, _ADDED)
 
     async def keep(self) -> None:
         """Run for ever."""
@@ -90,7 +123,7 @@ class Growing:
         if view.header.size < wanted.size and not view.suspended:
             self._may_grow(view, wanted)
             self.permit.check()
-            await mirrors.ask(self.place.name, {"do": "grow", "size": wanted.size})
+            await _ask(self.place, self.place.name, wanted.size, self._progress)
             view = await mirrors.view(self.place.name)
         if view is not None and view.serves and not view.suspended:
             mounted = await self.systems.mounted(self.place)
@@ -105,14 +138,19 @@ class Growing:
         `HostError` and `PermitExpired`.
         """
         place, needed, told = self.place, self.systems.needed, ""
+        last, tries = self.systems.volumes[-1], 0
         view = await self._view()
-        for _ in range(PLACE_TRIES):
-            if view.header.size >= needed:
-                break
+        while view.header.size < needed and tries < PLACE_TRIES:
+            tries += 1
             try:
                 self._may_grow(view, wanted := self.plan(place))
                 self.permit.check()
-                await place.host.mirrors.ask(place.name, {"do": "grow", "size": wanted.size})
+                if not await _ask(place, place.name, wanted.size, self._progress):
+                    if last.extent.offset < view.header.size:
+                        break  # every volume can be mounted, so a failover does not wait
+                    tries = 0
+                    patience.extend(last.system.mount_timeout_s)
+                    await place.clock.sleep(PLACE_PAUSE_S)
             except _Waits as reason:
                 told = _tell(place, str(reason), told)
                 await place.clock.sleep(PLACE_PAUSE_S)
@@ -120,6 +158,7 @@ class Growing:
                 _tell(place, str(error), told)
                 break
             view = await self._view()
+        patience.report("")
         return view
 
     async def _view(self) -> EngineView:

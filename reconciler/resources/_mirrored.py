@@ -259,7 +259,7 @@ class ServingSide:
 
     async def _mount(self, place: Place, permit: Permit) -> None:
         view = await Growing(place, permit, self.plan, self.systems).begin()
-        await self.systems.mount(place, permit, view.path, view.header.size)
+        await self.systems.mount(place, permit, self.plan(place), view.path, view.header.size)
 
     async def deactivate(self, place: Place, epoch: int) -> None:
         """End the service of this epoch or an earlier one. The engine keeps running, to follow."""

@@ -19,7 +19,7 @@ from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.mirrors import STATE_DIRECTORY, MirrorPlan
 from reconciler.ports.strays import Stray
 from reconciler.resources._disk_fields import AbsolutePath, MirroredDisk
-from reconciler.resources._growing import grow_following
+from reconciler.resources._growing import Following
 from reconciler.resources._mirrored import OWN_ENGINE, Side, plan_of, serving_side
 from specs.declaration import resource_field
 from specs.resource import Mirror, Use
@@ -167,7 +167,7 @@ class MirrorDisk(MirroredDisk):
     # -- on every server of the group --------------------------------------------------------------
 
     async def follow(self, place: Place) -> None:
-        told, failed_at = "", None
+        told, failed_at, following = "", None, Following(place)
         while True:
             try:
                 plan = self._plan(place)
@@ -182,7 +182,7 @@ class MirrorDisk(MirroredDisk):
                     raise HostError(reason)
                 failed_at = None
                 if plan.engine == "own":
-                    await grow_following(place, plan.name, plan.size)
+                    await following.look(plan.name, plan.size)
                 told = ""
             except (HostError, ResourceError) as error:
                 if str(error) != told:

@@ -1,12 +1,14 @@
 """A disk that several servers see, and that one of them uses."""
 
 import asyncio
+import shlex
 from collections.abc import Sequence
 from typing import Annotated, ClassVar, Literal
 
 from pydantic import Field, model_validator
 
 from reconciler.decide.records.readiness import LackCode
+from reconciler.mirror.blank_scan import zeroing_command
 from reconciler.plugin import Place, StartLevel, type_field
 from reconciler.ports.disks import Claim
 from reconciler.ports.driver import (
@@ -19,10 +21,11 @@ from reconciler.ports.driver import (
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.strays import Stray
 from reconciler.ports.volumes import FileSystem, Mounted
-from reconciler.resources._consents import spend_consent, use_consent
+from reconciler.resources._consents import check_consent, spend_consent, use_consent
 from reconciler.resources._disk_fields import AbsolutePath, MountedDisk, MountPoint, is_stable
 from reconciler.resources._file_systems import needs_of
 from reconciler.resources._release import release_disk
+from reconciler.resources._scanning import refusal, scan
 from reconciler.resources._shared_access import SharedAccess
 from specs.declaration import live_field, resource_field
 from specs.resource import Use
@@ -273,10 +276,26 @@ class SharedDisk(MountedDisk):
             check = "full"
         system = self._system(check)
         if await place.host.volumes.is_blank(node):
+            await check_consent(place, permit, self.format_consent, place.name, disk=self.disk)
+            await self._refuse_data(place, node)
             await use_consent(place, permit, self.format_consent, place.name, disk=self.disk)
             await place.host.volumes.make_file_system(node, system, permit)
             place.events.emit("disk_formatted", resource=place.name, kind=self.file_system)
         await place.host.volumes.mount(node, self.mount_point or "", system, permit)
+
+    async def _refuse_data(self, place: Place, node: str) -> None:
+        """Read the whole disk. A file is read itself: its loop device would hide the holes."""
+        found = await scan(place, place.name, self.file or node, self.start_timeout)
+        if found.data_at is None:
+            return
+        command = f"blkdiscard -z {shlex.quote(self.disk)}"
+        if self.file:
+            command = zeroing_command(self.file, 0, found.end, is_device=False)
+        advice = (
+            f"stop group/{place.group} and save the data, then run `{command}` or create the file "
+            "system by hand"
+        )
+        raise refusal(place.name, self.disk, found.data_at, advice)
 
     def _system(self, check: Literal["never", "always", "full"]) -> FileSystem:
         return FileSystem(

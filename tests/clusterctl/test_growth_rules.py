@@ -45,7 +45,7 @@ def test_what_both_devices_have_room_for_is_applied_and_disturbs_nothing(told: F
     shown = told.run("diff", "-f", told.file("data.yaml", grown(DATA)))
     assert "~ spec.size: 64MiB → 96MiB\n" in shown.out
     assert "effect: group/web: data grows from 64MiB to 96MiB while in use" in shown.out
-    assert "data overwrites the added range of its device on both sides" in shown.out
+    assert "data grows only once the added range of both devices is all zeros" in shown.out
     assert "restarts" not in shown.out
     assert applied(told, grown(DATA)) == (0, "")
 

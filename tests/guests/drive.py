@@ -102,6 +102,11 @@ class Outside:
     async def begin(self, resource: str, group: str, epoch: int) -> None:
         """The test's store knows every consent from the beginning."""
 
+    async def check(
+        self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""
+    ) -> None:
+        """Leave the refusal to `use`."""
+
     async def use(
         self,
         resource: str,

@@ -25,6 +25,8 @@ class Silent:
 
     def flush(self, token: int) -> None: ...
 
+    def used(self, offset: int) -> None: ...
+
 
 def test_who_waits_for_a_silent_program_gets_an_error_when_it_is_aborted(tmp_path: Path) -> None:
     before = fuse.connections(1)

@@ -8,6 +8,7 @@ import sys
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -43,7 +44,8 @@ class Disk:
         return self.file.stat().st_size
 
     async def mount(self) -> None:
-        await self.systems.mount(self.place, permit(), str(self.file), self.size)
+        plan = Mock(data=str(self.file), shared=False)
+        await self.systems.mount(self.place, permit(), plan, str(self.file), self.size)
 
     def device(self, name: str) -> str:
         at = self.root / {"inner": "outer/inner"}.get(name, name)

@@ -21,7 +21,10 @@ async def test_a_consent_is_used_up() -> None:
     world = World()
     _owned(world, "n1")
     consents = StoreConsents(world.agent("n1"))
+    await consents.check("data", "web", EPOCH, "first")
     await consents.use("data", "web", EPOCH, "first")
+    with pytest.raises(ConsentRefused, match="was used before, by n1"):
+        await consents.check("data", "web", EPOCH, "first")
     with pytest.raises(ConsentRefused, match="was used before, by n1"):
         await consents.use("data", "web", EPOCH, "first")
     await consents.use("data", "web", EPOCH, "second")

@@ -1,60 +1,104 @@
-"""A mirror does not grow over recognisable data on its device."""
+"""A mirror grows only over zeros, and reads them in steps."""
 
-import struct
+import errno
+import math
+import subprocess
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from reconciler.mirror.added_range import VALID_S, Scanning
 from reconciler.mirror.content import MIB
-from reconciler.mirror.header import Header
-from reconciler.mirror.metadata import Geometry, Metadata
+from reconciler.mirror.opening import open_disk
+from reconciler.mirror.settings import Settings
 from reconciler.mirror.side import Disk, grow
-from tests.mirror.recording import Recording
+from tests.mirror.test_own_opening import settings
 
-OLD, NEW, ROOM = MIB + 4096, 22 * MIB, 24 * MIB
+__all__ = ["settings"]
+
+OLD, NEW = MIB + 4096, 8 * MIB
 
 
-class Device(Recording):
-    def resize(self, size: int) -> None:
-        """Do nothing: a device cannot change its size."""
-
-    def used(self, offset: int) -> tuple[int, int] | None:
-        return (offset, self.size) if offset < self.size else None
+def zero(refusal: str) -> int:
+    """Run the command of a refusal, and return its exit code."""
+    command = refusal.partition("run on that server: ")[2]
+    assert command
+    return subprocess.run(["sh", "-c", command], capture_output=True, check=False).returncode
 
 
 @pytest.fixture
-def disk() -> Disk:
-    file = Recording(bytearray(Geometry().file_size(OLD)))
-    return Disk(Device(bytearray(ROOM)), Metadata.format(file, Header("md", OLD, "g1")), "b", file)
+def disk(settings: Settings) -> Disk:
+    """Return a side without holes, like a device, whose clock stands still."""
+    Path(settings.data).write_bytes(bytes(NEW + MIB))
+    found = open_disk(replace(settings, size=OLD))
+    found.added.now = lambda: 0.0
+    return found
 
 
-@pytest.mark.parametrize("start", [OLD, 3 * MIB])
-@pytest.mark.parametrize(
-    ("kind", "at", "magic"),
-    [("ext4", 1080, b"\x53\xef"), ("LUKS", 0, b"LUKS\xba\xbe"), ("LVM", 512, b"LABELONE")],
-)
-def test_a_signature_blocks_growth_until_it_is_erased(
-    disk: Disk, start: int, kind: str, at: int, magic: bytes
-) -> None:
-    disk.data.write(start + at, magic)
-    with pytest.raises(OSError, match=f"{kind} at byte {start}"):
+def scan(disk: Disk, size: int = NEW) -> None:
+    with pytest.raises(Scanning):
+        grow(disk, size)
+    while disk.added.continue_scan(disk.data, is_busy=False) < math.inf:
+        pass
+
+
+@pytest.mark.parametrize("at", [3 * MIB + 77, NEW - 1])
+def test_any_data_blocks_growth_until_it_is_zeroed(disk: Disk, at: int) -> None:
+    for offset in (OLD - 1, at, NEW - 1, NEW):
+        disk.data.write(offset, b"x")
+    scan(disk)
+    with pytest.raises(OSError, match=f"data at byte {at} of ") as refusal:
         grow(disk, NEW)
     assert disk.metadata.header.size == OLD
-    disk.data.write(start + at, bytes(len(magic)))
+    assert zero(str(refusal.value)) == 0
+    scan(disk)
     assert grow(disk, NEW)
+    disk.data.write(at, b"y")
+    assert zero(str(refusal.value)) != 0
+    assert [disk.data.read(offset, 1) for offset in (OLD - 1, at, NEW)] == [b"x", b"y", b"x"]
 
 
-def test_a_mirror_grows_up_to_a_partition_but_not_into_it(disk: Disk) -> None:
-    start, table = 20 * MIB, ROOM - 33 * 512
-    disk.data.write(ROOM - 512, struct.pack("<8s64xQII", b"EFI PART", table // 512, 128, 128))
-    disk.data.write(table + 128, struct.pack("<32sQ", b"type", start // 512))
-    disk.data.write(start, b"XFSB")
-    with pytest.raises(OSError, match=f"xfs at byte {start}"):
+def test_it_cannot_grow_while_the_command_is_still_zeroing(disk: Disk) -> None:
+    disk.data.write(OLD, b"x")
+    with pytest.raises(OSError, match="data at byte") as refusal:
         grow(disk, NEW)
-    assert grow(disk, start)
-
-
-def test_the_reported_offset_counts_from_the_start_of_the_device(disk: Disk) -> None:
-    disk.data_offset = 64 * MIB
-    disk.data.write(2 * MIB, b"XFSB")
-    with pytest.raises(OSError, match=f"xfs at byte {66 * MIB} "):
+    assert zero(str(refusal.value).rpartition(" && ")[0]) == 0
+    with pytest.raises(OSError, match=f"data at byte {OLD} "):
         grow(disk, NEW)
+
+
+def test_an_old_scan_proves_nothing(disk: Disk) -> None:
+    scan(disk)
+    disk.data.write(OLD, b"x")
+    disk.added.now = lambda: VALID_S + 1
+    with pytest.raises(OSError, match=f"data at byte {OLD} "):
+        grow(disk, NEW)
+
+
+def test_data_that_was_moved_after_a_refusal_is_found_again(disk: Disk) -> None:
+    disk.data.write(NEW - 1, b"x")
+    scan(disk)
+    disk.data.write(NEW - 1, b"\0")
+    disk.data.write(OLD, b"x")
+    with pytest.raises(OSError, match=f"data at byte {OLD} "):
+        grow(disk, NEW)
+
+
+def test_an_unreadable_range_is_not_blank(disk: Disk, monkeypatch: pytest.MonkeyPatch) -> None:
+    with pytest.raises(Scanning):
+        grow(disk, NEW)
+    monkeypatch.setattr(disk.data, "view", Mock(side_effect=OSError(errno.EIO, "I/O error")))
+    while disk.added.continue_scan(disk.data, is_busy=False) < math.inf:
+        pass
+    with pytest.raises(OSError, match="I/O error"):
+        grow(disk, NEW)
+
+
+def test_a_busy_engine_pauses_between_steps(disk: Disk) -> None:
+    with pytest.raises(Scanning):
+        grow(disk, NEW)
+    disk.added.now = iter(map(float, range(100))).__next__
+    assert disk.added.continue_scan(disk.data, is_busy=False) == 0
+    assert disk.added.continue_scan(disk.data, is_busy=True) == 3

@@ -4,6 +4,7 @@ import asyncio
 import resource
 from collections.abc import Callable
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 from hypothesis import given
@@ -20,10 +21,12 @@ from reconciler.mirror.secondary import Secondary
 from reconciler.mirror.settings import SHARED_METADATA, Settings
 from reconciler.mirror.side import Disk, grow
 from reconciler.mirror.wire import Message, Op, to_json
+from reconciler.ports.host import HostError
 from reconciler.resources import _growing
 from reconciler.resources._file_systems import FileSystems
 from reconciler.resources.mirror_disk import MirrorDisk
 from tests.mirror.recording import Recording
+from tests.mirror.test_added_range import zero
 from tests.mirror.test_mirror_disk import TEXT
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import driver_of, expired, permit, resource_from
@@ -145,6 +148,19 @@ def test_a_file_system_that_is_none_has_no_size(tmp_path: Path) -> None:
     assert file_system_size(blank, "xfs") == 0
 
 
+async def test_a_refusing_secondary_says_whether_it_still_follows(
+    host: MemoryHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    driver = driver_of(resource_from(TEXT), host)
+    await driver.prepare()
+    monkeypatch.setattr(host.mirrors, "ask", AsyncMock(side_effect=HostError("data at byte 7")))
+    following = _growing.Following(driver.place)
+    for connected in (True, True, False, False):
+        host.mirrors.details = {"connected": connected}
+        await following.look("data", NEW)
+    assert told(driver) == ["mirror_growth_waits", "mirror_not_following"]
+
+
 def test_a_disk_that_several_servers_see_grows_behind_its_metadata(tmp_path: Path) -> None:
     path, old, new = tmp_path / "disk", 4 << 20, 8 << 20
     path.write_bytes(bytes(SHARED_METADATA) + bytes(old) + b"left" * (1 << 20))
@@ -165,6 +181,9 @@ def test_a_disk_that_several_servers_see_grows_behind_its_metadata(tmp_path: Pat
     )
     disk = open_disk(settings)
     disk.data.write(old - 4, b"last")
+    with pytest.raises(OSError, match=f"data at byte {SHARED_METADATA + old} of {path}") as refusal:
+        grow(disk, new)
+    assert zero(str(refusal.value)) == 0
     assert grow(disk, new)
     assert not grow(disk, new)
     assert disk.data.read(old - 4, 8) == b"last\0\0\0\0"
@@ -185,7 +204,8 @@ def test_what_a_smaller_owner_did_not_copy_stays_different() -> None:
     old, new = 1 << 20, 2 << 20
     data, file = Recording(bytearray(old)), Recording(bytearray(Geometry().file_size(old)))
     disk = Disk(data, Metadata.format(file, Header("md", old, "g1")), "b", file)
-    data.content.extend(b"x" * (new - old))  # like a larger device with old data
+    data.content.extend(bytes(new - old))
+    data.used = lambda offset: (offset, new) if offset < new else None  # type: ignore[method-assign]
 
     def device(size: int) -> None:
         """Do nothing: a device cannot change its size."""

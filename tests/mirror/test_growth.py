@@ -12,11 +12,14 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from reconciler.adapters.linux import loop_device
+from reconciler.adapters.linux import loop_device, zero_scan
+from reconciler.ports.volumes import Scanned
 from tests.mirror.pair import DEADLINE_S, Side, pair, run, usable
+from tests.mirror.test_added_range import zero
 from tests.mirror.test_engine import Counter, _stored
 
 pytestmark = [
@@ -44,8 +47,17 @@ def eventually(holds: Callable[[], bool], what: str) -> None:
         time.sleep(0.01)
 
 
+def scanned(side: Side) -> dict[str, Any]:
+    """Ask a side to grow until it has read the added range, and return its answer."""
+    deadline = time.monotonic() + DEADLINE_S
+    while "scanned" in (done := side.call(do="grow", size=NEW)):
+        assert time.monotonic() < deadline, done
+        time.sleep(0.01)
+    return done
+
+
 def grow(side: Side) -> None:
-    done = side.call(do="grow", size=NEW)
+    done = scanned(side)
     assert done.get("size") == NEW, done
 
 
@@ -195,12 +207,12 @@ def test_nothing_grows_while_the_store_is_waited_for(sides: tuple[Side, Side]) -
 
 @contextmanager
 def devices(directory: Path, *sizes: int) -> Iterator[tuple[str, ...]]:
-    """Provide loop devices full of random old data."""
+    """Provide loop devices with random old data up to the old size."""
     found = []
     try:
         for number, size in enumerate(sizes):
             file = directory / f"device{number}"
-            file.write_bytes(os.urandom(size))
+            file.write_bytes(os.urandom(OLD) + bytes(size - OLD))
             found.append(run("losetup", "-f", "--show", str(file)).strip())
         yield tuple(found)
     finally:
@@ -210,7 +222,7 @@ def devices(directory: Path, *sizes: int) -> Iterator[tuple[str, ...]]:
 
 @pytest.mark.long
 @pytest.mark.parametrize("dies", ["nobody", "owner", "standby"])
-def test_what_devices_had_behind_the_old_end_is_equal_afterwards(tmp_path: Path, dies: str) -> None:
+def test_devices_are_equal_after_an_interrupted_growth(tmp_path: Path, dies: str) -> None:
     with (
         devices(tmp_path, NEW, NEW) as (one, two),
         pair(tmp_path, size=OLD, devices=(one, two)) as (a, b),
@@ -233,6 +245,49 @@ def test_what_devices_had_behind_the_old_end_is_equal_afterwards(tmp_path: Path,
             b.start()
         a.call(do="limit", bytes=0)
         equal(a, b)
+
+
+@pytest.mark.parametrize("is_away", [False, True])
+def test_raw_data_on_a_device_stops_the_growth_until_it_is_zeroed(
+    tmp_path: Path, is_away: bool
+) -> None:
+    at = NEW - (5 << 20) + 3
+    with (
+        devices(tmp_path, NEW, NEW) as (one, two),
+        pair(tmp_path, size=OLD, devices=(one, two)) as (a, b),
+    ):
+        with Path(two).open("r+b", buffering=0) as device:
+            os.pwrite(device.fileno(), b"raw" * (1 << 20), at)
+        assert b.call(do="discard", confirm="md")["ok"]
+        a.promote()
+        a.wait(stage="both", suspended=False)
+        if is_away:
+            b.kill()
+            a.wait(stage="alone", suspended=False)
+            grow(a)
+            b.start()
+            eventually(lambda: f"byte {at} of {two}" in a.status()["problem"], "it is told")
+        refusal = scanned(b)["error"]
+        assert f"data at byte {at} of {two}" in refusal
+        assert (b.status()["size"], a.status()["connected"]) == (OLD, not is_away)
+        assert zero(refusal) == 0
+        if not is_away:
+            grow_both(a, b)
+        equal(a, b)
+        assert zero(refusal) != 0
+
+
+async def test_the_holes_of_an_image_are_skipped_behind_the_served_file(tmp_path: Path) -> None:
+    size, at = 1 << 40, (700 << 30) + 5
+    with pair(tmp_path, size=size) as (a, _):
+        a.promote()
+        served = a.settings.served
+        assert await zero_scan.scan(served, 0, None) == Scanned(size, size)
+        fd = os.open(served, os.O_WRONLY)
+        os.pwrite(fd, b"x", at)
+        os.close(fd)
+        assert (await zero_scan.scan(served, 0, None)).data_at == at
+        assert await zero_scan.scan(served, 0, at - 5) == Scanned(at - 5, at - 5)
 
 
 @pytest.mark.long

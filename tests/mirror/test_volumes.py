@@ -173,6 +173,24 @@ async def test_one_that_was_added_gets_its_place_before_it_is_mounted(host: Memo
 
 
 @pytest.mark.usefixtures("no_pause")
+@pytest.mark.parametrize("is_added", [True, False])
+async def test_a_start_waits_for_the_scan_of_the_added_range_only_for_a_new_volume(
+    host: MemoryHost, monkeypatch: pytest.MonkeyPatch, is_added: bool
+) -> None:
+    behind, ask = await stopped(host), host.mirrors.ask
+    left = list(range(2 * _growing.PLACE_TRIES))
+
+    async def scanning(name: str, request: dict[str, object]) -> object:
+        return {"scanned": left.pop(0)} if left else await ask(name, request)
+
+    monkeypatch.setattr(host.mirrors, "ask", scanning)
+    driver = driver_with(host, "more", MORE if is_added else TEXT.replace("32MiB", "48MiB"))
+    await driver.activate(permit(6))
+    await driver.close()
+    assert host.mirrors.headers["data"].size == behind + (16 * MIB if is_added else 0)
+
+
+@pytest.mark.usefixtures("no_pause")
 async def test_without_a_place_for_the_new_one_nothing_is_mounted_by_halves(
     host: MemoryHost,
 ) -> None:

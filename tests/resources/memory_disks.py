@@ -21,7 +21,7 @@ from reconciler.ports.mirrors import (
     RecordUnavailable,
     Stopped,
 )
-from reconciler.ports.volumes import UNMOUNT_LIMIT_S, FileSystem, Mounted
+from reconciler.ports.volumes import UNMOUNT_LIMIT_S, FileSystem, Mounted, Scanned
 
 
 class Changes:
@@ -153,6 +153,9 @@ class MemoryVolumes:
 
     async def is_blank(self, device: str) -> bool:
         return self.blank and device not in self.made
+
+    async def scan(self, disk: str, begin: int, end: int | None) -> Scanned:
+        return Scanned(end or begin, end or begin)
 
     async def make_file_system(self, device: str, system: FileSystem, permit: Permit) -> None:
         permit.check()
@@ -314,6 +317,13 @@ class MemoryConsents:
     async def begin(self, resource: str, group: str, epoch: int) -> None:
         await self._answer()
         self.noted.setdefault(resource, ())
+
+    async def check(
+        self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""
+    ) -> None:
+        await self._answer()
+        if consent in self.noted.get(resource, ()):
+            raise ConsentRefused("it was used before", retry=False)
 
     async def use(
         self,

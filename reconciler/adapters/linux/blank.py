@@ -1,4 +1,4 @@
-"""Finds out whether a disk is blank, so that a file system may be created on it. Used by `volumes`.
+"""Finds out quickly whether a disk looks blank. `zero_scan` reads the rest before mkfs may run.
 
 Blank means two things. There are zeros wherever file systems, partition tables, RAID, LVM and
 encryption keep a signature or a copy of one. And `blkid` finds no signature. A disk that has lost

@@ -16,12 +16,13 @@ from reconciler.adapters.linux import (
     loop_device,
     mount_release,
     mount_table,
+    zero_scan,
 )
 from reconciler.adapters.linux.command import OUTPUT_LIMIT, failed, run
 from reconciler.disks.release import loop_devices
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import HostError
-from reconciler.ports.volumes import UNMOUNT_LIMIT_S, FileSystem, Mounted
+from reconciler.ports.volumes import UNMOUNT_LIMIT_S, FileSystem, Mounted, Scanned
 
 _T = TypeVar("_T")
 _LOOKERS = ThreadPoolExecutor(4, "mounts")
@@ -94,6 +95,9 @@ class LinuxVolumes:
 
     async def is_blank(self, device: str) -> bool:
         return await blank.is_blank(device)
+
+    async def scan(self, disk: str, begin: int, end: int | None) -> Scanned:
+        return await zero_scan.scan(disk, begin, end)
 
     async def make_file_system(self, device: str, system: FileSystem, permit: Permit) -> None:
         kind, limit = system.kind, system.mount_timeout_s

@@ -141,6 +141,11 @@ EVENTS: tuple[EventType, ...] = (
         "Nothing, if it is over soon: it is tried again, and the last result counts meanwhile.",
         retried=True,
     ),
+    info(
+        "disk_scanning",
+        "resource what percent",
+        "A disk is being read to check that it is blank, before it is formatted or a mirror grows.",
+    ),
     info("disk_formatted", "resource kind", "A file system was made, as consented to, once."),
     warning(
         "volume_unlocked",
