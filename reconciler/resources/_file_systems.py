@@ -256,7 +256,9 @@ class _Making:
         place, path = self._place, self._plan.data
         shift = SHARED_METADATA if self._plan.shared else 0
         at, end = shift + found.data_at, shift + found.end
-        command = zeroing_command(path, at - at % BLOCK, end, is_device=path.startswith("/dev/"))
+        view = await place.host.mirrors.view(place.name)  # the path may be a link to a device
+        is_device = path.startswith("/dev/") or bool(view and view.details.get("room"))
+        command = zeroing_command(path, at - at % BLOCK, end, is_device=is_device)
         advice = (
             f"stop group/{place.group} and save the data, then zero it on both sides (on "
             f"{place.server}: `{command}`)"

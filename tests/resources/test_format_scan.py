@@ -68,9 +68,14 @@ async def test_raw_data_anywhere_prevents_mkfs(kind: str, host: MemoryHost, imag
     assert host.volumes.made
 
 
-async def test_data_in_one_volume_does_not_count_for_another(host: MemoryHost, image: Path) -> None:
+@pytest.mark.parametrize(("room", "program"), [(0, "fallocate -p"), (MIB, "blkdiscard -f -z")])
+async def test_the_refusal_says_how_to_zero_only_the_volume_with_data(
+    host: MemoryHost, image: Path, room: int, program: str
+) -> None:
+    host.mirrors.details = {"room": room}
     put(image, AT, b"x")
-    with pytest.raises(ResourceError, match=f"volume wal .* {AT}, .* -o {AT - 5} -l {5 * MIB} "):
+    command = f"{program} -o {AT - 5} -l {5 * MIB} /var/lib/data.img"
+    with pytest.raises(ResourceError, match=f"volume wal .* byte {AT}, .*`{command}`"):
         await driver_for("volumes", host).activate(permit(5))
     assert len(host.volumes.made) == 2
 
