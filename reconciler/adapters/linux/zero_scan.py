@@ -9,7 +9,7 @@ from contextlib import closing
 
 from reconciler.adapters.linux.blank import LOOK_TIMEOUT_S
 from reconciler.mirror.blank_scan import BLOCK, BlankScan
-from reconciler.mirror.blockfile import OsBlockFile
+from reconciler.mirror.blockfile import OsBlockFile, open_uncached
 from reconciler.mirror.content import MIB
 from reconciler.ports.host import HostError
 from reconciler.ports.volumes import Scanned
@@ -52,13 +52,7 @@ class _Uncached(OsBlockFile):
     """Reads past the page cache, which does not show what another server has written."""
 
     def __init__(self, path: str) -> None:
-        flags = os.O_RDONLY | os.O_CLOEXEC
-        try:
-            fd = os.open(path, flags | os.O_DIRECT)
-        except OSError as error:
-            if error.errno != errno.EINVAL:
-                raise
-            fd = os.open(path, flags)  # this file system does not support direct I/O
+        fd = open_uncached(path)
         try:
             super().__init__(fd, direct=False)
             self._buffer = memoryview(mmap.mmap(-1, MIB + 2 * BLOCK))
