@@ -1,10 +1,10 @@
 """One version of synchronised files, and what follows from comparing two. Pure."""
 
 import hashlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from fnmatch import fnmatchcase
-from typing import Literal
+from typing import Literal, NamedTuple
 
 from pydantic import BaseModel, ConfigDict, Field
 
@@ -24,6 +24,13 @@ NEVER = (f"{STAGED_PREFIX}*", "*~", ".*.sw?", ".#*", "*.dpkg-new", "*.dpkg-tmp")
 Stamp = tuple[str, int, int, int]
 """Path, inode, size and time of the last change of a file."""
 Format = Literal["ini", "yaml", "json"]
+
+
+class Times(NamedTuple):
+    """The mtime and ctime of a path."""
+
+    modified: float
+    changed: float
 
 
 class Selection(BaseModel):
@@ -90,15 +97,21 @@ class Manifest(Record):
         return frozenset(entry.digest for entry in self.entries if entry.digest)
 
 
+History = Sequence[tuple[Manifest, float]]
+"""Versions, each with the time at which the next one replaced it."""
+
+
 class Baseline(Manifest):
     """One server's files as they last matched the store, or as it first saw them.
 
     `matched` gives the last version known to have each digest. `in_use` is set from a start until a
     clean stop. `is_inherited` means that parts were recorded under another resource's name.
+    `started` is what this server has had as the owner; the rest it has only seen.
     """
 
     matched: dict[str, int] = Field(default_factory=dict)
     in_use: bool = False
+    started: tuple[Selection, ...] = ()
     is_inherited: bool = Field(default=False, exclude=True)
 
 
@@ -130,6 +143,7 @@ class Scan:
     unsupported: frozenset[str] = frozenset()
     over_limit: frozenset[str] = frozenset()
     stamps: Mapping[str, Stamp] = field(default_factory=dict)
+    times: Mapping[str, Times] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -137,7 +151,8 @@ class RestorePlan:
     """What to write and remove. The paths in `save` hold something that no version has.
 
     `kept` and `conflicts` are the paths whose local changes stay and are overruled. `stamps` are
-    those of the scan that the plan is based on.
+    those of the scan that the plan is based on. `before` has a line for the state of each entry
+    that changes.
     """
 
     selections: tuple[Selection, ...]
@@ -147,6 +162,7 @@ class RestorePlan:
     kept: tuple[str, ...] = ()
     conflicts: tuple[str, ...] = ()
     stamps: Mapping[str, Stamp] = field(default_factory=dict)
+    before: tuple[str, ...] = ()
 
 
 class RestoreResult(BaseModel):

@@ -33,17 +33,20 @@ def plan_restore(
     *,
     oldest: int = 0,
     damaged: frozenset[str] = frozenset(),
+    suspected: frozenset[_Where] = frozenset(),
 ) -> RestorePlan:
     """Return what brings a server up to a version, as far as it and today's spec cover a path.
 
     `known` are the digests that the store has. Without a `baseline` no local change is kept,
     because a person has chosen this version. `oldest` is the number of the oldest stored version.
-    Local changes of `damaged` paths are not kept.
+    Local changes of `damaged` paths are not kept. What is `suspected` of a local change that the
+    baseline does not show is a conflict.
     """
     changes = _changes(scan, version, known)
     kept, conflicts = (
         _local_changes(scan, changes, baseline, damaged) if baseline else (set(), set())
     )
+    conflicts |= (suspected & changes.keys()) - kept
     expired = {d for d, number in baseline.matched.items() if number < oldest} if baseline else ()
     write, remove, save = [], [], {path for path, _ in conflicts}
     for where, (here, wanted) in changes.items():
@@ -65,6 +68,7 @@ def plan_restore(
         kept=tuple(sorted({path for path, _ in kept} - scan.unsupported)),
         conflicts=tuple(sorted({path for path, _ in conflicts})),
         stamps=scan.stamps,
+        before=tuple(_as_found(*sides) for where, sides in changes.items() if where not in kept),
     )
 
 
@@ -85,13 +89,13 @@ def half_written(scan: Scan, version: Manifest, contents: Mapping[str, bytes]) -
 
 def overlay(older: Manifest, newer: Manifest) -> Manifest:
     """Combine two manifests. The older one counts only where the newer one says nothing."""
-    entries = {one.where: one for one in older.entries if not _describes(newer, one)}
+    entries = {one.where: one for one in older.entries if not describes(newer, one)}
     entries |= {one.where: one for one in newer.entries}
     unknown = {
         path
         for one, other in ((older, newer), (newer, older))
         for path in one.unknown
-        if not _describes(other, Entry(path=path, kind="file"))
+        if not describes(other, Entry(path=path, kind="file"))
     }
     return Manifest(
         selections=tuple(dict.fromkeys((*older.selections, *newer.selections))),
@@ -105,20 +109,22 @@ def next_baseline(
     scan: Scan, version: Manifest, number: int, baseline: Baseline, *, is_owner: bool
 ) -> Baseline:
     """Record what matches the version or is seen for the first time. The rest stays as it was."""
-    unread = _unread(scan)
+    unread = unread_paths(scan)
     stored = {entry.where: entry for entry in version.entries}
     entries = {one.where: one for one in baseline.entries if is_covered(one, scan.selections)}
     for before, here in differences(tuple(entries.values()), scan.entries):
         entry = here or before
         if entry is None or is_within(entry.path, unread):
             continue
-        if _same(here, stored.get(entry.where)) or not _describes(baseline, entry):
+        if _same(here, stored.get(entry.where)) or not describes(baseline, entry):
             entries.pop(entry.where, None)
             entries |= {entry.where: here} if here else {}
     matched = baseline.matched | dict.fromkeys(version.digests, number)
     # Once the files are seen intact after a crash, later changes are edits again.
     is_suspect = baseline.in_use and bool(differences(entries.values(), scan.entries))
+    started = (s for s in scan.selections if s.path not in scan.skipped or s in baseline.started)
     return Baseline(
+        started=tuple(started) if is_owner else baseline.started,
         matched={e.digest: matched[e.digest] for e in entries.values() if e.digest in matched},
         in_use=is_owner or is_suspect,
         selections=scan.selections,
@@ -132,7 +138,7 @@ def _changes(scan: Scan, version: Manifest, known: frozenset[str]) -> _Changes:
     for here, wanted in differences(scan.entries, version.entries):
         if wanted and is_covered(wanted, scan.selections) and not _same(here, wanted):
             changes[wanted.where] = (here, wanted)
-        elif here and not wanted and _describes(version, here):
+        elif here and not wanted and describes(version, here):
             # A key that no owner ever had is more likely misspelt there than meant to be absent.
             if here.key and here.where not in version.deleted_keys and here.digest not in known:
                 continue
@@ -140,15 +146,23 @@ def _changes(scan: Scan, version: Manifest, known: frozenset[str]) -> _Changes:
     return changes
 
 
+def _as_found(here: Entry | None, wanted: Entry | None) -> str:
+    """Describe what a copy of the content does not show."""
+    if here is None or here.key:
+        return f"{here or wanted}: {'set' if here else 'absent'}"
+    xattrs = "".join(f" {name}=0x{value}" for name, value in here.xattrs.items())
+    return f"{here}: {here.kind} {here.mode:04o} {here.user}:{here.group}{xattrs}"
+
+
 def _local_changes(
     scan: Scan, changes: _Changes, baseline: Baseline, damaged: frozenset[str]
 ) -> tuple[set[_Where], set[_Where]]:
     """Return the local changes that stay, and those that the version overrules."""
-    before, unread = {entry.where: entry for entry in baseline.entries}, _unread(scan)
+    before, unread = {entry.where: entry for entry in baseline.entries}, unread_paths(scan)
     changed, kept = set(), set()
     for where, (here, wanted) in changes.items():
         path, entry = where[0], here or wanted
-        if entry is None or not _describes(baseline, entry) or _same(here, before.get(where)):
+        if entry is None or not describes(baseline, entry) or _same(here, before.get(where)):
             continue
         if is_within(path, unread) and path not in scan.stamps:
             continue  # a missing or empty folder is a lost disk or a purged package, not an edit
@@ -168,11 +182,13 @@ def _local_changes(
     return kept, changed - kept
 
 
-def _unread(scan: Scan) -> set[str]:
+def unread_paths(scan: Scan) -> set[str]:
+    """Return the paths that were skipped, and the listed folders without files."""
     return {*scan.skipped, *(one.path for one in empty_folders(scan))}
 
 
-def _describes(manifest: Manifest, entry: Entry) -> bool:
+def describes(manifest: Manifest, entry: Entry) -> bool:
+    """Return whether the manifest would list the entry if it had existed."""
     return is_covered(entry, manifest.selections) and not is_within(entry.path, manifest.unknown)
 
 

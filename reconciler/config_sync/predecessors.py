@@ -3,13 +3,14 @@
 Without this, a renamed resource would publish the outdated files of the server that starts it.
 """
 
+import math
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import reduce
 
 from reconciler.config_sync.archive import ArchiveError, ConfigArchive
-from reconciler.config_sync.manifest import Manifest, Selection, is_covered
+from reconciler.config_sync.manifest import History, Manifest, Selection, is_covered
 from reconciler.config_sync.merge import overlay
 
 
@@ -27,6 +28,19 @@ class Sources:
         """Older archives do not count: this resource may never have seen their content."""
         current = self.archives[self.archives.index(self.own) :]
         return frozenset().union(*[await one.stored() for one in current])
+
+    async def history(self) -> History:
+        """An empty manifest stands for the time before the first version, if that is stored."""
+        found: list[tuple[Manifest, float]] = []
+        versions = [(one, version) for one in self.archives for version in one.head.versions]
+        versions.sort(key=lambda pair: pair[1].wall)
+        walls = [*(version.wall for _, version in versions), math.inf]
+        if versions and versions[0][1].number == 1:
+            found.append((Manifest(), walls[0]))
+        for (one, version), end in zip(versions, walls[1:], strict=True):
+            with suppress(ArchiveError):  # a damaged old version must not stop a start
+                found.append((await one.manifest(version), end))
+        return found
 
     async def contents(self, digests: Iterable[str]) -> dict[str, bytes]:
         wanted = set(digests)

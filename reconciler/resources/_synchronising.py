@@ -4,8 +4,10 @@ import asyncio
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 
 from reconciler.config_sync.archive import TICK_S, ArchiveError, ConfigArchive, Overtaken, Publisher
+from reconciler.config_sync.first_start import newer_than_store, suspects
 from reconciler.config_sync.manifest import (
     Conflicts,
     Manifest,
@@ -143,10 +145,13 @@ class Synchroniser:
             baseline = baseline.model_copy(update={"in_use": False})  # running, not crashed
         scan = await self._files.scan(selections, None, paths_in(version, baseline))
         known, oldest = await sources.stored(), head.versions[0].number if head.versions else 0
-        plan = plan_restore(scan, version, known, None if head.pending else baseline, oldest=oldest)
+        found = suspects(scan, version, known, baseline)
+        suspected = newer_than_store(found, await sources.history()) if found else frozenset()
+        planned = partial(plan_restore, scan, version, known, oldest=oldest, suspected=suspected)
+        plan = planned(None if head.pending else baseline)
         stored = await sources.contents(e.digest for e in version.entries if e.path in plan.kept)
         if stored and (damaged := half_written(scan, version, stored)):
-            return plan_restore(scan, version, known, baseline, oldest=oldest, damaged=damaged)
+            return planned(baseline, damaged=damaged)
         return plan
 
     def _remember(self, result: RestoreResult) -> None:

@@ -76,7 +76,8 @@ async def test_what_no_version_has_is_copied_before_it_is_replaced(servers: Serv
     (event,) = told(await servers.start(), "config_replaced")
     assert servers.files() == {"a": "1", "own": "n2"}
     copies = event["directory"] / servers.folder.relative_to("/")
-    assert {p.name: p.read_text() for p in copies.iterdir()} == {"a": "edited", "extra": "mine"}
+    saved = {p.name: p.read_text() for p in copies.iterdir()}
+    assert saved == {"a": "edited", "extra": "mine", "known": "1"}
 
 
 async def test_a_first_server_without_the_folder_deletes_nothing(servers: Servers) -> None:

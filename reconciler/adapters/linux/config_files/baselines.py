@@ -29,7 +29,8 @@ def load(file: Path, selections: tuple[Selection, ...]) -> Baseline:
         other = _read(file.with_name(name))
         if any(is_covered(entry, selections) for entry in other.entries):
             flags = {"in_use": baseline.in_use or other.in_use, "is_inherited": True}
-            baseline = baseline.model_copy(update=dict(overlay(baseline, other)) | flags)
+            started = {"started": tuple(dict.fromkeys((*baseline.started, *other.started)))}
+            baseline = baseline.model_copy(update=dict(overlay(baseline, other)) | flags | started)
     return baseline
 
 

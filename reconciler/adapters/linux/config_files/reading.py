@@ -25,6 +25,7 @@ from reconciler.config_sync.manifest import (
     Scan,
     Selection,
     Stamp,
+    Times,
     digest_of,
 )
 from reconciler.config_sync.single_keys import read_keys
@@ -109,6 +110,7 @@ def scan(
         frozenset(reader.unsupported),
         over_limit,
         reader.stamps,
+        reader.times,
     )
 
 
@@ -120,6 +122,7 @@ class _Reader:
         self._growth: dict[str, float] = {}
         self.unsupported: set[str] = set()
         self.stamps: dict[str, Stamp] = {}
+        self.times: dict[str, Times] = {}
         self.settled: dict[Stamp, tuple[Entry, ...]] = {}
         self.entries: list[Entry] = []
         self.contents: dict[str, bytes] = {}
@@ -167,6 +170,7 @@ class _Reader:
     def _read_any(self, selection: Selection, path: str, parent: int) -> None:
         name = path.rpartition("/")[2]
         found = os.lstat(name, dir_fd=parent)
+        self.times[path] = Times(found.st_mtime, found.st_ctime)
         if not stat.S_ISDIR(found.st_mode):
             self.stamps[path] = stamp_of(path, found)
         self._check_limits(selection, path, found)

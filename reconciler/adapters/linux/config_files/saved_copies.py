@@ -9,12 +9,17 @@ from reconciler.config_sync.manifest import Conflicts, Selection
 from reconciler.files import replace_file
 
 KEPT_COPIES = 10
-MARKER = "CONFLICTS"
+MARKER, BEFORE = "CONFLICTS", "BEFORE"
 
 
 def mark(directory: Path, paths: Sequence[str]) -> None:
     directory.mkdir(0o700, parents=True, exist_ok=True)
     replace_file(directory / MARKER, "".join(f"{path}\n" for path in paths), durable=True)
+
+
+def describe(directory: Path, lines: Sequence[str]) -> None:
+    """Record modes, owners and what was absent, so that such changes can be redone."""
+    replace_file(directory / BEFORE, "".join(f"{line}\n" for line in lines), durable=True)
 
 
 def prune(copies: Path) -> None:

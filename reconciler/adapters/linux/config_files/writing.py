@@ -94,7 +94,11 @@ class _Writer:
         if self.conflicts:
             with self._at(self.conflicts[0]):
                 saved_copies.mark(directory, self.conflicts)
-        return str(directory) if directory.exists() else ""
+        if not directory.exists():
+            return ""
+        with self._at((*plan.write, *plan.remove)[0].path):
+            saved_copies.describe(directory, plan.before)
+        return str(directory)
 
     def commit(self) -> None:
         for entry in reversed(self._plan.remove):
