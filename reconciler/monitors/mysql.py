@@ -15,7 +15,8 @@ class Mysql(Certificate, DatabaseMonitor):
 
     It needs `clusterctl[mysql]`. It never writes while `read_only` is on, even if the user could.
     For a replica use `level: read`; `maxLag` needs the privilege `REPLICA MONITOR` (MySQL:
-    `REPLICATION CLIENT`). On MySQL, creating the table needs that privilege too.
+    `REPLICATION CLIENT`). The table is created only with that privilege, and without a binary log
+    or Galera; elsewhere the monitor warns until you create it.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -30,7 +30,7 @@ class Server(MysqlDialect):
         if statement.startswith("UPDATE"):
             self.token = statement.split("'")[1]
         answers: dict[str, Rows] = {
-            "@@log_bin": [(0,)],
+            "log_bin": [("log_bin", "OFF")],
             "@@version": [("8.0.21",)],
             "@@server_uuid": [("own", "")],
             "information_schema": [(1,)],
@@ -41,7 +41,7 @@ class Server(MysqlDialect):
 
 def test_nothing_is_committed_if_the_role_is_unknown() -> None:
     server = Server("SHOW REPLICA", "SHOW SLAVE")
-    with pytest.raises(Finding, match="GRANT REPLICATION CLIENT"):
+    with pytest.raises(Finding, match="creates no table"):
         server.create("probe")
     server.write("probe", "n1")
     changes = [verb for verb in server.verbs if verb not in ("SELECT", "SHOW")]

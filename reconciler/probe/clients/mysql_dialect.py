@@ -12,10 +12,10 @@ _SEMI_SYNC = "Rpl_semi_sync_"
 
 
 class MysqlDialect(Database, ABC):
-    """Commits no row where replication is possible, but rolls its write back.
+    """Commits and creates nothing unless replication is ruled out, but rolls its write back.
 
     A row in the binary log stops a replica that lacks the table, and waits for a semi-synchronous
-    one. A commit on a replica makes it diverge from its source.
+    one. A commit on a replica, or in the binary log of a future one, makes it diverge.
     """
 
     create_table = f"CREATE TABLE IF NOT EXISTS {{table}} ({COLUMNS}) ENGINE=InnoDB"
@@ -31,7 +31,7 @@ class MysqlDialect(Database, ABC):
         return str(self.run("SELECT @@read_only")[0][0]) not in ("0", "OFF")
 
     def write(self, table: str, row: str) -> str:
-        if not int(self.run("SELECT @@log_bin")[0][0]) and self._is_replica() is False:
+        if not self._may_send() and self._is_replica() is False:
             return super().write(table, row)
         has_row = self.find_row(table, row)
         self._require_transactions(table)
@@ -44,20 +44,27 @@ class MysqlDialect(Database, ABC):
         return f"wrote to {table}, read it back and rolled back"
 
     def create(self, table: str) -> None:
-        if (is_replica := self._is_replica()) is None:
-            raise Finding(
-                Result.MISCONFIGURED,
-                "this server may be a replica, so the monitor creates no table; next: "
-                "GRANT REPLICATION CLIENT ON *.* to the monitor's user",
-            )
+        is_replica, statement = self._is_replica(), self.create_table.format(table=table)
         if is_replica:
             raise Finding(
                 Result.READ_ONLY,
                 "this server is or was a replica, so the monitor creates no table; next, on the "
-                f"source: {self.create_table.format(table=table)}",
+                f"source: {statement}",
             )
         self._check_semi_sync()
+        if is_replica is None or self._may_send():
+            raise Finding(
+                Result.DEGRADED,
+                "the server answers, but writing is not checked: the monitor creates no table "
+                f"where replication is possible; next, on the primary: {statement}",
+            )
         super().create(table)
+
+    def _may_send(self) -> bool:
+        """Return whether a commit could reach others. Galera needs no binary log for that."""
+        names = "'log_bin', 'wsrep_provider'"
+        rows = self.run(f"SHOW GLOBAL VARIABLES WHERE Variable_name IN ({names})")
+        return not rows or any(value not in ("OFF", "none", "") for _, value in rows)
 
     def _require_transactions(self, table: str) -> None:
         schema, _, name = table.rpartition(".")
@@ -83,7 +90,8 @@ class MysqlDialect(Database, ABC):
         # Without the privilege, transactions of another server still give a replica away.
         if is_mariadb:
             is_running = self._status("Slaves_running").get("Slaves_running", "0") != "0"
-            return is_running or bool(self.run("SELECT @@gtid_slave_pos")[0][0])
+            # A stopped one that has applied nothing leaves no trace.
+            return is_running or bool(self.run("SELECT @@gtid_slave_pos")[0][0]) or None
         ((own, executed),) = self.run("SELECT @@server_uuid, @@global.gtid_executed")
         # Replication by log position leaves no such trace.
         return any(part and own not in part for part in executed.split(",")) or None

@@ -10,7 +10,8 @@ from reconciler.probe.result import Finding, Result
 
 _TABLE = """
 SELECT (relpersistence = 'p' AND current_setting('wal_level') = 'logical')::int,
-  (relpersistence = 'u' AND pg_is_in_recovery())::int
+  (relpersistence = 'u' AND pg_is_in_recovery())::int,
+  (oid IN (SELECT srrelid FROM pg_subscription_rel))::int
 FROM pg_class WHERE oid = to_regclass('{table}')"""
 _PUBLISHABLE_TABLE = """
 SELECT (relkind = 'r' AND relnatts = 2 AND pg_has_role(relowner, 'USAGE')
@@ -51,8 +52,9 @@ class PostgresqlDialect(Database, ABC):
         return f"found {table} in the replica's catalog" if is_unreadable else super().read(table)
 
     def write(self, table: str, row: str) -> str:
-        is_publishable = any(one[0] for one in self.run(_TABLE.format(table=table)))
-        if is_publishable and not self._make_unlogged(table):
+        ((is_publishable, _, is_subscribed),) = self.run(_TABLE.format(table=table)) or [(0, 0, 0)]
+        # A subscription stops when the publisher sends a row that is already here.
+        if is_subscribed or (is_publishable and not self._make_unlogged(table)):
             reason = f"committed without writing to {table}, which could be replicated"
             self._flush_wal()
         else:

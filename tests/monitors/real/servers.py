@@ -49,7 +49,7 @@ END
 """)
 
 
-def mariadb(box: Box, port: int = 3306) -> None:
+def mariadb(box: Box, port: int = 3306, more: str = "--log-bin") -> None:
     box.needs("mariadbd")
     pytest.importorskip("pymysql")
     options = f"--no-defaults --user=mysql --datadir=/srv/my/{port} --innodb-log-file-size=4M"
@@ -57,7 +57,7 @@ def mariadb(box: Box, port: int = 3306) -> None:
     box.run(f"""
 install -d -o mysql my
 mariadb-install-db {options} --skip-test-db --skip-name-resolve >/dev/null
-mariadbd {options} --socket=/srv/my/{port}.sock --port={port} --server-id={port} --log-bin \\
+mariadbd {options} --socket=/srv/my/{port}.sock --port={port} --server-id={port} {more} \\
   --ssl-cert=/srv/crt --ssl-key=/srv/key --skip-name-resolve &
 until {client} -e 'DO 1' 2>/dev/null; do sleep 0.2; done
 {client} -e "SET sql_log_bin = 0; CREATE DATABASE shop;

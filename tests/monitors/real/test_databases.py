@@ -129,7 +129,7 @@ async def test_500_monitors_do_not_overload_one_database(box: Box, watch: Watch)
 
 
 async def test_mariadb(box: Box, watch: Watch) -> None:
-    servers.mariadb(box)
+    servers.mariadb(box, more="")
     spec = {"type": "mariadb", "database": "shop", **account(watch)}
     box.run(f"{MARIADB} -e 'CREATE TABLE shop.orders (a text, b text)'")
     await levels_work(watch, spec)
@@ -168,7 +168,8 @@ async def test_mariadb_replica(box: Box, watch: Watch) -> None:
     assert "does not run" in (await watch.sees(replica, "lagging", "warn")).reason
     box.run(f"{client} -e 'START REPLICA'")
     await watch.comes_to(replica, "ok", "none")
-    await watch.sees(spec, "ok", "none")
+    await watch.sees(spec, "degraded", "warn")
+    box.run(f"{MARIADB} -e 'CREATE TABLE shop.orders (a int)'")
     assert "behind" in (await watch.comes_to(replica, "lagging", "warn")).reason
 
 

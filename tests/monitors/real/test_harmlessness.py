@@ -1,6 +1,7 @@
 """A database monitor breaks no replication, slows no login and restarts no healthy server."""
 
 import os
+from pathlib import Path
 
 import pytest
 
@@ -12,6 +13,8 @@ from tests.monitors.real.test_databases import data_source
 from tests.monitors.watch import Spec, Watch
 
 pytestmark = MARKS
+GALERA = Path("/usr/lib/galera/libgalera_smm.so")
+CREATE = f"CREATE TABLE shop.clusterctl_monitor ({COLUMNS})"
 
 
 def ask(box: Box, client: str, statement: str) -> str:
@@ -79,11 +82,31 @@ async def test_logical_replication_continues(box: Box, watch: Watch) -> None:
     assert ask(box, primary, "SELECT count(*) FROM pg_largeobject_metadata") == "0"
 
 
+async def test_a_subscribed_table_is_not_changed(box: Box, watch: Watch) -> None:
+    servers.postgresql(box)
+    source = ("Driver=PostgreSQL Unicode", "Servername=127.0.0.1", "CommLog=0")
+    specs = both_ways(box, watch, "postgresql", *source, port=5432)
+    primary, subscriber = (f"{PSQL} -v ON_ERROR_STOP=1 -At {name}" for name in ("postgres", "shop"))
+    box.run(f"{AS_POSTGRES} pg_ctl -D pg/d -o -cwal_level=logical restart")
+    ask(box, primary, f"CREATE TABLE sent ({COLUMNS}); CREATE PUBLICATION p FOR ALL TABLES")
+    ask(
+        box,
+        subscriber,
+        f"SET ROLE monitor; CREATE TABLE sent ({COLUMNS}); RESET ROLE; CREATE SUBSCRIPTION s "
+        "CONNECTION 'host=/srv/pg dbname=postgres' PUBLICATION p "
+        "WITH (create_slot = false, enabled = false)",
+    )
+    for table in ("sent", "own"):
+        await all_see(watch, specs, "ok", "none", table=table)
+    assert ask(box, subscriber, "SELECT count(*) FROM sent") == "0"
+
+
 async def test_mariadb_is_not_restarted_for_backups_or_missing_replicas(
     box: Box, watch: Watch
 ) -> None:
     servers.mariadb(box)
     specs, client = mysql_ways(box, watch), f"{MARIADB} -N"
+    ask(box, client, CREATE)
     await all_see(watch, specs[::-1], "ok", "none")
     ask(box, client, "SET GLOBAL read_only = 1")
     await all_see(watch, specs, "read-only", "warn")
@@ -110,6 +133,9 @@ async def test_mariadb_replication_continues(box: Box, watch: Watch) -> None:
     ask(box, source, f"SET sql_log_bin = 0; {tables}")
     await all_see(watch, on_source, "ok", "none", table="shop.old")
     await all_see(watch, on_source, "misconfigured", "unknown", table="flat")
+    await all_see(watch, on_source, "degraded", "warn")
+    assert ask(box, source, "SELECT @@gtid_binlog_pos") == ""
+    ask(box, source, CREATE)
     await all_see(watch, on_source, "ok", "none")
     ask(box, source, "CREATE TABLE orders AS SELECT 1 AS a")
     wait_for(box, replica, "SELECT count(*) FROM orders")
@@ -117,9 +143,38 @@ async def test_mariadb_replication_continues(box: Box, watch: Watch) -> None:
     assert ask(box, replica, "SELECT count(*), @@gtid_binlog_pos FROM clusterctl_monitor") == "0"
 
 
+async def test_a_stopped_replica_that_cannot_be_recognised_is_not_changed(
+    box: Box, watch: Watch
+) -> None:
+    servers.mariadb(box, more="")
+    specs, client = mysql_ways(box, watch), f"{MARIADB} -N shop"
+    ask(box, client, "CHANGE MASTER TO master_host = '127.0.0.1', master_port = 3307")
+    ask(box, client, "REVOKE REPLICA MONITOR ON *.* FROM monitor")
+    await all_see(watch, specs, "degraded", "warn")
+    assert ask(box, client, "SHOW TABLES") == ""
+    ask(box, client, CREATE)
+    await all_see(watch, specs, "ok", "none")
+    assert ask(box, client, "SELECT count(*) FROM clusterctl_monitor") == "0"
+
+
+@pytest.mark.skipif(not GALERA.exists(), reason="galera-4 is not installed")
+async def test_nothing_is_sent_to_a_galera_cluster(box: Box, watch: Watch) -> None:
+    cluster = "--wsrep-cluster-address=gcomm:// --wsrep-node-address=127.0.0.1"
+    rest = "--wsrep-provider-options=gcache.size=4M --binlog-format=ROW"
+    servers.mariadb(box, more=f"--wsrep-on --wsrep-provider={GALERA} {cluster} {rest}")
+    specs, client = mysql_ways(box, watch), f"{MARIADB} -N shop"
+    await all_see(watch, specs, "degraded", "warn")
+    ask(box, client, CREATE)
+    sent = ask(box, client, "SHOW STATUS LIKE 'wsrep_replicated'")
+    assert int(sent.split()[1]) > 0
+    await all_see(watch, specs, "ok", "none")
+    assert ask(box, client, "SHOW STATUS LIKE 'wsrep_replicated'") == sent
+
+
 async def test_a_hung_disk_is_noticed_without_a_committed_row(box: Box, watch: Watch) -> None:
     box.run("truncate -s 200M image; mkfs.ext4 -q image; mkdir my; mount -o loop image my")
     servers.mariadb(box)
+    ask(box, MARIADB, CREATE)
     specs = mysql_ways(box, watch)
     await all_see(watch, specs, "ok", "none")
     box.run("fsfreeze --freeze my")
@@ -146,8 +201,8 @@ async def test_mysql_with_connection_control(box: Box, watch: Watch) -> None:
         "GRANT ALL ON shop.* TO monitor; SET GLOBAL connection_control_min_connection_delay=600000",
     )
     specs = mysql_ways(box, watch)
-    await all_see(watch, specs, "misconfigured", "unknown")
-    ask(box, client, "GRANT REPLICATION CLIENT ON *.* TO monitor")
+    await all_see(watch, specs, "degraded", "warn")
+    ask(box, client, CREATE)
     await all_see(watch, specs, "ok", "none")
     ask(box, client, "ALTER DATABASE shop READ ONLY = 1")
     await all_see(watch, specs, "read-only", "warn")
