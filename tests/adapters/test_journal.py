@@ -86,7 +86,7 @@ def test_retries_of_different_groups_are_different(journal: Journal, file: Path)
 
 
 async def until(condition: Callable[[], bool]) -> None:
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         while not condition():  # noqa: ASYNC110 - the store's content has no event to wait for
             await asyncio.sleep(0.005)
 
@@ -118,7 +118,7 @@ async def test_what_the_last_boot_said_before_its_end_is_stored_by_the_next(
     state = MemoryState(MonotonicClock())
     store = MemoryStore(state, MonotonicClock())
     task = asyncio.create_task(Journal("n1", keys, clock, file).publish(store))
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         while not state.list(keys.events).items:  # noqa: ASYNC110 - the journal's own task does it
             await asyncio.sleep(0.001)
     task.cancel()

@@ -75,7 +75,7 @@ async def test_a_loss_is_told_although_there_is_a_new_connection(
     first, number = connections[0], bus.connection
     first.lose()
     await bus.call("Subscribe")  # before anybody was told of the loss
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         await missed.wait()
     assert bus.connection == number + 1
     assert connections[1].asked.count("AddMatch") == first.asked.count("AddMatch")

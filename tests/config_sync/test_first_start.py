@@ -34,7 +34,7 @@ async def undone(servers: Servers, **path: object) -> str:
     """Start, and return the record of the one conflict."""
     copies = told(await servers.start(**path), "config_replaced")[0]["directory"]
     assert copies in await warnings(servers)
-    record = Path(copies, "BEFORE").read_text()
+    record = Path(copies, "BEFORE").read_text()  # noqa: ASYNC240 - a local file
     shutil.rmtree(copies)
     assert not await warnings(servers)
     return record.replace(f"{servers.folder}/", "")

@@ -10,7 +10,7 @@ import os
 import socket
 import struct
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
@@ -53,6 +53,7 @@ class Bmc:
         self.reads_until_off = 0
         self.received = self.logins = self.most_sessions = 0
         self.sessions: dict[bytes, _Session] = {}
+        self.handled: Callable[[int, bool], None] = lambda _port, _is_answered: None
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.socket.bind(("127.0.0.1", 0))
 
@@ -72,11 +73,11 @@ class Bmc:
             if not packet:
                 return
             self.received += 1
-            if self.received in self.lost or packet[3] != _RMCP[3]:
-                continue
-            answer = self._answer(packet[4:])
+            is_lost = self.received in self.lost or packet[3] != _RMCP[3]
+            answer = None if is_lost else self._answer(packet[4:])
             if answer is not None:
                 self.socket.sendto(_RMCP + answer, sender)
+            self.handled(sender[1], answer is not None)
 
     # -- sessions ------------------------------------------------------------------------------
 

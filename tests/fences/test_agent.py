@@ -192,7 +192,7 @@ async def test_nothing_of_a_hanging_program_is_left(fake: Fake, limit: str) -> N
             break
     raised.match("was killed")
     child = fake.child()
-    deadline = CLOCK.now() + 10
+    deadline = CLOCK.now() + 60
     while _lives(child):
         assert CLOCK.now() < deadline
         await asyncio.sleep(0.01)

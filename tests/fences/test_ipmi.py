@@ -1,15 +1,14 @@
 """The ipmi fence and BMCs that lose packets, are busy, know no GUID, or need long to switch off."""
 
-import time
 from collections.abc import Iterator
 
 import pytest
 
 from reconciler.adapters.clock import MonotonicClock
-from reconciler.fences import _bmc, _ipmi_session
+from reconciler.fences import _bmc
 from reconciler.fences.ipmi import Ipmi, IpmiDevice
 from reconciler.ports.power import FenceError, PowerState
-from tests.fences import virtual_deadlines
+from tests.fences import ipmi_wire, virtual_deadlines
 from tests.fences.ipmi_bmc import (
     APPLICATION,
     CHASSIS,
@@ -31,6 +30,11 @@ def bmc(monkeypatch: pytest.MonkeyPatch) -> Iterator[Bmc]:
     monkeypatch.setenv("BMC_PASSWORD", PASSWORD)
     with running() as made:
         yield made
+
+
+@pytest.fixture(autouse=True)
+def waited(bmc: Bmc, monkeypatch: pytest.MonkeyPatch, short_pauses: None) -> list[float]:
+    return ipmi_wire.connect(bmc, monkeypatch)
 
 
 def device(bmc: Bmc, **changes: object) -> IpmiDevice:
@@ -80,12 +84,8 @@ async def test_a_lost_command_is_checked_again_before_it_is_repeated(
     assert (len(asked), bmc.commands) == (2, [])
 
 
-async def test_a_bmc_that_is_away_after_the_command_is_waited_for(
-    bmc: Bmc, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_bmc_that_is_away_after_the_command_is_waited_for(bmc: Bmc) -> None:
     """Some BMCs restart with the power. Then nobody knows whether the command arrived."""
-    monkeypatch.setattr(_ipmi_session, "_ANSWER_S", 0.05)
-    monkeypatch.setattr(_ipmi_session, "_MORE_PATIENCE", 1)
 
     def wanted() -> None:
         if not bmc.lost:
@@ -161,12 +161,11 @@ async def test_a_suspicion_that_goes_on_uses_one_session(
     assert (bmc.logins, bmc.sessions) == (1, {})
 
 
-async def test_a_bmc_that_is_gone_leaves_time_for_others(bmc: Bmc) -> None:
+async def test_a_bmc_that_is_gone_leaves_time_for_others(bmc: Bmc, waited: list[float]) -> None:
     bmc.lost = set(range(1000))
-    began = time.monotonic()
     with pytest.raises(FenceError, match="did not answer"):
         await device(bmc, timeout="120s").power_off(LATER)
-    assert time.monotonic() - began < 60
+    assert 0 < sum(waited) < 60
 
 
 async def test_a_server_that_seems_to_be_on_is_switched_on_all_the_same(bmc: Bmc) -> None:

@@ -1,6 +1,5 @@
 """A pill proves an end only with a promise behind it, and only for the boot that promised."""
 
-import asyncio
 import os
 import selectors
 import time
@@ -14,6 +13,7 @@ import pytest
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.decide.fencing.execution import ends_all
 from reconciler.fences import poison_pill
+from reconciler.fences._attempt import Attempt
 from reconciler.fences.poison_pill import PoisonPill, PoisonPillDevice
 from reconciler.ports.power import FenceError, PowerState
 from reconciler.pulse.disk_layout import (
@@ -119,15 +119,13 @@ async def test_without_an_armed_watchdog_a_pill_proves_nothing(disk: Path, serve
     assert not server.box.pill
 
 
-async def test_a_server_that_goes_on_writing_is_not_over(disk: Path, server: Server) -> None:
+async def test_a_server_that_goes_on_writing_is_not_over(
+    disk: Path, server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
     server.visit()
-    attempt = asyncio.create_task(device(disk).power_off(later(), BOOTS))
-    while not attempt.done():
-        server.box.boot_id = "boot-1"
-        server.visit()
-        await asyncio.sleep(0.005)
+    monkeypatch.setattr(Attempt, "pause", lambda *_: server.visit())
     with pytest.raises(FenceError, match="still writes to the disk"):
-        attempt.result()
+        await device(disk).power_off(later(), BOOTS)
 
 
 @pytest.mark.parametrize("seconds", [0, W + 5])
@@ -148,15 +146,18 @@ async def test_a_promise_that_changed_as_the_pill_was_written_is_not_counted_on(
     assert not server.box.pill
 
 
-async def test_a_new_boot_proves_the_end_of_the_old_one(disk: Path, server: Server) -> None:
-    server.visit()
-    attempt = asyncio.create_task(device(disk).power_off(later(), BOOTS))
-    while not attempt.done():
+async def test_a_new_boot_proves_the_end_of_the_old_one(
+    disk: Path, server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def meanwhile(*_: object) -> None:
         server.visit()
         if server.box.pill:
             server.box.boot_id, server.box.pill = "boot-2", False
-        await asyncio.sleep(0.005)
-    assert attempt.result().boot_id == "boot-1"
+            server.visit()
+
+    server.visit()
+    monkeypatch.setattr(Attempt, "pause", meanwhile)
+    assert (await device(disk).power_off(later(), BOOTS)).boot_id == "boot-1"
     assert not server.box.pill  # the pill was not for this boot
 
 

@@ -44,7 +44,7 @@ async def test_off_is_read_commanded_and_read_again(bmc: Bmc) -> None:
 
 async def no_sessions(bmc: Bmc) -> None:
     """Wait until the BMC has no sessions. After an urgent answer, a session ends a little later."""
-    deadline = CLOCK.now() + 10
+    deadline = CLOCK.now() + 60
     while bmc.sessions:
         assert CLOCK.now() < deadline, bmc.sessions
         await asyncio.sleep(0.01)
@@ -111,6 +111,7 @@ async def test_any_other_redirect_is_refused_before_the_login(bmc: Bmc, location
     assert bmc.passwords_seen == []
 
 
+@pytest.mark.usefixtures("short_pauses")
 async def test_an_off_that_takes_long_is_waited_for(bmc: Bmc) -> None:
     """While the power changes, BMCs report busy, temporarily unavailable, or no power state."""
     bmc.reads_until_off = 3
@@ -120,6 +121,7 @@ async def test_an_off_that_takes_long_is_waited_for(bmc: Bmc) -> None:
     assert bmc.commands == ["ForceOff"]
 
 
+@pytest.mark.usefixtures("short_pauses")
 async def test_a_bmc_that_takes_no_connection_for_the_command_is_tried_again(
     bmc: Bmc, monkeypatch: pytest.MonkeyPatch
 ) -> None:

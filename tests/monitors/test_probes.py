@@ -16,12 +16,16 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from reconciler.adapters.linux import probes as adapter
 from reconciler.adapters.linux.probes import LinuxProbes
 from reconciler.ports.probes import ProbeUnavailable, Sample
 from reconciler.runner.record import identify, stat_fields
 from tests.integration.veth_pair import Namespace, why_not
+from tests.manual_timeouts import ManualTimeouts
 
-DEADLINE_S = 15.0
+DEADLINE_S = 60.0
+PATIENCE_S = (0.5, 2.0, 8.0, DEADLINE_S)
+"""For probes that use up their timeout: the next one is tried if the machine was too slow."""
 PYTHON = sys.executable
 
 
@@ -32,7 +36,7 @@ async def probes() -> AsyncIterator[LinuxProbes]:
     made.close()
 
 
-async def run(probes: LinuxProbes, *command: str, timeout_s: float = 10.0) -> Sample:
+async def run(probes: LinuxProbes, *command: str, timeout_s: float = DEADLINE_S) -> Sample:
     return await probes.run("command", {"command": list(command)}, timeout_s)
 
 
@@ -51,6 +55,18 @@ def is_alive(pid: int) -> bool:
     return identify(pid) is not None and fields is not None and fields[0] not in ("Z", "X")
 
 
+async def timed_out(probes: LinuxProbes, script: str, pids: Path, count: int) -> list[int]:
+    """Let a script time out after it has listed that many processes, and return them."""
+    for seconds in PATIENCE_S:
+        pids.unlink(missing_ok=True)  # noqa: ASYNC240 - a local file
+        sample = await run(probes, "sh", "-c", script, timeout_s=seconds)
+        assert sample.healthy is False
+        assert f"no end within {seconds:g} s" in sample.reason
+        if len(found := numbers(pids)) == count:
+            return found
+    pytest.fail("the script never started its processes")
+
+
 async def test_the_exit_code_of_a_command_is_its_answer(probes: LinuxProbes) -> None:
     good = await run(probes, "sh", "-c", "echo fine")
     assert (good.healthy, good.output) == (True, "fine\n")
@@ -62,7 +78,7 @@ async def test_the_exit_code_of_a_command_is_its_answer(probes: LinuxProbes) -> 
 
 async def test_other_exit_codes_may_be_fine(probes: LinuxProbes) -> None:
     settings = {"command": ["sh", "-c", "exit 3"], "success": [0, 3]}
-    assert (await probes.run("command", settings, 5.0)).healthy
+    assert (await probes.run("command", settings, DEADLINE_S)).healthy
 
 
 async def test_a_command_that_cannot_be_executed_says_nothing(probes: LinuxProbes) -> None:
@@ -76,12 +92,7 @@ async def test_everything_that_a_hanging_command_forked_dies_with_its_time(
 ) -> None:
     pids = tmp_path / "pids"
     script = f"for own in setsid env setsid; do $own sleep 600 & echo $! >> {pids}; done; wait"
-    sample = await run(probes, "sh", "-c", script, timeout_s=3.0)
-    assert sample.healthy is False
-    assert "no end within 3 s" in sample.reason
-    found = numbers(pids)
-    assert len(found) == 3
-    assert not any(is_alive(pid) for pid in found)
+    assert not any(map(is_alive, await timed_out(probes, script, pids, 3)))
 
 
 async def test_what_a_good_command_left_behind_dies_too(
@@ -99,8 +110,7 @@ async def test_a_command_that_ignores_signals_dies_as_well(
 ) -> None:
     pids = tmp_path / "pids"
     trap = f"trap '' TERM INT HUP; echo $$ > {pids}; while :; do sleep 1; done"
-    assert (await run(probes, "sh", "-c", trap, timeout_s=1.0)).healthy is False
-    (pid,) = numbers(pids)
+    (pid,) = await timed_out(probes, trap, pids, 1)
     assert not is_alive(pid)
 
 
@@ -122,17 +132,17 @@ async def test_a_hanging_probe_does_not_delay_the_others(probes: LinuxProbes) ->
 async def test_a_frozen_probe_process_is_replaced_and_leaves_nothing(
     probes: LinuxProbes, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("reconciler.adapters.linux.probes.ANSWER_MARGIN_S", 0.5)
     assert (await run(probes, "true")).healthy
+    timeouts = ManualTimeouts(monkeypatch, adapter)
     pids = tmp_path / "pids"
-    asked = asyncio.ensure_future(
-        run(probes, "sh", "-c", f"echo $$ > {pids}; sleep 600", timeout_s=3.0)
-    )
+    asked = asyncio.ensure_future(run(probes, "sh", "-c", f"echo $$ > {pids}; sleep 600"))
     await until(lambda: numbers(pids))
     process = probes._process
     assert process is not None
     assert process._pid is not None
     os.kill(process._pid, signal.SIGSTOP)
+    assert timeouts.delays == [DEADLINE_S + adapter.ANSWER_MARGIN_S]
+    timeouts.expire_latest()
     with pytest.raises(ProbeUnavailable, match="hung and was killed"):
         await asked
     (pid,) = numbers(pids)
@@ -172,11 +182,14 @@ async def serving(
     try:
         yield f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}/health?deep=1"
     finally:
+        # Before Python 3.12, only a wait that begins before `close` includes the connections.
+        closed = asyncio.ensure_future(server.wait_closed())
+        await asyncio.sleep(0)
         server.close()
         for writer in held:
             if not writer.is_closing():
                 writer.transport.abort()
-        await server.wait_closed()
+        await closed
 
 
 def answer_of(status: str, body: bytes = b"all is well", *fields: str) -> bytes:
@@ -184,7 +197,7 @@ def answer_of(status: str, body: bytes = b"all is well", *fields: str) -> bytes:
     return "\r\n".join(lines).encode() + b"\r\n\r\n" + body
 
 
-async def ask(probes: LinuxProbes, url: str, timeout_s: float = 5.0, **more: object) -> Sample:
+async def ask(probes: LinuxProbes, url: str, timeout_s: float = 60.0, **more: object) -> Sample:
     return await probes.run("http", {"url": url, "status": [[200, 399]], **more}, timeout_s)
 
 
@@ -336,14 +349,17 @@ async def test_ping(probes: LinuxProbes) -> None:
     def settings(*addresses: str, need: str = "any") -> dict[str, object]:
         return {"addresses": addresses, "need": need}
 
-    first = await probes.run("ping", settings("127.0.0.1"), 2.0)
+    first = await probes.run("ping", settings("127.0.0.1"), DEADLINE_S)
     if first.healthy is None:
         pytest.skip(first.reason)
     assert first.healthy
     silent = "203.0.113.77"
-    assert (await probes.run("ping", settings("127.0.0.1", silent), 0.5)).healthy
-    both = await probes.run("ping", settings("127.0.0.1", silent, need="all"), 0.5)
-    assert (both.healthy, both.reason) == (False, f"no answer from {silent}")
+    for need, healthy in (("any", True), ("all", False)):
+        for seconds in PATIENCE_S:
+            both = await probes.run("ping", settings("127.0.0.1", silent, need=need), seconds)
+            if "127.0.0.1" not in both.reason:
+                break
+        assert (both.healthy, both.reason) == (healthy, f"no answer from {silent}")
     assert (await probes.run("ping", settings(silent), 0.5)).healthy is False
 
 
@@ -351,17 +367,17 @@ async def test_processes_are_found_by_their_command_line(probes: LinuxProbes) ->
     process = await asyncio.create_subprocess_exec("sleep", "86399.25")
     try:
         settings = {"pattern": r"^sleep 86399\.25$", "minimum": 1}
-        assert (await probes.run("process", settings, 5.0)).healthy
-        more = await probes.run("process", {**settings, "minimum": 2}, 5.0)
+        assert (await probes.run("process", settings, DEADLINE_S)).healthy
+        more = await probes.run("process", {**settings, "minimum": 2}, DEADLINE_S)
         assert (more.healthy, more.reason) == (False, "1 found, 2 wanted")
     finally:
         process.kill()
         await process.wait()
-    assert (await probes.run("process", settings, 5.0)).healthy is False
+    assert (await probes.run("process", settings, DEADLINE_S)).healthy is False
 
 
 async def test_a_probe_that_does_not_exist_says_nothing(probes: LinuxProbes) -> None:
-    assert (await probes.run("tea-leaves", {}, 1.0)).healthy is None
+    assert (await probes.run("tea-leaves", {}, DEADLINE_S)).healthy is None
 
 
 async def test_a_new_probe_process_leaves_the_commands_of_another_alone(

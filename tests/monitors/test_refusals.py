@@ -100,7 +100,7 @@ def test_a_state_that_the_tool_does_not_know() -> None:
     ],
 )
 def test_odbc_knows_the_codes_of_each_product(state: str, text: str, result: str) -> None:
-    error = pytest.importorskip("pyodbc").Error(state, text)
+    error = pytest.importorskip("pyodbc", exc_type=ImportError).Error(state, text)
     odbc = pytest.importorskip("reconciler.probe.clients.odbc")
     assert odbc.Odbc(Attempt({}, 1)).describe(error)[2] == result
 
@@ -117,6 +117,8 @@ def test_a_name_that_does_not_resolve() -> None:
     [("HY000", "Access denied for user 'u'", "denied"), ("08004", "Too many connections", "busy")],
 )
 def test_mysql_through_odbc(state: str, words: str, result: str) -> None:
-    error = pytest.importorskip("pyodbc").Error(state, f"[MySQL][ODBC 8.0(a) Driver]{words}")
+    error = pytest.importorskip("pyodbc", exc_type=ImportError).Error(
+        state, f"[MySQL][ODBC 8.0(a) Driver]{words}"
+    )
     odbc = pytest.importorskip("reconciler.probe.clients.odbc")
     assert odbc.Odbc(Attempt({}, 1)).describe(error)[2] == result

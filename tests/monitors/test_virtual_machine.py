@@ -10,8 +10,8 @@ from tests.resources.places import Answers, driver_of, permit
 from tests.resources.test_virtual_machine import machine
 
 
-def monitor(sign: str = "none", resource: str = "mail") -> VirtualMachine:
-    fields = {"type": "vmw", "target": "resource/mail", "timeout": "100ms"}
+def monitor(sign: str = "none", resource: str = "mail", timeout: str = "60s") -> VirtualMachine:
+    fields = {"type": "vmw", "target": "resource/mail", "timeout": timeout}
     return VirtualMachine.model_validate({**fields, "resource": resource, "sign": sign})
 
 
@@ -33,7 +33,7 @@ async def test_only_a_sign_of_life_shows_that_a_guest_hangs() -> None:
     host.virtual_machines.alive = False
     assert (await monitor("none").sample(where)).healthy
     for sign, what in (("guest-agent", "the guest agent"), ("heartbeat", "the guest's heartbeat")):
-        found = await monitor(sign).sample(where)
+        found = await monitor(sign, timeout="100ms").sample(where)
         assert (found.healthy, found.reason) == (False, f"no sign of {what} within 0.1 s")
 
 

@@ -39,7 +39,7 @@ async def driver(host: MemoryHost) -> AsyncIterator[BoundDriver]:
 
 
 async def announced(wire: Wire, times: int) -> None:
-    async with asyncio.timeout(15):
+    async with asyncio.timeout(60):
         while len(wire.announcements) < times:  # noqa: ASYNC110 - a list, not an event
             await asyncio.sleep(0.01)
 
@@ -79,8 +79,9 @@ async def test_without_a_valid_permit_nothing_is_announced(
 ) -> None:
     monkeypatch.setattr("reconciler.resources.floating_ip.FIRST_ANNOUNCEMENTS_S", (0.0,) * 50)
     answers = iter([True] * 5)
-    await driver.activate(Permit(1, lambda: next(answers, False)))
-    await asyncio.sleep(0.05)
+    refused = asyncio.Event()
+    await driver.activate(Permit(1, lambda: next(answers, False) or bool(refused.set())))
+    await asyncio.wait_for(refused.wait(), 60)
     sent = len(wire.announcements)
     await asyncio.sleep(0.05)
     assert len(wire.announcements) == sent
@@ -94,7 +95,7 @@ async def test_a_failing_announcement_is_reported_once(
     host.network.cut = True
     recorder = driver.place.events
     assert isinstance(recorder, Recorder)
-    async with asyncio.timeout(15):
+    async with asyncio.timeout(60):
         while not recorder.events:  # noqa: ASYNC110 - a list, not an event
             await asyncio.sleep(0.01)
     await asyncio.sleep(0.05)

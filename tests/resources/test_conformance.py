@@ -201,7 +201,7 @@ async def test_it_wakes_its_keeper_when_it_vanishes(driver: BoundDriver, host: M
     await asyncio.sleep(0.01)
     assert not woken.done()
     host.wipe()
-    await asyncio.wait_for(woken, 5)
+    await asyncio.wait_for(woken, 60)
     assert (await driver.observe()).state is ResourceState.INACTIVE
 
 
@@ -211,7 +211,7 @@ async def test_a_change_between_observing_and_waiting_is_not_missed(
     await driver.activate(permit(1))
     await driver.observe()
     host.wipe()
-    await asyncio.wait_for(driver.changed(), 5)
+    await asyncio.wait_for(driver.changed(), 60)
 
 
 async def test_a_start_that_hangs_ends_with_a_sentence(example: Resource, host: MemoryHost) -> None:

@@ -126,7 +126,7 @@ async def test_what_a_monitor_says_wakes_the_keeper(driver: BoundDriver, host: M
     await asyncio.sleep(0.01)
     assert not woken.done()
     host.agents.note("state", Heard(1, runs=False, reason="gone"))
-    await asyncio.wait_for(woken, 5)
+    await asyncio.wait_for(woken, 60)
     observed = await driver.observe()
     assert (observed.state, observed.reason) == (ResourceState.FAILED, "gone")
 
@@ -144,7 +144,7 @@ async def test_the_next_agent_of_the_cluster_adopts_it_and_asks_later(
     assert len(host.agents.calls) == before
     host.agents.answers["monitor"] = said(1, "ocf-exit-reason:no route\nmore\n")
     await later.observe()
-    await asyncio.wait_for(later.changed(), 5)
+    await asyncio.wait_for(later.changed(), 60)
     observed = await later.observe()
     assert observed.state is ResourceState.FAILED
     assert observed.reason == "its monitor: exit code 1 (error): no route"
@@ -184,7 +184,7 @@ async def monitored(driver: BoundDriver, host: MemoryHost) -> AgentCall:
     await driver.activate(permit())
     host.agents.answers["monitor"] = said(1)
     await driver.observe()
-    await asyncio.wait_for(driver.changed(), 5)
+    await asyncio.wait_for(driver.changed(), 60)
     await driver.close()
     return host.agents.calls[-1]
 

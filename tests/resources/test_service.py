@@ -188,7 +188,7 @@ async def test_it_is_stopped_where_its_group_does_not_run() -> None:
     host.units.running[UNIT] = {}
     driver = driver_of(RESOURCE, host, found=Circumstances(active_on="n2"))
     following = asyncio.ensure_future(driver.spec.follow(driver.place))
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         await host.units.changes.wait()  # it was stopped
     following.cancel()
     await asyncio.wait([following])

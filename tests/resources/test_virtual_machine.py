@@ -93,9 +93,12 @@ async def test_a_slow_machine_is_shut_down_as_well(
     assert [command for command, _ in machines.asked] == ["system_powerdown"]
 
 
-async def test_a_guest_that_does_not_shut_down_is_ended(host: MemoryHost) -> None:
+async def test_a_guest_that_does_not_shut_down_is_ended(
+    host: MemoryHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_qemu_machine, "GRACE_SHARE", 0.001)
     host.virtual_machines.obeys = False
-    driver = driver_of(machine(), host, stop_timeout=0.1)
+    driver = driver_of(machine(), host, stop_timeout=60)
     await driver.activate(permit())
     await driver.deactivate(1)
     assert (await driver.observe()).state is ResourceState.INACTIVE

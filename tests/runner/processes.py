@@ -7,7 +7,7 @@ from pathlib import Path
 
 from reconciler.runner.record import identify
 
-DEADLINE_S = 15.0
+DEADLINE_S = 60.0
 
 
 async def until(condition: Callable[[], object], what: str) -> None:

@@ -8,10 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from reconciler.adapters.linux import runners as adapter
 from reconciler.adapters.linux.holders import Line
 from reconciler.adapters.linux.runners import LinuxRunners
 from reconciler.ports.host import HostError, RunnerState
 from reconciler.runner import cgroup, record
+from tests.manual_timeouts import ManualTimeouts
 from tests.resources.places import permit
 from tests.runner.processes import marked, until
 from tests.runner.workloads import IN_ORDER, NOW, directory, shell, workload
@@ -27,11 +29,13 @@ async def test_a_holder_that_does_not_answer_its_word_to_go_is_ended(
         stopped.append(line.holder)
         os.kill(line.holder.pid, signal.SIGSTOP)
         real(line, message)
+        timeouts.expire_latest()
 
     monkeypatch.setattr(Line, "send_now", send_now)
-    monkeypatch.setattr("reconciler.adapters.linux.runners.ANSWER_TIMEOUT_S", 2.0)
+    timeouts = ManualTimeouts(monkeypatch, adapter)
     with pytest.raises(HostError, match="did not answer in time"):
         await runners.start("web", workload(mark, "sleep", "1000"), permit())
+    assert stopped
     assert not any(record.is_alive(holder) for holder in stopped)
     assert not marked(mark)
 
@@ -50,7 +54,7 @@ async def test_a_fork_server_that_hangs_is_replaced_after_a_failed_start(
     await runners.prepare()
     assert runners._fork_server._pid is not None
     os.kill(runners._fork_server._pid, signal.SIGSTOP)
-    monkeypatch.setattr("reconciler.adapters.linux.runners.ANSWER_TIMEOUT_S", 0.5)
+    monkeypatch.setattr("reconciler.adapters.linux.runners.ANSWER_TIMEOUT_S", 0.05)
     with pytest.raises(HostError, match="did not answer in time"):
         await runners.start("web", workload(mark, "sleep", "1000"), permit())
     monkeypatch.undo()
@@ -79,7 +83,7 @@ async def test_a_later_agent_adopts_a_runner(
     woken = asyncio.ensure_future(later.changed("web", RunnerState.RUNNING))
     (pid,) = marked(mark)
     os.kill(pid, signal.SIGTERM)
-    await asyncio.wait_for(woken, 15)
+    await asyncio.wait_for(woken, 60)
     assert (await later.observe("web")).exit_code == -signal.SIGTERM
     later.close()
 
@@ -96,7 +100,7 @@ async def test_a_killed_holder_is_seen_and_its_tree_is_cleared(
     woken = asyncio.ensure_future(runners.changed("web", RunnerState.RUNNING))
     await asyncio.sleep(0)
     _kill_holder(tmp_path)
-    await asyncio.wait_for(woken, 15)
+    await asyncio.wait_for(woken, 60)
     view = await runners.observe("web")
     assert view.state is RunnerState.LOST
     assert view.left

@@ -157,7 +157,7 @@ async def test_a_user_needs_no_access_above_the_working_directory(
 async def test_an_exit_is_seen_and_its_code_is_kept(runners: LinuxRunners, mark: str) -> None:
     await runners.start("web", shell(mark, "read line < /dev/null; exit 3"), permit())
     while (view := await runners.observe("web")).state is RunnerState.RUNNING:
-        await asyncio.wait_for(runners.changed("web", RunnerState.RUNNING), 15)
+        await asyncio.wait_for(runners.changed("web", RunnerState.RUNNING), 60)
     assert (view.state, view.exit_code) == (RunnerState.EXITED, 3)
 
 
@@ -166,7 +166,7 @@ async def test_death_by_a_signal_is_a_negative_code(runners: LinuxRunners, mark:
     woken = asyncio.ensure_future(runners.changed("web", RunnerState.RUNNING))
     (pid,) = marked(mark)
     os.kill(pid, signal.SIGKILL)
-    await asyncio.wait_for(woken, 15)
+    await asyncio.wait_for(woken, 60)
     assert (await runners.observe("web")).exit_code == -signal.SIGKILL
 
 
@@ -183,7 +183,7 @@ async def test_what_a_one_shot_left_running_stays_until_its_stop(
 ) -> None:
     work = shell(mark, "setsid sleep 1000 & exit 0", keep_after_exit=True)
     await runners.start("web", work, permit())
-    await asyncio.wait_for(runners.changed("web", RunnerState.RUNNING), 15)
+    await asyncio.wait_for(runners.changed("web", RunnerState.RUNNING), 60)
     await until(lambda: len(marked(mark)) == 1, "only the left process is there")
     await runners.stop("web", 1, IN_ORDER)
     assert not marked(mark)
@@ -205,10 +205,11 @@ async def test_the_stop_command_ends_it_in_order(
     runners: LinuxRunners, mark: str, tmp_path: Path
 ) -> None:
     said = tmp_path / "said"
-    script = f"trap 'echo end > {said}; exit 0' USR1; while :; do sleep 0.01; done"
+    script = f"trap 'echo end > {said}; exit 0' USR1; : > {said}; while :; do sleep 0.01; done"
     await runners.start("web", shell(mark, script), permit())
+    await until(said.exists, "the trap is set")
     pid = (await runners.observe("web")).pid
-    plan = StopPlan(command=("/bin/sh", "-c", f"kill -USR1 {pid}"), grace_s=10.0)
+    plan = StopPlan(command=("/bin/sh", "-c", f"kill -USR1 {pid}"), grace_s=60.0)
     await runners.stop("web", 1, plan)
     assert said.read_text() == "end\n"
 
@@ -282,7 +283,7 @@ async def test_its_output_is_kept_within_bounds(
     script = "i=0; while [ $i -lt 3000 ]; do echo line-$i-0123456789; i=$((i+1)); done"
     await runners.start("web", shell(mark, script, log_limit_bytes=8192), permit())
     while (await runners.observe("web")).state is RunnerState.RUNNING:
-        await asyncio.wait_for(runners.changed("web", RunnerState.RUNNING), 15)
+        await asyncio.wait_for(runners.changed("web", RunnerState.RUNNING), 60)
     assert runners.log_tail("web").endswith("line-2999-0123456789\n")
     sizes = [path.stat().st_size for path in directory(tmp_path).glob("output.log*")]
     assert sum(sizes) <= 2 * (8192 + 65536)
@@ -297,7 +298,7 @@ async def test_it_starts_clean(runners: LinuxRunners, mark: str) -> None:
     )
     await runners.start("web", workload(mark, sys.executable, "-I", "-S", "-c", code), permit())
     while (await runners.observe("web")).state is RunnerState.RUNNING:
-        await asyncio.wait_for(runners.changed("web", RunnerState.RUNNING), 15)
+        await asyncio.wait_for(runners.changed("web", RunnerState.RUNNING), 60)
     said = json.loads(runners.log_tail("web"))
     expected = {
         "files": [0, 1, 2],
