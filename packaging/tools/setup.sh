@@ -87,7 +87,9 @@ missing_packages() {
     qemu-system-x86_64:qemu-system-x86 qemu-img:qemu-utils fuser:psmisc ps:procps curl:curl modprobe:kmod; do
     have "${pair%%:*}" || printf '%s ' "${pair##*:}"
   done
-  dpkg -s nfs-ganesha-vfs >/dev/null 2>&1 || printf 'nfs-ganesha-vfs '
+  for package in nfs-ganesha-vfs libodbc2 odbc-mariadb odbc-postgresql; do
+    dpkg -s $package >/dev/null 2>&1 || printf '%s ' $package
+  done
   [ -d /usr/lib/ocf/resource.d/heartbeat ] || printf 'resource-agents '
   [ "$wish" = long ] || return 0
   for pair in bird:bird2 vtysh:frr named:bind9 dig:bind9-dnsutils avahi-publish:avahi-utils \
@@ -101,7 +103,7 @@ missing_packages() {
   [ -e /usr/share/doc/rsyslog-gnutls ] || printf 'rsyslog-gnutls '
   # What the monitors are tried against.
   for package in vsftpd dovecot-imapd dovecot-pop3d postfix slapd bind9 clamav-daemon freeradius \
-    nfs-ganesha libsqliteodbc odbc-mariadb odbc-postgresql tdsodbc; do
+    nfs-ganesha libsqliteodbc tdsodbc; do
     dpkg -s $package >/dev/null 2>&1 || printf '%s ' $package
   done
   [ -d /usr/share/tomcat10 ] || printf 'tomcat10-common '

@@ -61,10 +61,11 @@ async def timed_out(probes: LinuxProbes, script: str, pids: Path, count: int) ->
         pids.unlink(missing_ok=True)  # noqa: ASYNC240 - a local file
         sample = await run(probes, "sh", "-c", script, timeout_s=seconds)
         assert sample.healthy is False
-        assert f"no end within {seconds:g} s" in sample.reason
-        if len(found := numbers(pids)) == count:
+        # On a starved machine, the probe's outer timeout comes before the holder's answer.
+        has_answered = f"no end within {seconds:g} s" in sample.reason
+        if has_answered and len(found := numbers(pids)) == count:
             return found
-    pytest.fail("the script never started its processes")
+    pytest.fail(f"the script was never timed out with its processes: {sample.reason}")
 
 
 async def test_the_exit_code_of_a_command_is_its_answer(probes: LinuxProbes) -> None:
