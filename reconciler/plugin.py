@@ -176,6 +176,10 @@ class ResourceType(_Typed, ResourceSpec):
     async def stop_stray(self, place: Place, permit: Permit) -> None:
         """Stop what `find_stray` is certain of, and nothing else. Check the permit right before."""
 
+    async def stray_check_is_costly(self, place: Place) -> bool:  # noqa: ARG002 - most only read
+        """Whether `find_stray` runs a program, so that a large cluster must call it less often."""
+        return False
+
     @property
     def stray_check_id(self) -> str:
         """Identifies a user's check that might also see another server's instance; "" for a check

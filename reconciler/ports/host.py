@@ -253,6 +253,13 @@ class Scripts(Protocol):
         """
         ...
 
+    async def read(self, path: str) -> str | None:
+        """Return the text of any local script; None if it is missing, binary or no regular file.
+
+        Raises `HostError` if it is too large, or cannot be read within a few seconds.
+        """
+        ...
+
 
 class Host(Protocol):
     """The operating system of this server."""

@@ -4,6 +4,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
+ENGINES = ("docker", "podman")
+REMOTE_ENGINE = ("DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST", "CONTAINER_CONNECTION")
+"""With one of these variables, a client may speak to another engine than the agent's."""
+
 
 @dataclass(frozen=True, slots=True)
 class FoundProcess:
@@ -27,6 +31,14 @@ class Footprint:
     domains: tuple[str, ...] = ()
     pid_files: tuple[str, ...] = ()
 
+    def __or__(self, other: "Footprint") -> "Footprint":
+        return Footprint(
+            tuple(sorted({*self.units, *other.units})),
+            tuple(sorted({*self.containers, *other.containers})),
+            tuple(sorted({*self.domains, *other.domains})),
+            tuple(sorted({*self.pid_files, *other.pid_files})),
+        )
+
 
 class Processes(Protocol):
     """Every method ends in bounded time, and raises `HostError`."""
@@ -40,6 +52,21 @@ class Processes(Protocol):
         """Signal the processes, and kill them with their descendants after `grace_s` seconds.
 
         Return when all are gone: True if any had to be killed.
+        """
+        ...
+
+    def has_container_engine(self) -> bool:
+        """Return whether docker or podman is installed."""
+        ...
+
+    async def container_clients(self, resource: str) -> tuple[tuple[str, ...], ...]:
+        """Return the commands of docker and podman among the resource's own processes."""
+        ...
+
+    async def stop_containers(self, footprint: Footprint, grace_s: float) -> bool:
+        """Ask the engines to stop those that run, which also suspends a restart policy.
+
+        Return True if one used up `grace_s`. `remaining` tells whether they are gone.
         """
         ...
 

@@ -140,12 +140,26 @@ class UnitGap:
 
 
 @dataclass(frozen=True, slots=True)
+class UnitCommands:
+    """The commands with which one unit starts and stops, and what they run with."""
+
+    unit: str
+    start: tuple[tuple[str, ...], ...] = ()
+    stop: tuple[tuple[str, ...], ...] = ()
+    variables: Mapping[str, str] = field(default_factory=dict)
+    variable_files: tuple[str, ...] = ()
+    directory: str = "/"
+    user: str = ""
+
+
+@dataclass(frozen=True, slots=True)
 class UnitReview:
     """What the files of a service's units say: its gaps, its users, and the workers it starts."""
 
     gaps: tuple[UnitGap, ...] = ()
     users: tuple[str, ...] = ()
     starts: tuple[str, ...] = ()
+    commands: tuple[UnitCommands, ...] = ()
 
 
 class Units(Protocol):

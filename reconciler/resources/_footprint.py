@@ -2,16 +2,22 @@
 
 import re
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from string import Template
 
 from reconciler.decide.records.readiness import ReadinessWarning
-from reconciler.ports.processes import Footprint
+from reconciler.ports.processes import ENGINES, Footprint
+from reconciler.resources._shell_calls import Call
 
 _NAME = re.compile(r"\w[\w.@:-]*")
 _ASSIGNMENT = re.compile(r"""^\s*(?:export |local )?(\w+)=["']?([^\s"';]+)["']?\s*$""", re.M)
 _CALL = re.compile(r"(?<![\w.-])(systemctl|service|docker|podman|virsh) +([^;&|)}\n]*)")
 _NOT_HERE = ("--user", "-H", "--host", "-M", "--machine", "--context", "--remote")
+_HARMLESS = re.compile(r"container|-D|--debug|--(log-level|cgroup-manager)(=.*)?|debug|info|error")
+_SWITCH = re.compile(
+    r"-[adfitPq]+|--(rm|init|detach|attach|interactive|tty|privileged|read-only|replace|force"
+    r"|ignore|publish-all|no-healthcheck|no-hosts|oom-kill-disable|quiet|rootfs|rmi|volumes)"
+)
 _UNIT_KINDS = (".service", ".socket", ".timer", ".path", ".target", ".scope")
 _STARTS = ("start", "restart", "run")
 _STOPS = ("stop", "rm", "shutdown", "destroy")
@@ -37,7 +43,7 @@ _BY_TEXT = {
     r"\bsystemctl\b.*\b(re)?start\b|\bsystemd-run\b|\b(service |init\.d/)\S+ start": _SYSTEMD,
     r"\b(docker|podman|lxc|incus|machinectl)\b.*\b(run|start|up)\b": _CONTAINER,
     r"\b(virsh|xl|qm)\b.*\b(start|create)\b": _MACHINE,
-    r"\b(exportfs|rpc\.nfsd|targetcli|nvmetcli)\b": _KERNEL,
+    r"\b(exportfs|rpc\.nfsd|nfsdctl|targetcli|targetctl|nvmetcli|ksmbd\.mountd)\b": _KERNEL,
     r"\bip +(-\S+ +)*a\w* +add\b": _ADDRESS,
 }
 _BY_AGENT = {
@@ -61,7 +67,25 @@ def of_scripts(start: str, stop: str | None, variables: Mapping[str, str]) -> Fo
         started &= set(_targets(_unconditional(stop), variables, _STOPS))
         if stop != start:  # an OCF agent has both in one text
             started -= set(_targets(stop, variables, _STARTS))
-    found = sorted(started)
+    return _footprint(started)
+
+
+def of_calls(start: Sequence[Call], stop: Sequence[Call]) -> Footprint:
+    """Return what a start starts and its stop surely stops, and the containers that it waits for.
+
+    A container that is only started in the background may be a dependency that others share.
+    """
+
+    def named(calls: Iterable[Call], verbs: tuple[str, ...]) -> set[tuple[str, str]]:
+        return {target for call in calls for target in _named(call.words, verbs)}
+
+    stopped = named((call for call in stop if call.sure), _STOPS) - named(stop, _STARTS)
+    awaited = {target for call in start if call.sure for target in _in_foreground(call.words)}
+    return _footprint(named(start, _STARTS) & stopped | awaited)
+
+
+def _footprint(targets: set[tuple[str, str]]) -> Footprint:
+    found = sorted(targets)
     return Footprint(
         units=tuple(name for program, name in found if program == "systemctl"),
         containers=tuple(each for each in found if each[0] in ("docker", "podman")),
@@ -93,17 +117,53 @@ def _targets(
             words = shlex.split(re.split(r"\s\d?[<>]", rest)[0].replace("--name=", "--name "))
         except ValueError:
             continue  # a part of a quoted message
-        program = "systemctl" if called == "service" else called
-        words = words[1::-1] if called == "service" else words
-        verb = next((word for word in words if word in verbs), None)
-        if verb is None or any(word.startswith(_NOT_HERE) for word in words):
-            continue
-        names = words[words.index(verb) + 1 :]
-        if verb == "run":
-            names = names[names.index("--name") + 1 :][:1] if "--name" in names else []
-        for name in filter(_NAME.fullmatch, names):
-            is_short = program == "systemctl" and not name.endswith(_UNIT_KINDS)
-            yield program, f"{name}.service" if is_short else name
+        yield from _named([called, *words], verbs)
+
+
+def _named(command: Sequence[str], verbs: tuple[str, ...]) -> Iterator[tuple[str, str]]:
+    """Yield (program, name) for what one command does with one of these verbs."""
+    called, words = command[0].rpartition("/")[2], list(command[1:])
+    program = "systemctl" if called == "service" else called
+    words = words[1::-1] if called == "service" else words
+    verb = next((word for word in words if word in verbs), None)
+    if verb is None or program not in ("systemctl", "virsh", *ENGINES):
+        return
+    before, names = words[: words.index(verb)], words[words.index(verb) + 1 :]
+    if program in ENGINES:
+        # Anything else before the verb is another engine, or another command such as `exec`.
+        is_plain = all(_HARMLESS.fullmatch(word) for word in before)
+        options, operands = _options(names, is_run=verb == "run")
+        names = [options.get("--name", "")] if verb == "run" else operands
+        names = names if is_plain else []
+    elif any(word.startswith(_NOT_HERE) or "ssh://" in word for word in words):
+        return
+    for name in filter(_NAME.fullmatch, names):
+        is_short = program == "systemctl" and not name.endswith(_UNIT_KINDS)
+        yield program, f"{name}.service" if is_short else name
+
+
+def _options(words: list[str], *, is_run: bool) -> tuple[dict[str, str], list[str]]:
+    """Split the arguments of an engine's command. Those after an image are the container's own."""
+    options, operands, left = dict[str, str](), list[str](), list(words)
+    while left and not (is_run and operands):
+        word = left.pop(0)
+        if word.startswith("-"):
+            name, has_value, value = word.partition("=")
+            takes_value = not (has_value or _SWITCH.fullmatch(name))
+            is_next = takes_value and left and not left[0].startswith("-")
+            options[name] = left.pop(0) if is_next else value
+        elif not word.startswith("$"):  # an unknown variable may hold more options
+            operands.append(word)
+    return options, operands
+
+
+def _in_foreground(command: Sequence[str]) -> Iterator[tuple[str, str]]:
+    """Yield the container that a command runs and waits for."""
+    for verb, switch in (("run", r"-[it]*d[it]*|--detach"), ("start", r"-i?ai?|--attach")):
+        if verb in command and command[0].rpartition("/")[2] in ENGINES:
+            options, _ = _options(list(command[command.index(verb) + 1 :]), is_run=verb == "run")
+            if any(re.fullmatch(switch, name) for name in options) == (verb == "start"):
+                yield from _named(command, (verb,))
 
 
 def _code(text: str) -> str:

@@ -7,6 +7,7 @@ from reconciler.patience import extend
 from reconciler.plugin import Place
 from reconciler.ports.host import HostError, Runners, StopPlan
 from reconciler.ports.processes import Footprint, FoundProcess
+from reconciler.resources._wrappers import of_clients
 
 TRACK_INTERVAL_S = 5.0
 KILL_S = 10.0
@@ -35,14 +36,14 @@ async def end_processes(
 async def track(place: Place, footprint: Footprint, also: Sequence[FoundProcess] = ()) -> None:
     """Put what runs outside the runner within reach of freeze and dead-man."""
     try:
-        await place.host.processes.track(place.name, footprint, also)
+        await place.host.processes.track(place.name, footprint | await of_clients(place), also)
     except HostError as error:
         place.events.emit("kill_list_failed", error=f"{place.name}: {error}")
 
 
 async def keep_tracking(place: Place, footprint: Footprint) -> None:
     """Track it until cancelled, because somebody may restart it by hand."""
-    while footprint != Footprint():
+    while footprint != Footprint() or place.host.processes.has_container_engine():
         await track(place, footprint)
         await place.clock.sleep(TRACK_INTERVAL_S)
 
@@ -53,6 +54,8 @@ async def end_outside(place: Place, footprint: Footprint, grace_s: float) -> Non
     for unit in footprint.units:
         if await host.units.active_parts(unit) and await host.units.stop(unit, None):
             report_kill(place)
+    if await host.processes.stop_containers(footprint, grace_s):
+        report_kill(place)
     left = await host.processes.remaining(place.name, footprint)
     # A guest may still be shutting down, and SIGTERM to its QEMU would cut its power.
     await end_processes(place, left, grace_s, 0 if footprint.domains else SIGTERM)

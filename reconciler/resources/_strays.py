@@ -40,9 +40,19 @@ async def find_footprint(place: Place, footprint: Footprint) -> Stray | None:
     standby, a name in a script is too little evidence for a stop."""
     for unit in footprint.units:
         if parts := await place.host.units.active_parts(unit):
-            return Stray(f"active: {', '.join(parts)}", certain=False)
+            return Stray(f"active: {', '.join(parts)}", certain=False, named=True)
     if found := await place.host.processes.remaining(place.name, footprint):
-        return Stray(f"its container or guest runs as process {found[0].pid}", certain=False)
+        return Stray(
+            f"its container or guest runs as process {found[0].pid}", certain=False, named=True
+        )
+    return None
+
+
+async def find_container(place: Place, footprint: Footprint) -> Stray | None:
+    """Look for containers whose names are in the workload's own command."""
+    for program, name in footprint.containers:
+        if await place.host.processes.remaining(place.name, Footprint((), ((program, name),))):
+            return Stray(f"container {name} is running")
     return None
 
 

@@ -10,12 +10,21 @@ def gap_warning(gap: UnitGap) -> ReadinessWarning:
     return ReadinessWarning(code=gap.code, text=_gap_text(gap), needs_action=fixable)
 
 
+def named_container(unit: str, names: list[str]) -> ReadinessWarning:
+    """Return the warning for a unit whose containers the cluster reaches."""
+    text = (
+        f"{unit} runs a container, which is stopped, frozen and killed by its name "
+        f"({', '.join(names)}); give it no restart policy, or its engine starts it again"
+    )
+    return ReadinessWarning(code=Gap.CONTAINER, text=text, needs_action=False)
+
+
 def _gap_text(gap: UnitGap) -> str:
     unit, other = gap.unit, gap.other
     outside = f"{unit} uses {other}, so the cluster cannot freeze or kill its workload"
     match gap.code:
         case Gap.CONTAINER:
-            return f"{outside}; keep the container in the unit with podman run --cgroups=split"
+            return f"{outside}; run the container with --name, or with podman run --cgroups=split"
         case Gap.MACHINE:
             return f"{outside}; use a virtual-machine resource, or systemd-nspawn --keep-unit"
         case Gap.KERNEL:

@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+import shlex
 import signal
 from contextlib import suppress
 from typing import Annotated, ClassVar, Literal
@@ -15,9 +16,10 @@ from reconciler.ports.host import HostError, Runners, RunnerState, RunnerView, S
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.processes import Footprint, FoundProcess
 from reconciler.ports.strays import Stray
-from reconciler.resources._footprint import gaps, of_scripts
+from reconciler.resources._footprint import gaps, of_calls, of_scripts
 from reconciler.resources._ports import look_for_with_ports
 from reconciler.resources._program import Program, ended, last_line
+from reconciler.resources._shell_calls import Call
 from reconciler.resources._stopping import (
     TRACK_INTERVAL_S,
     end_outside,
@@ -25,7 +27,8 @@ from reconciler.resources._stopping import (
     stop_runner,
     track,
 )
-from reconciler.resources._strays import find_footprint, stray_of, undetected
+from reconciler.resources._strays import find_container, find_footprint, stray_of, undetected
+from reconciler.resources._wrappers import Launch, of_clients
 from specs.declaration import live_field, resource_field
 from specs.document import Model
 from specs.program import DEFAULT_PATH, Command, ExitCodes
@@ -188,8 +191,9 @@ class Application(Program):
         served = self.started_when
         ports = [Need(LackCode.PORT, f"{served.address}:{served.port}")] if served else []
         found = await look_for_with_ports(place, self._runners(place), needs, ports)
-        found += StartCheck(warnings=gaps(" ".join(self.command)))
-        if self.mode == "one-shot" and self.stop_command and self._footprint == Footprint():
+        found += await self._launch.check(place, gaps(" ".join(self.command)))
+        is_undone = self.mode == "one-shot" and self.stop_command
+        if is_undone and await self._footprint(place) == Footprint():
             found += undetected("it is a one-shot", "use type: script with a status script")
         try:
             await self._runners(place).prepare()
@@ -224,22 +228,28 @@ class Application(Program):
         await self._end(place, epoch)
 
     async def _end(self, place: Place, epoch: int) -> None:
-        plan = self._plan()
+        plan, attached = self._plan(), await of_clients(place)
         await stop_runner(place, self._runners(place), epoch, plan)
         # What ran before the cluster's first start may be all that serves.
         is_ours = place.elsewhere().is_proven
         if is_ours:
             await end_processes(place, await self._instances(place), plan.grace_s, plan.signal)
-        await end_outside(place, self._footprint if is_ours else Footprint(), plan.grace_s)
+        named = await self._footprint(place) if is_ours else Footprint()
+        await end_outside(place, named | attached, plan.grace_s)
 
     @property
-    def _footprint(self) -> Footprint:
+    def _launch(self) -> Launch:
+        stop = shlex.join(self.stop_command) if self.stop_command else None
+        return Launch(shlex.join(self.command), stop, self.env, self.cwd, self.user)
+
+    async def _footprint(self, place: Place) -> Footprint:
         stop = " ".join(self.stop_command) if self.stop_command else None
-        return of_scripts(" ".join(self.command), stop, self.env)
+        direct = of_scripts(" ".join(self.command), stop, self.env)
+        return await self._launch.footprint(place, direct)
 
     async def keep(self, place: Place, permit: Permit) -> None:  # noqa: ARG002 - it starts nothing
         """Track its container, and an instance that somebody starts in place of the runner's."""
-        footprint = self._footprint
+        footprint = await self._footprint(place)
         while True:
             with suppress(HostError):  # `observe` reports it
                 view = await self._runners(place).observe(place.name)
@@ -251,15 +261,28 @@ class Application(Program):
         return list(filter(self._is_instance, await self._unheld(place)))
 
     async def find_stray(self, place: Place) -> Stray | None:
+        if container := await find_container(place, self._own_container):
+            return container
         found = await self._unheld(place)
         stray = stray_of(found, certain=any(map(self._is_instance, found)))
-        return stray or await find_footprint(place, self._footprint)
+        return stray or await find_footprint(place, await self._footprint(place))
+
+    async def stray_check_is_costly(self, place: Place) -> bool:
+        return bool((await self._footprint(place)).containers)
 
     async def stop_stray(self, place: Place, permit: Permit) -> None:
         found = await self._instances(place)
         permit.check()
         plan = self._plan()
         await end_processes(place, found, plan.grace_s, plan.signal)
+        if (container := self._own_container).containers:
+            permit.check()
+            await end_outside(place, container, plan.grace_s)
+
+    @property
+    def _own_container(self) -> Footprint:
+        """The container, if the command itself is docker or podman."""
+        return self._launch.visible(of_calls([Call(tuple(self.command), sure=True)], []))
 
     async def _unheld(self, place: Place) -> tuple[FoundProcess, ...]:
         return () if self.mode == "one-shot" else await place.host.processes.running(self.command)

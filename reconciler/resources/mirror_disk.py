@@ -226,7 +226,10 @@ class MirrorDisk(MirroredDisk):
         view = await place.host.mirrors.view(place.name) if self.engine == "drbd" else None
         if view is None or not view.serves:
             return None
-        return Stray("DRBD is primary there", certain=False, likely=True)
+        return Stray("DRBD is primary there", certain=False, likely=True, named=True)
+
+    async def stray_check_is_costly(self, place: Place) -> bool:  # noqa: ARG002 - by its engine
+        return self.engine == "drbd"
 
     async def prepare(self, place: Place) -> None:
         await place.host.mirrors.ensure(self._plan(place))

@@ -39,6 +39,7 @@ from reconciler.resources._stopping import (
     keep_tracking,
     stop_runner,
 )
+from reconciler.resources._wrappers import Launch
 from reconciler.secret_source import SecretSource
 from specs.declaration import field
 from specs.resource import ResourceSpec, Use
@@ -267,7 +268,9 @@ class Ocf(ResourceType):
         """
         found = await place.host.agents.find(self.agent)
         if not found.lacks:
-            found += StartCheck(warnings=gaps(await self._custom_text(place), self.agent))
+            launch = await self._launch(place)
+            known = gaps(launch.start, self.agent)
+            found += await launch.check(place, known, clients=bool(launch.start))
         if not found.lacks and (key := _USERS.get(self.agent)):
             user = (await self._settings(place)).get(key)
             if user:
@@ -317,11 +320,17 @@ class Ocf(ResourceType):
         if self.agent == "heartbeat:VirtualDomain":
             definition = await _read(place, settings.get("config", ""))
             return Footprint(domains=tuple(re.findall(r"<name>([^</]+)</name>", definition)[:1]))
-        if text := await self._custom_text(place):
-            variables = {f"OCF_RESKEY_{name}": value for name, value in settings.items()}
-            variables["OCF_RESOURCE_INSTANCE"] = place.name
-            return replace(of_scripts(text, text, variables), pid_files=found.pid_files)
+        if (launch := await self._launch(place)).start:
+            direct = of_scripts(launch.start, launch.stop, launch.variables)
+            return replace(await launch.footprint(place, direct), pid_files=found.pid_files)
         return found
+
+    async def _launch(self, place: Place) -> Launch:
+        text = await self._custom_text(place)
+        settings = await self._settings(place) if text else {}
+        variables = {f"OCF_RESKEY_{name}": value for name, value in settings.items()}
+        variables["OCF_RESOURCE_INSTANCE"] = place.name
+        return Launch(text, text, variables, by_action=True)
 
     def _names_any_below(self, directories: Sequence[str]) -> bool:
         values = [value for value in self.parameters.values() if isinstance(value, str)]
@@ -379,6 +388,9 @@ class Ocf(ResourceType):
         if said.exit_code != SUCCESS:
             raise ResourceError(f"its stop: {explained(said.exit_code, said.output)}")
         await end_outside(place, await self._footprint(place), limit)
+
+    async def stray_check_is_costly(self, place: Place) -> bool:  # noqa: ARG002 - it is a program
+        return True
 
     @property
     def stray_check_id(self) -> str:

@@ -25,6 +25,7 @@ from reconciler.resources._stopping import (
     stop_runner,
 )
 from reconciler.resources._strays import find_footprint, undetected
+from reconciler.resources._wrappers import Launch
 from specs.declaration import live_field, resource_field
 from specs.program import DEFAULT_PATH, ExitCodes
 from specs.resource import ResourceSpec
@@ -236,7 +237,7 @@ class Script(Program):
         if self.standby_start is not None:
             return None
         if self.status is None:
-            return await find_footprint(place, self._footprint)
+            return await find_footprint(place, await self._footprint(place))
         runs, reason = await self._ask(place, 0)
         if runs is None:
             raise HostError(reason)
@@ -249,7 +250,10 @@ class Script(Program):
         said = await self._run(place, self.stop, "stop", 0, self.stop_timeout * OWN_SHARE)
         if said.exit_code not in self.stop_exit_codes:
             raise ResourceError(f"its stop script: {said.reason}{last_line(said.output)}")
-        await end_outside(place, self._footprint, self.stop_timeout)
+        await end_outside(place, await self._footprint(place), self.stop_timeout)
+
+    async def stray_check_is_costly(self, place: Place) -> bool:
+        return self.status is not None or bool((await self._footprint(place)).containers)
 
     @property
     def stray_check_id(self) -> str:
@@ -278,12 +282,12 @@ class Script(Program):
     async def readiness(self, place: Place) -> StartCheck:
         scripts = [script for script in (self.start, self.stop, self.status) if script is not None]
         runs = dict.fromkeys(" ".join(script.interpreter) for script in scripts)
-        found = StartCheck(warnings=gaps(self.start.text))
+        found = await self._launch.check(place, gaps(self.start.text))
         keeps_running = self.stop is not None or self.mode == "resident"
         if self.standby_start is not None and (keeps_running or self.status):
             advice = "move that to its own resource, and let status report only the active role"
             found += undetected("it has standbyStart", advice)
-        elif keeps_running and self.status is None and self._footprint == Footprint():
+        elif keeps_running and self.status is None and await self._footprint(place) == Footprint():
             found += undetected("it has no status script", "add one")
         return found + await place.look_for(
             Need(LackCode.DIRECTORY, self.cwd),
@@ -403,15 +407,19 @@ class Script(Program):
                     reason=text,
                 )
         grace = self.stop_timeout * (1.0 - share) * GRACE_SHARE
-        await end_outside(place, self._footprint, self.stop_timeout)
+        await end_outside(place, await self._footprint(place), self.stop_timeout)
         await stop_runner(place, runners, epoch, StopPlan(grace_s=grace))
 
     @property
-    def _footprint(self) -> Footprint:
-        return of_scripts(self.start.text, self.stop.text if self.stop else None, self.env)
+    def _launch(self) -> Launch:
+        return Launch(self.start.text, self.stop.text if self.stop else None, self.env, self.cwd)
+
+    async def _footprint(self, place: Place) -> Footprint:
+        launch = self._launch
+        return await launch.footprint(place, of_scripts(launch.start, launch.stop, self.env))
 
     async def keep(self, place: Place, permit: Permit) -> None:  # noqa: ARG002 - it starts nothing
-        await keep_tracking(place, self._footprint)
+        await keep_tracking(place, await self._footprint(place))
 
     async def _is_surely_stopped(self, place: Place, epoch: int, view: RunnerView) -> bool:
         """Return whether the failed stop script had nothing to stop.

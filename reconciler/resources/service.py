@@ -20,8 +20,10 @@ from reconciler.plugin import Place, ResourceType, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import HostError
 from reconciler.ports.inventory import Need, StartCheck
+from reconciler.ports.processes import Footprint
 from reconciler.ports.strays import Stray
 from reconciler.ports.units import (
+    DEFAULT_STOP_S,
     UPGRADE_S,
     Obstacle,
     UnitClaim,
@@ -31,7 +33,11 @@ from reconciler.ports.units import (
     UnitView,
     Upgrade,
 )
-from reconciler.resources._unit_advice import gap_warning, refusal
+from reconciler.resources._stopping import end_outside, keep_tracking
+from reconciler.resources._strays import find_container, find_footprint
+from reconciler.resources._unit_advice import refusal
+from reconciler.resources._unit_workload import coverage, footprint_of, spelled_out
+from reconciler.resources._wrappers import of_clients
 from specs.declaration import live_field, resource_field
 from specs.resource import DriftRule, ResourceSpec, Use
 from specs.scalars import Duration
@@ -77,8 +83,8 @@ class Service(ResourceType):
 
     The service includes the units that are `PartOf=` it or bound to it, and the sockets, timers and
     paths that would start them. All are stopped, frozen and killed together. An umbrella unit such
-    as `postgresql.service` is up only while its members are. `apply` warns of workloads that run
-    outside these units, such as Docker containers.
+    as `postgresql.service` is up only while its members are. So is a container that a unit runs
+    under a fixed name. `apply` warns of other workloads that run outside these units.
 
     The service has started when systemd reports its unit as active, so `Type=notify` or a port in
     a monitor tells most. It has stopped when none of its processes is left. Both timeouts are the
@@ -237,6 +243,23 @@ class Service(ResourceType):
         await units.start(self.unit, place.name, variables, permit, self._timeouts)
 
     async def keep(self, place: Place, permit: Permit) -> None:  # noqa: ARG002 - it starts nothing
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._keep_members(place))
+            while (footprint := await self._footprint(place, self.unit)) is None:
+                await place.clock.sleep(LOOK_EVERY_S)
+            await keep_tracking(place, footprint)
+
+    async def _footprint(self, place: Place, unit: str) -> Footprint | None:
+        """Return what the units run outside their cgroups; None if systemd does not tell."""
+        patience.extend(2 * ABSENT_S)
+        try:
+            async with asyncio.timeout(ABSENT_S):
+                review = await place.host.units.review(unit)
+        except (HostError, TimeoutError):
+            return None
+        return await footprint_of(place, review)
+
+    async def _keep_members(self, place: Place) -> None:
         """Follow new members and changed timeouts, also of a service that was adopted."""
         while True:
             with suppress(HostError):  # `observe` reports a systemd that does not answer
@@ -244,11 +267,15 @@ class Service(ResourceType):
             await place.clock.sleep(LOOK_EVERY_S)
 
     async def _stop(self, place: Place, unit: str, grace_s: float | None) -> None:
+        attached = await of_clients(place)
         if killed := await place.host.units.stop(unit, grace_s):
             reason = f"processes of {', '.join(killed)} outlasted its stop; see stopTimeout"
             place.events.emit(
                 "resource_killed", group=place.group, resource=place.name, reason=reason
             )
+        # Before the first start, the name may be that of an unrelated container.
+        named = await self._footprint(place, unit) if place.elsewhere().is_proven else None
+        await end_outside(place, attached | (named or Footprint()), grace_s or DEFAULT_STOP_S)
 
     async def deactivate(self, place: Place, epoch: int) -> None:
         units = place.host.units
@@ -278,8 +305,18 @@ class Service(ResourceType):
 
     async def find_stray(self, place: Place) -> Stray | None:
         units = place.host.units
-        parts = () if place.name in units.claims() else await units.active_parts(self.unit)
-        return Stray(f"active: {', '.join(parts)}") if parts else None
+        if place.name in units.claims():
+            return None
+        if parts := await units.active_parts(self.unit):
+            return Stray(f"active: {', '.join(parts)}")
+        review = await units.review(self.unit)
+        footprint = await footprint_of(place, review)
+        sure = tuple(one for one in spelled_out(review).containers if one in footprint.containers)
+        stray = await find_container(place, Footprint(containers=sure))
+        return stray or await find_footprint(place, footprint)
+
+    async def stray_check_is_costly(self, place: Place) -> bool:  # noqa: ARG002
+        return True  # and `follow` hears of a started unit at once
 
     async def stop_stray(self, place: Place, permit: Permit) -> None:
         permit.check()
@@ -329,8 +366,7 @@ class Service(ResourceType):
             found += StartCheck((Lack(code=LackCode.OTHER, name=conflict),))
         review = await place.host.units.review(self.unit)
         users = await place.look_for(*(Need(LackCode.USER, u, compared=True) for u in review.users))
-        warnings = map(gap_warning, review.gaps)
-        return found + users + StartCheck(warnings=tuple(warnings))
+        return found + users + await coverage(place, review)
 
     async def _conflict(self, place: Place) -> str:
         """Describe a member that would run twice, because another group may run it elsewhere."""

@@ -377,6 +377,15 @@ class MemoryProcesses:
         self.by_hand = {key: one for key, one in self.by_hand.items() if one not in found}
         return False
 
+    def has_container_engine(self) -> bool:
+        return False
+
+    async def container_clients(self, resource: str) -> tuple[tuple[str, ...], ...]:
+        return ()
+
+    async def stop_containers(self, footprint: Footprint, grace_s: float) -> bool:
+        return False
+
     async def track(
         self, resource: str, footprint: Footprint, also: Sequence[FoundProcess] = ()
     ) -> None:
@@ -393,6 +402,9 @@ class MemoryScripts:
     def __init__(self) -> None:
         self.problem = ""
         self.texts: dict[str, str] = {}
+
+    async def read(self, path: str) -> str | None:
+        return self.texts.get(path)
 
     async def place(self, text: str) -> str:
         if self.problem:

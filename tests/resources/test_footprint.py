@@ -72,7 +72,9 @@ spec:
     await driver.deactivate(1)
     assert list(host.units.running) == ["rpcbind.service"]
     host.units.running["db.service"] = {}
-    assert await driver.spec.find_stray(driver.place) == Stray("active: db.service", certain=False)
+    assert await driver.spec.find_stray(driver.place) == Stray(
+        "active: db.service", certain=False, named=True
+    )
 
 
 @pytest.mark.parametrize(
@@ -123,5 +125,7 @@ async def test_drbd_that_was_promoted_by_hand_is_found(primary: bool) -> None:
     fields = "type: mirror-disk, engine: drbd, device: /dev/vg/db, size: 1GiB, "
     fields += "mountPoint: /srv/db, port: 7801"
     driver = driver_of(resource_from(_document(fields)), host)
-    expected = Stray("DRBD is primary there", certain=False, likely=True) if primary else None
+    expected = (
+        Stray("DRBD is primary there", certain=False, likely=True, named=True) if primary else None
+    )
     assert await driver.spec.find_stray(driver.place) == expected

@@ -3,9 +3,12 @@
 import os
 import stat
 import time
+from contextlib import suppress
 from pathlib import Path
 
+from reconciler import patience
 from reconciler.adapters.linux.command import run
+from reconciler.ports.host import HostError
 from reconciler.pulse.family import start_of, stat_fields
 from reconciler.runner import cgroup
 
@@ -48,9 +51,19 @@ def _is_above_us(pid: int) -> bool:
 
 async def container_pid(program: str, name: str) -> int | None:
     command = (program, "container", "inspect", "--format", "{{.State.Pid}}", name)
+    patience.extend(TIMEOUT_S + 1.0)
     code, output = await run(command, TIMEOUT_S)
     last = "".join(output.split()[-1:])
     return int(last) if code == 0 and last.isdigit() and int(last) > 1 else None
+
+
+async def stop_container(program: str, name: str, grace_s: float) -> bool:
+    """Ask the engine to stop a container. Return whether that took all of `grace_s`."""
+    seconds, began = max(1, round(grace_s)), time.monotonic()
+    patience.extend(seconds + 2 * TIMEOUT_S)
+    with suppress(HostError):  # the caller ends the processes that are left
+        await run((program, "stop", "-t", str(seconds), name), seconds + TIMEOUT_S)
+    return time.monotonic() - began >= seconds
 
 
 async def unit_cgroups(units: list[str]) -> list[str]:

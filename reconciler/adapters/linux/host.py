@@ -57,7 +57,9 @@ class LinuxHost:
         self.virtual_machines = LinuxVirtualMachines(run_directory, pki)
         self.units = LinuxUnits(run_directory)
         self.unit_runners = UnitRunners(self.units)
-        self.processes = LinuxProcesses(run_directory, self.units, self.virtual_machines.domains)
+        self.processes = LinuxProcesses(
+            run_directory, self.units, self.virtual_machines.domains, self.runners.record_of
+        )
         self.claims = LinuxClaims(run_directory)
         self.routing = LinuxRouting()
         self.names = LinuxNames()

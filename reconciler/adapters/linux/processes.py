@@ -4,15 +4,16 @@ import asyncio
 import os
 import shutil
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 from signal import SIGKILL
 
 from reconciler.adapters.linux.atomic_file import json_files, read_json, write_json
+from reconciler.adapters.linux.container_clients import clients_of, has_engine
 from reconciler.adapters.linux.escapes import Escapes
-from reconciler.adapters.linux.footprints import container_pid, pid_in, unit_cgroups
+from reconciler.adapters.linux.footprints import container_pid, pid_in, stop_container, unit_cgroups
 from reconciler.ports.domains import Domains
 from reconciler.ports.host import HostError
 from reconciler.ports.processes import Footprint, FoundProcess
@@ -22,8 +23,12 @@ from reconciler.runner.record import TOKEN_VARIABLE, Record
 from reconciler.runner.tree import KILL_LIMIT_S, signal_all
 
 POLL_S = 0.05
+GATHER_S = 0.02
+CLIENTS_S = 2.0
 _MARKS = (f"{TOKEN_VARIABLE}=".encode(), b"CLUSTER_EPOCH=")
 _COMM_BYTES = 15
+_Table = dict[bytes, list[tuple[Path, list[bytes]]]]
+"""Processes and their arguments, by the base name of the last argument."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,9 +42,16 @@ class Outside:
 class LinuxProcesses:
     """Reads /proc in a thread: the arguments of a process that waits for a disk can block."""
 
-    def __init__(self, run_directory: Path, units: Units, domains: Domains) -> None:
+    def __init__(
+        self,
+        run_directory: Path,
+        units: Units,
+        domains: Domains,
+        record_of: Callable[[str], Record | None],
+    ) -> None:
         self._directory, self._units, self._domains = run_directory / "outside", units, domains
-        self._escapes = Escapes()
+        self._record_of, self._escapes = record_of, Escapes()
+        self._next_scan: asyncio.Task[_Table] | None = None
         self._guarded: dict[str, list[str]] = {}
         self._tracked = {path.stem: _read(path) for path in json_files(self._directory)}
 
@@ -63,6 +75,26 @@ class LinuxProcesses:
         if units and self._guarded.get(resource) != units:
             await self._units.guard(resource, units)
             self._guarded[resource] = units
+
+    def has_container_engine(self) -> bool:
+        return has_engine()
+
+    async def container_clients(self, resource: str) -> tuple[tuple[str, ...], ...]:
+        if not has_engine():
+            return ()
+        held = self._record_of(resource) or self._units.claims().get(resource)
+        try:
+            async with asyncio.timeout(CLIENTS_S):
+                return await asyncio.to_thread(clients_of, held) if held else ()
+        except TimeoutError:
+            return ()  # those that were found before stay tracked
+
+    async def stop_containers(self, footprint: Footprint, grace_s: float) -> bool:
+        was_killed = False
+        for program, name in footprint.containers:
+            if await self._locate(Footprint(containers=((program, name),))):
+                was_killed |= await stop_container(program, name, grace_s)
+        return was_killed
 
     def _record(self, resource: str, new: Outside) -> None:
         self._tracked[resource] = new
@@ -97,7 +129,19 @@ class LinuxProcesses:
         return [found for pid in pids if pid is not None and (found := identify(pid))]
 
     async def running(self, command: Sequence[str]) -> tuple[FoundProcess, ...]:
-        return await asyncio.to_thread(lambda: tuple(_running(command)))
+        if self._next_scan is None:
+            self._next_scan = asyncio.create_task(self._scan())
+        table = await asyncio.shield(self._next_scan)
+        listed = table.get(os.fsencode(command[-1]).rpartition(b"/")[2])
+        return await asyncio.to_thread(lambda: tuple(_running(command, listed))) if listed else ()
+
+    async def _scan(self) -> _Table:
+        """Read /proc once for all who ask at this moment. Nobody gets an older answer."""
+        try:
+            await asyncio.sleep(GATHER_S)
+        finally:
+            self._next_scan = None
+        return await asyncio.to_thread(_table)
 
     async def end(self, found: Sequence[FoundProcess], signal: int, grace_s: float) -> bool:
         family = _with_descendants(found)
@@ -127,12 +171,22 @@ def identify(pid: int, cwd: str = "") -> FoundProcess | None:
     return FoundProcess(pid, int(fields[19]), cwd) if is_alive else None
 
 
-def _running(command: Sequence[str]) -> Iterator[FoundProcess]:
-    program, arguments = command[0], [os.fsencode(word) for word in command[1:]]
-    name, own = os.fsencode(Path(program).name), _namespaces(Path("/proc/self"))
+def _table() -> _Table:
+    found: _Table = {}
     for entry in Path("/proc").glob("[0-9]*"):
         with suppress(OSError):  # it has ended meanwhile
-            words = (entry / "cmdline").read_bytes().split(b"\0")[:-1]
+            if words := (entry / "cmdline").read_bytes().split(b"\0")[:-1]:
+                found.setdefault(words[-1].rpartition(b"/")[2], []).append((entry, words))
+    return found
+
+
+def _running(
+    command: Sequence[str], listed: list[tuple[Path, list[bytes]]]
+) -> Iterator[FoundProcess]:
+    program, arguments = command[0], [os.fsencode(word) for word in command[1:]]
+    name, own = os.fsencode(Path(program).name), _namespaces(Path("/proc/self"))
+    for entry, words in listed:
+        with suppress(OSError):  # it has ended meanwhile
             at = len(words) - len(command)
             if at < 0 or words[at + 1 :] != arguments or words[at].rpartition(b"/")[2] != name:
                 continue

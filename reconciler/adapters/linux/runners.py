@@ -76,6 +76,9 @@ class LinuxRunners:
         found = (self._read(name) for name in self._places())
         return tuple(r for r in found if r is not None)
 
+    def record_of(self, name: str) -> records.Record | None:
+        return self._read(name)
+
     async def prepare(self) -> None:
         self._fork_server.start()
 

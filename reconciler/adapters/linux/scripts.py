@@ -6,6 +6,7 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
+from reconciler.adapters.linux.script_reader import ScriptReader
 from reconciler.files import replace_file
 from reconciler.ports.host import HostError
 
@@ -23,6 +24,10 @@ class LinuxScripts:
     def __init__(self, state_directory: Path, run_directory: Path | None = None) -> None:
         self._directory = state_directory / "scripts"
         self._fallback = LinuxScripts(run_directory / "fallback") if run_directory else None
+        self._reader = ScriptReader()
+
+    async def read(self, path: str) -> str | None:
+        return await self._reader.read(path)
 
     async def place(self, text: str) -> str:
         try:

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 
 from reconciler.adapters.linux.unit_set import PULLS, Facts, UnitSet, related
-from reconciler.ports.units import Gap, UnitGap, UnitReview
+from reconciler.ports.units import Gap, UnitCommands, UnitGap, UnitReview
 
 _ESCAPES = {
     Gap.CONTAINER: (
@@ -39,7 +39,23 @@ def review(units: UnitSet) -> UnitReview:
     users = {
         user for name in (units.root, *units.started_workers) for user in _users(services[name])
     }
-    return UnitReview(tuple(gaps), tuple(sorted(users)), tuple(units.started_workers))
+    commands = tuple(_commands(name, facts) for name, facts in services.items())
+    return UnitReview(tuple(gaps), tuple(sorted(users)), tuple(units.started_workers), commands)
+
+
+def _commands(name: str, facts: Facts) -> UnitCommands:
+    def lines(*keys: str) -> tuple[tuple[str, ...], ...]:
+        return tuple((path, *words[1:]) for key in keys for path, words, *_ in facts.get(key, ()))
+
+    return UnitCommands(
+        name,
+        lines("ExecStartPre", "ExecStart", "ExecStartPost"),
+        lines("ExecStop", "ExecStopPost"),
+        dict(one.partition("=")[::2] for one in facts.get("Environment", ())),
+        tuple(path for path, _ in facts.get("EnvironmentFiles", ())),
+        facts.get("WorkingDirectory", "").lstrip("!-") or "/",
+        facts["User"],
+    )
 
 
 def _umbrella_gaps(units: UnitSet) -> Iterator[UnitGap]:

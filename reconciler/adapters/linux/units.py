@@ -367,7 +367,7 @@ class LinuxUnits:
                 await self._bus.call("UnrefUnit", "s", unit)
 
     async def review(self, unit: str) -> UnitReview:
-        return review(await self._set(unit))
+        return review(await self._set(unit)) if self.has_systemd else UnitReview()
 
     # -- starting --------------------------------------------------------------------------------
 

@@ -1,0 +1,51 @@
+"""Finds the docker and podman commands among a resource's own processes."""
+
+import os
+import shutil
+from contextlib import suppress
+from pathlib import Path
+
+from reconciler.ports.processes import ENGINES, REMOTE_ENGINE
+from reconciler.ports.units import UnitClaim
+from reconciler.pulse.family import descendants
+from reconciler.runner import cgroup
+from reconciler.runner.record import Record, is_alive
+
+
+def has_engine() -> bool:
+    return any(map(shutil.which, ENGINES))
+
+
+def clients_of(held: Record | UnitClaim) -> tuple[tuple[str, ...], ...]:
+    """Return the arguments of those that speak to the same engine as the agent would."""
+    found = []
+    for pid in sorted(_processes(held)):
+        entry = Path(f"/proc/{pid}")
+        with suppress(OSError):  # it has ended meanwhile
+            program = (entry / "comm").read_bytes().decode(errors="replace").strip()
+            if program in ENGINES and _is_ours(entry, program):
+                words = _words(entry / "cmdline")
+                is_script = "".join(words[1:2]).endswith(f"/{program}")
+                found.append((program, *words[1 + is_script :]))
+    return tuple(found)
+
+
+def _processes(held: Record | UnitClaim) -> set[int]:
+    with suppress(OSError):
+        if isinstance(held, UnitClaim):
+            return {pid for place in held.cgroups for pid in cgroup.members(place)}
+        if held.cgroup:
+            return cgroup.members(held.cgroup)
+        if is_alive(held.holder):
+            return set(descendants(held.holder.pid))
+    return set()
+
+
+def _is_ours(entry: Path, program: str) -> bool:
+    variables = dict(word.partition("=")[::2] for word in _words(entry / "environ"))
+    is_rootless = program == "podman" and entry.stat().st_uid != os.geteuid()
+    return not is_rootless and not any(map(variables.get, REMOTE_ENGINE))
+
+
+def _words(path: Path) -> list[str]:
+    return [word.decode(errors="replace") for word in path.read_bytes().split(b"\0")[:-1]]

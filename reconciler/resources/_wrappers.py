@@ -1,0 +1,86 @@
+"""Finds what a resource starts from behind wrapper scripts, to reach it or to warn of it."""
+
+import re
+import shlex
+from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
+
+from reconciler.decide.records.readiness import ReadinessWarning
+from reconciler.plugin import Place
+from reconciler.ports.inventory import StartCheck
+from reconciler.ports.processes import Footprint
+from reconciler.resources._footprint import gaps, of_calls
+from reconciler.resources._shell_calls import Call, Calls, calls_of, is_remote
+
+_STAYS = re.compile(r"(?m)^.*--(cgroups[= ](split|disabled)|keep-unit).*$")
+
+
+@dataclass(frozen=True, slots=True)
+class Launch:
+    """The shell texts that start and stop a workload. An OCF agent gets the action as an argument
+    (`by_action`). The podman of another user than root has containers that the agent cannot see."""
+
+    start: str
+    stop: str | None = None
+    variables: Mapping[str, str] = field(default_factory=dict)
+    directory: str = "/"
+    user: str | None = None
+    by_action: bool = False
+
+    async def calls(self, place: Place, action: str) -> Calls:
+        text = self.start if action == "start" else self.stop or ""
+        arguments, variables = [], dict(self.variables, CLUSTER_ACTION=action)
+        variables |= {"CLUSTER_RESOURCE": place.name, "CLUSTER_GROUP": place.group}
+        if self.by_action:
+            arguments, variables["__OCF_ACTION"] = [action], action
+        read = place.host.scripts.read
+        return await calls_of(text, arguments, variables, self.directory, read, place.mount_points)
+
+    async def footprint(self, place: Place, direct: Footprint | None = None) -> Footprint:
+        """Return what surely belongs to the workload, with what its own text names (`direct`)."""
+        start, stop = await self.calls(place, "start"), await self.calls(place, "stop")
+        found = of_calls(start.commands, stop.commands)
+        foreign = place.other_groups_units()
+        found = replace(found, units=tuple(unit for unit in found.units if unit not in foreign))
+        return self.visible(found | (direct or Footprint()))
+
+    def visible(self, found: Footprint) -> Footprint:
+        """Leave out the containers for which the agent's engine may have others of that name."""
+        hidden = ["podman"] if self.user not in (None, "", "root", "0") else []
+        hidden += ["docker", "podman"] if is_remote(self.variables) else []
+        kept = tuple(one for one in found.containers if one[0] not in hidden)
+        return replace(found, containers=kept)
+
+    async def check(
+        self, place: Place, known: tuple[ReadinessWarning, ...] = (), *, clients: bool = True
+    ) -> StartCheck:
+        """Add to the `known` warnings those for the called scripts and the running clients."""
+        calls = await self.calls(place, "start")
+        texts = dict(calls.texts)
+        for call in calls.commands:
+            if call.script:  # its program may be in a variable
+                texts[call.script] += f"\n{' '.join(call.words)}"
+        for words in await place.host.processes.container_clients(place.name) if clients else ():
+            texts[words[0]] = shlex.join(words)
+        found = {one.text: one for one in known}
+        for path, text in texts.items():
+            for one in gaps(_STAYS.sub("", text.replace("\\\n", " "))):
+                found.setdefault(one.text, one.model_copy(update={"text": f"{path}: {one.text}"}))
+        for path in filter(None, calls.unread[:1]):
+            text = (
+                f"{path} was not read, so a stop may miss what it starts; "
+                "start containers, units and virtual machines directly"
+            )
+            found[text] = ReadinessWarning(code="not-covered", text=text, needs_action=False)
+        looked = (*calls.texts, *(one.words[0] for one in calls.commands))
+        paths = tuple(path for path in dict.fromkeys(looked) if path in calls.looked)
+        return StartCheck(looked=paths, warnings=tuple(found.values()))
+
+
+async def of_clients(place: Place) -> Footprint:
+    """Return the containers that the resource's own processes run in the foreground right now.
+
+    That needs no text, so it also finds those of a compiled program, or behind a condition.
+    """
+    clients = await place.host.processes.container_clients(place.name)
+    return of_calls([Call(words, sure=True) for words in clients], [])
