@@ -22,6 +22,7 @@ from clusterctl.views.mirror import MirrorState
 from clusterctl.views.readiness import differences, reports, unready, warnings_of
 from clusterctl.views.server import server_view
 from clusterctl.views.stored import StoredRecords
+from clusterctl.views.strays import not_checking
 from reconciler.decide.records import ServerFacts
 from reconciler.ports.store import MemberHealth, way_out
 from specs.catalogue import TypeCatalogue
@@ -503,6 +504,20 @@ def _readiness(context: CheckContext) -> Iterator[Check]:
             yield Check("coverage", group, Result.WARN, warning.text)
 
 
+def _stray_checks(context: CheckContext) -> Iterator[Check]:
+    """Name the standbys on which nobody would notice a second instance."""
+    specs, owned = context.specs, context.records.groups
+    standbys = {
+        server
+        for group in specs.groups
+        for server in specs.eligible_servers(group)
+        if specs.resources_of(group) and not (group in owned and owned[group].owner == server)
+    }
+    for name in not_checking(context.records, standbys):
+        text = "is not checked for stray instances: its agent is stopped or too old"
+        yield Check("strays", name, Result.WARN, text, f"clusterctl describe server/{name}")
+
+
 def _differences(context: CheckContext) -> Iterator[Check]:
     """Check whether the programs of resources are the same on all servers."""
     found = [str(difference) for difference in differences(context.records)]
@@ -535,5 +550,6 @@ CHECKS: tuple[Callable[[CheckContext], Iterator[Check]], ...] = (
     _mirrors,
     _relations,
     _readiness,
+    _stray_checks,
     _differences,
 )

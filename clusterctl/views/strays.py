@@ -1,6 +1,6 @@
 """Shows instances of resources that run where the cluster did not start them."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.local.elsewhere import is_proven
@@ -39,7 +39,24 @@ def stray_notes(records: StoredRecords) -> Iterator[tuple[bool, str, str, str]]:
         step = "stop it on that server"
         if not stray.certain:
             step = "stop it if it runs there; a status check must describe only its own server"
-        yield bool(failure), f"resource/{name}", text + failure, step
+        is_second = _is_second(records, name, stray)
+        yield bool(failure) or is_second, f"resource/{name}", text + failure, step
+
+
+def _is_second(records: StoredRecords, name: str, stray: FoundStray) -> bool:
+    """Return whether the stray runs beside the owner's instance. An untrusted check may be seeing
+    that very instance."""
+    owned = records.groups.get(stray.group)
+    if owned is None or owned.owner not in records.sessions or not (stray.certain or stray.named):
+        return False
+    told = records.group_status.get((owned.owner, stray.group))
+    resources = told.resources if told and told.epoch == owned.epoch else ()
+    return any(one.name == name and one.state == "active" for one in resources)
+
+
+def not_checking(records: StoredRecords, servers: Iterable[str]) -> list[str]:
+    """Return the servers whose agent is down, or too old to look for strays."""
+    return sorted(set(servers) - {report.server for report in _reports(records)})
 
 
 def unchecked(records: StoredRecords, pause_revision: int) -> list[str]:

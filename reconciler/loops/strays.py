@@ -5,6 +5,7 @@ A group is checked when the agent starts, when its pause, owner or spec changes,
 
 import asyncio
 from collections.abc import Callable, Mapping
+from contextlib import nullcontext
 from dataclasses import dataclass, field
 
 from reconciler.decide.local.strays import may_stop_stray
@@ -24,7 +25,7 @@ from specs.resource import Resource
 
 INTERVAL_S = 10.0
 MAX_CHECKS_PER_S = 5.0
-"""With many resources the interval grows, because a check may run a program."""
+"""With many checks that run a program, their interval grows. The others keep `INTERVAL_S`."""
 CHECK_TIMEOUT_S = 45.0
 MAX_PARALLEL = 4
 SETTLE_S = 0.1
@@ -38,6 +39,8 @@ class _Group:
 
     cause: object = None
     due: float = 0.0
+    cheap_due: float = 0.0
+    costly: frozenset[str] = frozenset()
     pending: bool = True
     unverified: bool = False
     paused_at: float = float("-inf")
@@ -62,7 +65,7 @@ class StrayLoop:
         self._trust = CheckTrust()
         self._errors: dict[str, str] = {}
         self._free = asyncio.Semaphore(MAX_PARALLEL)
-        self._interval_s, self._pause_revision = INTERVAL_S, 0
+        self._pause_revision = 0
         self._is_restored = False
         state.finds_instance = self._finds_instance
 
@@ -77,7 +80,6 @@ class StrayLoop:
         self._trust.keep(set(specs.resources))
         checked = {name for group in self._groups for name in specs.resources_of(group)}
         self._errors = {name: error for name, error in self._errors.items() if name in checked}
-        self._interval_s = max(INTERVAL_S, len(groups) / MAX_CHECKS_PER_S)
         self._publish()
 
     async def run(self) -> None:
@@ -121,15 +123,37 @@ class StrayLoop:
             if not is_busy and (is_urgent or snapshot.now >= group.due):
                 group.cause = cause
                 group.task = tasks.create_task(self._sweep(snapshot.specs, name, group, pause))
+            elif not is_busy and snapshot.now >= group.cheap_due:
+                group.task = tasks.create_task(self._glance(snapshot.specs, name, group))
         self._pause_revision = min(checked)
         self._publish()
+
+    async def _glance(self, specs: Specs, name: str, group: _Group) -> None:
+        """Make only the cheap checks. A new finding has the whole group checked at once."""
+        group.cheap_due, before = self._state.clock.now() + INTERVAL_S * 0.9, set(group.found)
+        for each, resource in specs.resources_of(name).items():
+            if each not in group.costly:
+                await self._check(specs, resource, group)
+        if set(group.found) != before:
+            group.due = 0.0
+            self._wake.set()
+
+    async def _is_costly(self, resource: Resource) -> bool:
+        spec = _searched(resource)
+        try:
+            async with asyncio.timeout(CHECK_TIMEOUT_S):
+                return spec is not None and await spec.stray_check_is_costly(self._place(resource))
+        except Exception:  # noqa: BLE001 - whatever a type raises must not end the agent
+            return True
 
     async def _sweep(self, specs: Specs, name: str, group: _Group, pause: int) -> None:
         """Check a whole group, then stop its strays in the group's stop order."""
         resources = specs.resources_of(name)
         order = [resources[each] for level in reversed(levels(resources)) for each in level]
         group.found = {each: one for each, one in group.found.items() if each in resources}
-        async with self._free:
+        group.costly = frozenset([n for n, one in resources.items() if await self._is_costly(one)])
+        # Cheap checks that run side by side share their reads of addresses and processes.
+        async with self._free if group.costly else nullcontext():
             for resource in order:
                 await self._check(specs, resource, group)
         now = self._state.snapshot()
@@ -145,7 +169,11 @@ class StrayLoop:
             found = group.found.get(resource.metadata.name)
             if found is not None and found.certain and not await self._stop(resource, group, found):
                 break  # it may still need the resources below it
-        group.due = self._state.clock.now() + self._interval_s * 0.9
+        costly = sum(len(each.costly) for each in self._groups.values())
+        group.cheap_due = self._state.clock.now() + INTERVAL_S * 0.9
+        group.due = group.cheap_due + max(0.0, costly / MAX_CHECKS_PER_S - INTERVAL_S) * 0.9
+        if not group.costly:
+            group.due = group.cheap_due
         self._wake.set()
 
     def _stays_unverified(self, snapshot: Snapshot, name: str, group: _Group) -> bool:
@@ -189,6 +217,7 @@ class StrayLoop:
             detail=stray.detail,
             certain=stray.certain and is_local,
             likely=stray.likely or bool(check),
+            named=stray.named,
             error=before.error if before else "",
         )
 

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from clusterctl.views.stored import StoredRecords
-from clusterctl.views.strays import stray_notes
+from clusterctl.views.strays import not_checking, stray_notes
 from reconciler.decide.local.circumstances import Circumstances
 from reconciler.decide.local.elsewhere import elsewhere
 from reconciler.decide.records import GroupStatus, Phase
@@ -17,12 +17,12 @@ from reconciler.decide.records.strays import FoundStray
 from reconciler.decide.snapshot import resource_digest
 from reconciler.loops.stray_gate import CHECK_TIMEOUT_S, StrayGate
 from reconciler.loops.stray_trust import MAX_STOPS, CheckTrust
-from reconciler.loops.strays import StrayLoop
+from reconciler.loops.strays import StrayLoop, _Group
 from reconciler.ports.driver import PermitExpired
 from reconciler.ports.probes import Sample
 from tests.decide.build import Scene, boot
 from tests.resources.memory_host import MemoryHost
-from tests.resources.places import Answers, Recorder, driver_of, resource_from
+from tests.resources.places import Answers, Recorder, driver_of, permit, resource_from
 
 HEAD = "apiVersion: clusterctl/v1\nkind: Resource\nmetadata: {name: db}\nspec:\n  group: web\n"
 OCF = HEAD + "  type: ocf\n  agent: heartbeat:pgsql\n  parameters: {fake: a}\n"
@@ -299,6 +299,56 @@ def test_a_stray_that_keeps_returning_revokes_trust() -> None:
         trust.note_stop("db")
         trust.note_answer("db", "id", found=True, owner_runs_it=True)
     assert not trust.is_local("db", "id", ())
+
+
+async def test_cheap_checks_keep_their_interval_in_a_large_cluster() -> None:
+    address = resource_from(HEAD + "  type: floating-ip\n  address: 10.77.2.9/24\n")
+    standby = Standby(SCRIPT)
+    standby.scene.resources["address"] = address.model_copy(
+        update={"metadata": address.metadata.model_copy(update={"name": "address"})}
+    )
+    standby.loop._groups["many"] = _Group(costly=frozenset(map(str, range(500))))
+    standby.started["many"] = {"resource": None}
+    await standby.answer(3, 3, 3)
+    assert len(standby.answers.runs) == 1
+    await standby.host.network.add_address("10.77.2.9/24", "eth0", "", permit())
+    await standby.check(10)
+    assert set(standby.state.strays.found) == {"address"}
+    await standby.check()
+    assert "stray_found" in dict(standby.state.events.events)
+    assert len(standby.answers.runs) == 2
+
+
+@pytest.mark.parametrize(
+    ("found", "state", "is_critical"),
+    [
+        ({}, "active", True),
+        ({"certain": False, "named": True}, "active", True),
+        ({"certain": False, "likely": True}, "active", False),
+        ({}, "inactive", False),
+    ],
+)
+async def test_a_second_instance_is_critical_during_a_pause(
+    found: dict[str, bool], state: str, is_critical: bool
+) -> None:
+    standby = Standby()
+    standby.scene.put("pauses", "cluster", Pause(target="cluster"))
+    await standby.check()
+    report, snapshot = standby.state.strays, standby.scene.snapshot()
+    report.found["db"] = report.found["db"].model_copy(update=found)
+    owned = snapshot.ownerships["web"].record
+    status = GroupStatus.model_validate(
+        {"group": "web", "server": "n2", "epoch": owned.epoch, "phase": Phase.ONLINE}
+        | {"resources": [{"name": "db", "type": "ocf", "state": state}]}
+    )
+    records = StoredRecords(
+        groups={"web": owned},
+        sessions={name: one.record for name, one in snapshot.sessions.items()},
+        group_status={("n2", "web"): status},
+        server_strays={"n1": report},
+    )
+    assert [note[0] for note in stray_notes(records)] == [is_critical]
+    assert not_checking(records, ["n1", "n2", "down"]) == ["down", "n2"]
 
 
 async def test_status_shows_a_held_start_and_a_failed_check() -> None:
