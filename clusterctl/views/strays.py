@@ -49,7 +49,7 @@ def _is_second(records: StoredRecords, name: str, stray: FoundStray) -> bool:
     owned = records.groups.get(stray.group)
     if owned is None or owned.owner not in records.sessions or not (stray.certain or stray.named):
         return False
-    told = records.group_status.get((owned.owner, stray.group))
+    told = records.group_status.get((owned.owner or "", stray.group))
     resources = told.resources if told and told.epoch == owned.epoch else ()
     return any(one.name == name and one.state == "active" for one in resources)
 

@@ -12,6 +12,7 @@ from reconciler.decide.records import (
     ServerStatus,
     Session,
 )
+from reconciler.decide.records.strays import StrayReport
 from reconciler.plugin import Registry
 from reconciler.ports.store import MemberHealth
 from tests.clusterctl.conftest import KEYS, SPECS, WALL, FakeCluster, TestPdu
@@ -51,12 +52,17 @@ def status(server: str, **changed: Any) -> ServerStatus:
     return ServerStatus(**{**healthy, **changed})
 
 
+def strays(server: str, version: str = "") -> StrayReport:
+    return StrayReport(server=server, boot_id=f"boot-{server}", version=version)
+
+
 @pytest.fixture
 def healthy(cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> FakeCluster:
     cluster.online()
     for server in SERVERS:
         cluster.put(KEYS.server_status(server), status(server))
         cluster.put(KEYS.server_facts(server), facts(server))
+        cluster.put(KEYS.server_strays(server), strays(server))
     members(monkeypatch, away=())
     return cluster
 
@@ -101,6 +107,11 @@ def test_a_store_that_takes_no_writes_is_not_green(
     assert "CRITICAL" in screen
     assert "store: its space is used up, so the store takes no writes" in screen
     assert healthy.run("status", "--check").code == 2
+
+
+def test_a_standby_that_does_not_check_for_strays_is_named(healthy: FakeCluster) -> None:
+    healthy.put(KEYS.server_strays("n2"), strays("n2", "before a downgrade"))
+    assert found(healthy, "strays", "n2")["result"] == "WARN"
 
 
 def test_a_healthy_cluster_is_ready(healthy: FakeCluster) -> None:
