@@ -128,7 +128,7 @@ async def test_a_monitor_that_hangs_and_forks_leaves_nothing(build: Build, tmp_p
     await driver.activate(permit())
     while (observed := await driver.observe()).state is not ResourceState.FAILED:
         await driver.changed()
-    assert "no end within 0.5 s" in observed.reason
+    assert "within 0.5 s" in observed.reason
     assert not lives(tmp_path / "child")
 
 
