@@ -22,7 +22,7 @@ from reconciler.loops.group_pause import GroupPause
 from reconciler.loops.group_slots import GroupSlots, MakeDriver
 from reconciler.loops.group_start import GroupStart
 from reconciler.loops.resource_slot import UNKNOWN_PAUSE_S, ResourceSlot, first_change
-from reconciler.loops.start_order import with_dependents
+from reconciler.loops.start_order import wanted, why_unwanted, with_dependents
 from reconciler.loops.state import AgentState
 from reconciler.loops.stray_gate import StrayGate
 from reconciler.ports.driver import Permit, PermitExpired, ResourceError, ResourceState
@@ -59,6 +59,7 @@ class GroupRunner:
         self._fails_everywhere = False
         self._failed_spec, self._stuck_untried, self._stop_tries = "", False, 0
         self._left: tuple[str, ...] = ()  # never ran, and could not be stopped
+        self._unwanted: list[str] = []  # why resources stay stopped with another one
         self._migrating, self._migrated_to = False, ""
         self._has_started = bool(adopted)  # any resource, in this boot
         self._asked: tuple[str | None, str] | None = None
@@ -287,7 +288,8 @@ class GroupRunner:
         if specs is None or self.group not in specs.groups:
             # The grant arrived before the specs. An unknown group must not count as one that is up.
             raise PermitExpired("the group's specs are not read here yet")
-        resources = self._start.wanted(self._specified(), want)
+        resources = wanted(self._specified(), want.stopped_resources)
+        self._unwanted = why_unwanted(self._specified(), want.stopped_resources)
         await self._gate.require_open(resources)
         known = {**resources, **self._here.rested}
         self._here.hold({n: r for n, r in self._specified().items() if n not in known})
@@ -305,6 +307,7 @@ class GroupRunner:
             ran = [name for name in gone if self._start.has_run(name)]
             ending = {*gone, *with_dependents(ran, self._here.running())}
             await self._deactivate_all(want, ending)
+        await self._start.find_survivors(resources, want)
         began = self._state.clock.now()
         missing = [name for name in resources if not self._here.is_up(name)]
         # Somebody may have started one by hand; its overdue retry would keep waking the runner.
@@ -348,7 +351,7 @@ class GroupRunner:
         Their start ends with this call.
         """
         if self._later:
-            resources = self._start.wanted(self._specified(), want)
+            resources = wanted(self._specified(), want.stopped_resources)
             beside = asyncio.create_task(self._start.start(self._later, resources, want))
             beside.add_done_callback(lambda _: self._alarm.set())
             self._beside = beside
@@ -622,6 +625,7 @@ class GroupRunner:
             for r in retries
         ]
         waits += [slot.progress for _, slot in sorted(self.slots.items())]
+        waits += self._unwanted if self.phase is Phase.ONLINE else ()
         still = FROZEN if self._freeze.is_on else self._gate.reason
         reasons = tuple(text for text in (self.failure, self.stuck, still, *left, *waits) if text)
         slots = self._here.shown(self._specified())

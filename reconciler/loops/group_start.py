@@ -18,7 +18,6 @@ from reconciler.loops.start_order import (
     levels,
     ordered,
     prerequisites,
-    wanted,
     with_dependents,
 )
 from reconciler.loops.start_retries import StartRetries
@@ -44,6 +43,7 @@ class GroupStart:
         self.retries = StartRetries(state)
         self.came_up: dict[str, str] = {}
         self.was_online = False
+        self._survivors: set[str] = set()
 
     def begin_epoch(self) -> None:
         self.retries.clear()
@@ -74,11 +74,19 @@ class GroupStart:
         digests = {*self.came_up.values(), *(want.proven or ())}
         return frozenset(n for n, r in resources.items() if resource_digest(r) in digests)
 
-    def wanted(self, resources: Mapping[str, Resource], want: LocalWant) -> dict[str, Resource]:
-        """Return those of the group's resources that should run."""
-        stopped = {name: resources[name] for name in want.stopped_resources if name in resources}
-        unused = stopped.keys() - self.proven(stopped, want) - self.came_up.keys()
-        return wanted(resources, want.stopped_resources, unused)
+    async def find_survivors(self, resources: Mapping[str, Resource], want: LocalWant) -> None:
+        """Find what an earlier agent left running, if storage that never came up could hold it.
+
+        The slots keep their state, so that these resources are still adopted by a start.
+        """
+        self._survivors = set()
+        slots = self._here.slots
+        unseen = [n for n in self.came_up if n in slots and slots[n].state is ResourceState.UNKNOWN]
+        new = resources.keys() - self.proven(resources, want) if unseen else set()
+        if any(is_storage(resources[name]) for name in new):
+            for name in unseen:
+                if (await slots[name].driver.observe()).state is ResourceState.ACTIVE:
+                    self._survivors.add(name)
 
     def beside(
         self, missing: Collection[str], resources: Mapping[str, Resource], want: LocalWant
@@ -185,8 +193,10 @@ class GroupStart:
     ) -> Rest:
         known = set(missing) & set(resources)
         within = {name: ordered(r).within(set(resources)) for name, r in resources.items()}
+        storage = {name for name, resource in resources.items() if is_storage(resource)}
+        running = self._survivors | set(filter(self._here.is_up, resources))
         try:
-            return rest_without(known, within, proven)
+            return rest_without(known, within, proven, storage, running)
         except OrderError as error:
             raise ResourceError(str(error), retry=False) from error
 

@@ -27,26 +27,34 @@ def ordered(resource: Resource) -> Ordered:
 
 def is_storage(resource: Resource) -> bool:
     """Return whether its dependents would write to the wrong place without this resource."""
-    mounts = any(use.is_mount_point for use in resource.spec.uses())
-    return mounts or ordered(resource).level == StartLevel.DISK
+    # Volume managers and pools have levels just below DISK.
+    is_disk = StartLevel.NAME < ordered(resource).level <= StartLevel.DISK
+    return is_disk or any(use.is_mount_point for use in resource.spec.uses())
 
 
-def wanted(
-    resources: Mapping[str, Resource], stopped: Iterable[str], unused: Collection[str] = ()
-) -> dict[str, Resource]:
+def wanted(resources: Mapping[str, Resource], stopped: Iterable[str]) -> dict[str, Resource]:
     """Return the resources of a group that should run.
 
     That is all but the stopped ones, those that name one of these in dependsOn, and those that
-    start after stopped storage. `unused` resources have never come up, so no data is on them.
+    start after stopped storage. Even a disk that never came up may hold their data.
     """
     rest = set(stopped)
     needs = _needs(resources)
     explicit = {n for n, r in resources.items() if r.spec.depends_on is not None}
-    storage = {n for n, r in resources.items() if rest and n not in unused and is_storage(r)}
+    storage = {n for n, r in resources.items() if rest and is_storage(r)}
     binding = {n: on if n in explicit else on & storage for n, on in needs.items()}
     while more := {n for n, on in binding.items() if on & rest} - rest:
         rest |= more
     return {name: r for name, r in resources.items() if name not in rest}
+
+
+def why_unwanted(resources: Mapping[str, Resource], stopped: Collection[str]) -> list[str]:
+    """Return a sentence for each resource that stays stopped because another one is."""
+    causes: dict[str, str] = {}
+    for cause in sorted(stopped):
+        for name in resources.keys() - wanted(resources, [cause]).keys() - set(stopped):
+            causes.setdefault(name, cause)
+    return [f"{name} waits for {cause}, which is stopped" for name, cause in sorted(causes.items())]
 
 
 def levels(resources: Mapping[str, Resource]) -> tuple[tuple[str, ...], ...]:

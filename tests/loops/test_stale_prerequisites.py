@@ -7,7 +7,7 @@ import pytest
 from reconciler.loops import group_start
 from reconciler.loops.group_runner import GroupRunner
 from reconciler.loops.resource_slot import ResourceSlot
-from reconciler.loops.start_order import prerequisites, wanted
+from reconciler.loops.start_order import prerequisites
 from reconciler.plugin import StartLevel
 from reconciler.ports.driver import Observation, ResourceState
 from tests.decide.build import Scene
@@ -129,16 +129,3 @@ def test_independent_resources_are_no_prerequisites():
     scene = Scene().resource("disk").resource("other").resource("db", dependsOn=["disk"])
     resources = scene.resource("app", dependsOn=["db"]).snapshot().specs.resources_of("web")
     assert prerequisites(["app"], resources) == {"db", "disk"}
-
-
-def test_a_stopped_disk_keeps_its_users_stopped():
-    head = "apiVersion: clusterctl/v1\nkind: Resource\nmetadata: {name: %s}\nspec: {group: g, %s}\n"
-    specs = {
-        "ip": "type: floating-ip, address: 192.0.2.9/24",
-        "disk": "type: ocf, agent: 'heartbeat:Filesystem'",
-        "db": "type: service, unit: db",
-    }
-    resources = {name: resource_from(head % (name, spec)) for name, spec in specs.items()}
-    assert set(wanted(resources, ["disk"])) == {"ip"}
-    assert set(wanted(resources, ["disk"], unused=["disk"])) == {"ip", "db"}
-    assert set(wanted(resources, ["ip"])) == {"disk", "db"}

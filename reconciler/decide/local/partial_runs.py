@@ -1,7 +1,7 @@
 """Finds out what of a group can run without some of its resources. Pure; the group runner asks it.
 
 A resource that never came up does not affect what ran without it. One that ran before stops what
-needs it: a database must not start on a missing disk.
+needs it. Nothing starts without its storage: a disk that looks new may only be changed or renamed.
 """
 
 from collections.abc import Mapping, Set
@@ -19,13 +19,21 @@ class Rest:
     serves: frozenset[str]
 
 
-def rest_without(missing: Set[str], resources: Mapping[str, Ordered], proven: Set[str]) -> Rest:
+def rest_without(
+    missing: Set[str],
+    resources: Mapping[str, Ordered],
+    proven: Set[str],
+    storage: Set[str],
+    running: Set[str],
+) -> Rest:
     """Return what is left without the missing resources. `proven` names the resources that came up
-    once. Raises `OrderError`."""
+    once, `running` those that need no start. Raises `OrderError`."""
     needs = dependencies(resources)
     waits, more = set(missing) & set(resources), True
     while more:
-        found = {name for name in needs if _waits(name, needs, waits, resources, proven)} - waits
+        found = {name for name in needs if _waits(name, needs, waits, resources, proven)}
+        found |= {name for name in needs if name not in running and needs[name] & waits & storage}
+        found -= waits
         waits, more = waits | found, bool(found)
     only_for, more = set(waits), True
     while more:
