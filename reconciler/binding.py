@@ -327,8 +327,13 @@ async def _end_claim(host: Host, name: str, epoch: int) -> None:
     if claim.mount_point:
         if not claim.started:
             await host.runners.kill(name, epoch)
-        lazy = not claim.exclusive
-        await host.remote_mounts.unmount(claim.mount_point, REMOTE_UNMOUNT_S, lazy=lazy)
+        mounts, lazy = host.remote_mounts, not claim.exclusive
+        await mounts.unmount(claim.mount_point, REMOTE_UNMOUNT_S, lazy=lazy)
+        try:
+            await mounts.remove_leftovers(claim.mount_point, "", REMOTE_UNMOUNT_S, force=not lazy)
+        except HostError:
+            if not lazy:
+                raise
     await host.claims.drop(name)
 
 

@@ -35,11 +35,19 @@ class Mount:
     source: str
     options: str
     peers: str
+    writable: bool
 
     @property
     def subtree(self) -> str:
         """The part of its file system that it shows. NFS reports that in the source."""
         return "/" + self.source.partition(":/")[2] if self.kind.startswith("nfs") else self.root
+
+    def is_of(self, share: str) -> bool:
+        """Return whether it shows this share, such as nas:/export, or a directory below it."""
+        shown, wanted = f"{self.source.rstrip('/')}{self.root}/", f"{share.rstrip('/')}/"
+        if share.startswith("//"):  # SMB ignores case
+            shown, wanted = shown.casefold(), wanted.casefold()
+        return wanted != "/" and shown.startswith(wanted)
 
 
 @dataclass(slots=True)
@@ -79,6 +87,18 @@ def other_namespaces() -> list[Namespace]:
     return list(found.values())
 
 
+def visible_mounts() -> Iterator[tuple[int, Mount]]:
+    """Yield the mounts of each namespace with one of its processes. This enters no namespace."""
+    seen = set()
+    for pid in (os.getpid(), *_pids()):
+        with suppress(OSError):  # the process has ended
+            inode = os.stat(f"/proc/{pid}/ns/mnt").st_ino
+            if inode not in seen:
+                mounts = _read_table(os.open(f"/proc/{pid}/mountinfo", os.O_RDONLY))
+                seen.add(inode)
+                yield from ((pid, mount) for mount in mounts)
+
+
 def detach(space: Namespace, mount: Mount) -> bool:
     """Detach a mount with those below it. Return False if it is hidden, locked or gone."""
     with suppress(ProcessLookupError), _inside(space):
@@ -92,8 +112,11 @@ def detach(space: Namespace, mount: Mount) -> bool:
     return False
 
 
-def users(devices: Set[int], mount_ids: Set[int]) -> set[int]:
-    """Return the processes that have a file of these file systems or mounts open or mapped."""
+def users(devices: Set[int], mount_ids: Set[int], but: Set[int] = frozenset()) -> set[int]:
+    """Return the processes that have a file of these file systems or mounts open or mapped.
+
+    Files of the mounts in `but` do not count.
+    """
     found = set()
     for pid in _pids():
         with suppress(OSError):  # the process has ended
@@ -102,6 +125,7 @@ def users(devices: Set[int], mount_ids: Set[int]) -> set[int]:
                 with suppress(FileNotFoundError):
                     links += [f"{folder}/{name}" for name in os.listdir(f"/proc/{pid}/{folder}")]
             files = (_identity(f"/proc/{pid}/{link}") for link in links)
+            files = (file for file in files if file[1] not in but)
             if any(device in devices or mount in mount_ids for device, mount in files):
                 found.add(pid)
     return found
@@ -165,4 +189,5 @@ def _parse(line: str) -> Mount:
     kind, source, options = words[words.index("-", 6) + 1 :][:3]
     device = os.makedev(int(major), int(minor))
     peers = words[6] if words[6].startswith("shared:") else ""
-    return Mount(int(words[0]), device, words[3], words[4], kind, source, options, peers)
+    writable = words[5].startswith("rw") and options.startswith("rw")
+    return Mount(int(words[0]), device, words[3], words[4], kind, source, options, peers, writable)

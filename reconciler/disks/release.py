@@ -72,9 +72,7 @@ class Release:
             raise StillHeld(f"{disk} is still mounted on {mount.directory}")
         self._remove_copies(is_copy, devices)
         if not _wait(is_free, SETTLE_S):
-            for directory in directories:
-                _replace_mount_point(directory, is_copy)
-            self._remove_copies(is_copy, devices)  # a new process may have copied a copy
+            self._remove_hidden_copies(is_copy, devices, directories)
             self._end_namespaces(is_copy)
         if not _wait(is_free, FREE_TIMEOUT_S):
             # Last, because the paths of an overlay's layers may be those of another namespace.
@@ -87,7 +85,8 @@ class Release:
         """Remove the copies of a mount of this namespace. The mount itself stays.
 
         Several mounts of one NFS export share a device number. A mount that may be a copy of
-        another one of them is left alone. A hidden or locked copy stays, but its users are ended.
+        another one of them is left alone. A hidden or locked copy stays for `leftovers`, but its
+        users are ended.
 
         `binds` also removes its bind mounts in this namespace. It must not be a bind mount itself.
         """
@@ -100,10 +99,7 @@ class Release:
         others = [m for m in others if m not in bound]
 
         def is_copy(mount: Mount) -> bool:
-            if mount.device != ours.device or not _is_within(mount.subtree, ours.subtree):
-                return False
-            is_ambiguous = any(_is_within(mount.subtree, other.subtree) for other in others)
-            return mount.directory == directory or not is_ambiguous
+            return _is_copy(mount, ours, others)
 
         # Detaching a peer may propagate to our own mount, whose users would then go on unseen.
         has_peer = ours.peers and any(m.peers == ours.peers for _, m in _copies(is_copy))
@@ -112,6 +108,49 @@ class Release:
         self._remove_copies(is_copy, set())
         for mount in reversed(bound):
             namespaces.detach(namespaces.own_namespace(), mount)
+        if not others and not ours.source.startswith("/dev/"):
+            self._end_detached_users(ours)
+
+    def leftovers(self, directory: str, source: str, ours: Mount | None, *, force: bool) -> None:
+        """Remove the copies of a network file system that was unmounted in this namespace.
+
+        `ours` is the mount that it was. If that is not known, only a mount of `source` on the same
+        directory is a copy. Only `force` ends processes that merely inherited a copy.
+        """
+        mounts = namespaces.own_mounts()
+
+        def is_copy(mount: Mount) -> bool:
+            if ours is None:
+                return mount.directory == directory and mount.is_of(source)
+            # The device number may have gone to another file system since the unmount.
+            is_same = mount.kind == ours.kind and _is_within(mount.source, ours.source)
+            return is_same and _is_copy(mount, ours, mounts)
+
+        if not _copies(is_copy):
+            return
+        self._remove_copies(is_copy, set())
+        if _copies(is_copy):
+            self._remove_hidden_copies(is_copy, set(), [directory])
+        if force:
+            self._end_namespaces(is_copy)
+        if not _wait(lambda: not _copies(is_copy), SETTLE_S):
+            raise StillHeld(f"{directory} is still in use on this server{_holders(is_copy)}")
+
+    def _end_detached_users(self, ours: Mount) -> None:
+        """End the users of copies that were unmounted lazily, and so are in no mount table."""
+        tables = [namespaces.own_mounts(), *(s.mounts for s in namespaces.other_namespaces())]
+        listed = [mount for table in tables for mount in table if mount.device == ours.device]
+        # If another directory of the file system is mounted too, they may be users of that.
+        if all(_is_within(mount.subtree, ours.subtree) for mount in listed):
+            ids = {mount.id for mount in listed}
+            self._end(lambda: namespaces.users({ours.device}, set(), but=ids))
+
+    def _remove_hidden_copies(
+        self, is_copy: Callable[[Mount], bool], devices: set[int], directories: Sequence[str]
+    ) -> None:
+        for directory in directories:
+            _replace_mount_point(directory, is_copy)
+        self._remove_copies(is_copy, devices)  # a new process may have copied a copy
 
     def _remove_copies(self, is_copy: Callable[[Mount], bool], devices: set[int]) -> None:
         ids = {mount.id for _, mount in _copies(is_copy)}
@@ -182,6 +221,15 @@ def _open_devices(disk: str, offset: int | None) -> Iterator[str]:
             os.close(descriptor)
 
 
+def _is_copy(mount: Mount, ours: Mount, others: Sequence[Mount]) -> bool:
+    """Return whether a mount is a copy of ours, and cannot be a copy of one of the others."""
+    if mount.device != ours.device or not _is_within(mount.subtree, ours.subtree):
+        return False
+    siblings = (other for other in others if other.device == ours.device)
+    is_ambiguous = any(_is_within(mount.subtree, other.subtree) for other in siblings)
+    return mount.directory == ours.directory or not is_ambiguous
+
+
 def _copies(is_copy: Callable[[Mount], bool]) -> list[tuple[Namespace, Mount]]:
     spaces = namespaces.other_namespaces()
     return [(space, m) for space in spaces for m in reversed(space.mounts) if is_copy(m)]
@@ -245,6 +293,9 @@ def main(argument: str) -> int:
                 request["offset"],
                 request.get("wait_s", 0.0),
             )
+        elif "source" in request:
+            ours = Mount(**request["ours"]) if request["ours"] else None
+            release.leftovers(request["directory"], request["source"], ours, force=request["force"])
         else:
             release.copies(request["directory"], binds=request.get("binds", False))
     except (StillHeld, OSError) as error:

@@ -39,3 +39,22 @@ class RemoteMounts(Protocol):
         returned. Otherwise the result is "".
         """
         ...
+
+    def remember(self, directory: str) -> None:
+        """Note the mount on the directory for `remove_leftovers`. `unmount` does that itself."""
+        ...
+
+    async def remove_leftovers(
+        self, directory: str, source: str, limit_s: float, *, force: bool
+    ) -> str:
+        """After the unmount, remove its copies from all mount namespaces. Raises if one stays.
+
+        If no mount was remembered, a mount of `source` on the same directory counts as a copy.
+        `force` also ends processes that only inherited a copy which cannot be removed otherwise.
+        Return the processes that were ended, or "".
+        """
+        ...
+
+    async def writable_mount(self, source: str) -> str:
+        """Say where in any namespace this share, or a part of it, is mounted writable, or ""."""
+        ...

@@ -1,4 +1,4 @@
-"""Frees a disk from other mount namespaces before another server gets it."""
+"""Frees a disk or a share from other mount namespaces before another server gets it."""
 
 import re
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -7,8 +7,11 @@ from pathlib import PurePosixPath
 
 from reconciler.plugin import Place
 from reconciler.ports.host import HostError
+from reconciler.ports.strays import Stray
 
 _TAGS = {"-U": "uuid", "-L": "label"}
+_SHARE = re.compile(r"//[^/]+/.+|[^/]+:/.*")
+_NETWORK_KINDS = ("nfs", "cifs", "smb", "ceph", "glusterfs", "lustre")
 
 
 async def release_disk(
@@ -24,17 +27,59 @@ async def release_disk(
     _report(place, await place.host.volumes.release(disk, named, grace_s, limit_s, offset=offset))
 
 
+async def release_share(
+    place: Place, directory: str, source: str, limit_s: float, *, exclusive: bool
+) -> None:
+    """Remove the copies that the unmount of a network file system has left.
+
+    If one stays, only an exclusive share raises `HostError`: any other is not worth a reset, and
+    gets only a part of the stop's timeout `limit_s`.
+    """
+    limit_s *= 0.7 if exclusive else 0.15
+    mounts, known = place.host.remote_mounts, source if exclusive else ""
+    try:
+        _report(place, await mounts.remove_leftovers(directory, known, limit_s, force=exclusive))
+    except HostError as error:
+        if exclusive:
+            raise
+        place.events.emit("mount_detached", resource=place.name, reason=str(error))
+    if known and (stray := await separate_mount(place, known)):
+        fields = {"group": place.group, "resource": place.name, "detail": stray.detail}
+        place.events.emit("stray_found", **fields)
+
+
+async def separate_mount(place: Place, source: str) -> Stray | None:
+    """Look for a writable mount of an exclusive share whose resource does not run here.
+
+    It may be an administrator's, so it is never unmounted, and holds up no failover.
+    """
+    where = await place.host.remote_mounts.writable_mount(source)
+    return Stray(f"{source} is mounted on {where}", certain=False) if where else None
+
+
+def ocf_mount(parameters: Mapping[str, object]) -> tuple[str, str]:
+    """Return the directory of an OCF `Filesystem`, and its network share or ""."""
+    device, kind = str(parameters.get("device", "")), str(parameters.get("fstype", ""))
+    is_share = _SHARE.fullmatch(device) or kind.startswith(_NETWORK_KINDS)
+    return str(PurePosixPath(str(parameters.get("directory", "")))), device if is_share else ""
+
+
 @asynccontextmanager
 async def releasing_ocf_mount(
-    place: Place, parameters: Mapping[str, object], limit_s: float
+    place: Place, parameters: Mapping[str, object], limit_s: float, *, exclusive: bool = True
 ) -> AsyncIterator[None]:
     """Wrap the stop of the OCF agent `Filesystem`, which unmounts only in its own namespace."""
     volumes, grace_s = place.host.volumes, limit_s * 0.05
-    directory = str(PurePosixPath(str(parameters.get("directory", ""))))
+    directory, share = ocf_mount(parameters)
+    if share:
+        place.host.remote_mounts.remember(directory)
     # If a file server does not answer, the agent must still get to force the unmount.
     with suppress(HostError):
         _report(place, await volumes.remove_copies(directory, grace_s, limit_s * 0.15))
     yield
+    if share:
+        await release_share(place, directory, share, limit_s, exclusive=exclusive)
+        return
     device = _device_path(str(parameters.get("device", "")))
     # Another resource may have mounted another subvolume of the same device.
     if device.startswith("/dev/") and not await volumes.mounts_of(device):

@@ -27,6 +27,7 @@ from reconciler.resources._checks import (
 )
 from reconciler.resources._claimed import Claimed, claim_of, note_problem
 from reconciler.resources._program import ended
+from reconciler.resources._release import release_share, separate_mount
 from reconciler.secret_source import SecretSource
 from specs.declaration import live_field, resource_field
 from specs.program import DEFAULT_PATH, VariableName
@@ -59,6 +60,10 @@ class NasMount(Claimed):
     it. If the file server does not answer, the mount is forced off, and at last detached lazily.
     What was not written back is then lost, or arrives late. Set `exclusive` where that would damage
     the data.
+
+    Copies of the mount in other mount namespaces are removed too. If one stays, the stop of an
+    `exclusive` share fails. A separate writable mount of such a share is reported as a possible
+    stray instance, and is never unmounted.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -207,22 +212,27 @@ class NasMount(Claimed):
         reason = await host.remote_mounts.unmount(directory, self.stop_timeout * 0.7, lazy=lazy)
         if reason:
             place.events.emit("mount_detached", resource=place.name, reason=reason)
+        source = self.source if claim.started else ""
+        await release_share(place, directory, source, self.stop_timeout, exclusive=self.exclusive)
         plan = StopPlan(grace_s=0.0 if reason else self.stop_timeout * 0.2)
         await host.runners.stop(place.name, epoch, plan)
         await host.claims.drop(place.name)
 
     async def find_stray(self, place: Place) -> Stray | None:
         """Only an `exclusive` share is a stray: any other may be mounted on many servers."""
-        source = place.host.remote_mounts.mounted(self.mount_point) or ""
-        if not self.exclusive or source.rstrip("/") != self.source.rstrip("/"):
+        if not self.exclusive:
             return None
+        source = place.host.remote_mounts.mounted(self.mount_point) or ""
+        if source.rstrip("/") != self.source.rstrip("/"):
+            return await separate_mount(place, self.source)
         return Stray(f"{source} is mounted on {self.mount_point}")
 
     async def stop_stray(self, place: Place, permit: Permit) -> None:
-        if await self.find_stray(place) is not None:
+        if (stray := await self.find_stray(place)) is not None and stray.certain:
             permit.check()
             limit_s = self.stop_timeout * 0.7
             await place.host.remote_mounts.unmount(self.mount_point, limit_s, lazy=False)
+            await release_share(place, self.mount_point, self.source, limit_s, exclusive=True)
 
     def shares_instance_with(self, other: ResourceSpec) -> bool:
         return isinstance(other, NasMount) and other.mount_point == self.mount_point

@@ -33,7 +33,7 @@ from reconciler.resources._ocf_answers import (
     is_running,
 )
 from reconciler.resources._program import last_words
-from reconciler.resources._release import releasing_ocf_mount
+from reconciler.resources._release import ocf_mount, releasing_ocf_mount, separate_mount
 from reconciler.resources._stopping import (
     end_outside,
     keep_tracking,
@@ -379,7 +379,11 @@ class Ocf(ResourceType):
         if said.exit_code is None:
             raise HostError(f"its monitor: {said.reason}")
         # Many agents answer with an error on a standby, which lacks the disk with their files.
-        return Stray("its agent's monitor says so") if is_running(said) else None
+        if is_running(said):
+            return Stray("its agent's monitor says so")
+        _, share = ocf_mount(self.parameters)
+        is_exclusive = self.agent.endswith(":Filesystem") and share and self.one_writer
+        return await separate_mount(place, share) if is_exclusive else None
 
     async def stop_stray(self, place: Place, permit: Permit) -> None:
         limit = await self.stop_limit(place)
@@ -579,7 +583,9 @@ class Ocf(ResourceType):
                 await place.host.runners.kill(place.name, epoch)
             limit = await self.stop_limit(place)
             if self.agent.endswith(":Filesystem") and _judge(view)[0] is ResourceState.ACTIVE:
-                await mounts.enter_async_context(releasing_ocf_mount(place, self.parameters, limit))
+                await mounts.enter_async_context(
+                    releasing_ocf_mount(place, self.parameters, limit, exclusive=self.one_writer)
+                )
             said = await place.host.agents.run(self._call(place, "stop", limit * OWN_SHARE))
             # An agent that refused the start for what is missing refuses the stop, too.
             refused = is_refusal(view.exit_code) and is_refusal(said.exit_code)

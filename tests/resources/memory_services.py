@@ -110,6 +110,18 @@ class MemoryRemoteMounts(MayHang):
         await self._volumes.unmount(directory, 0.0)
         return ""
 
+    def remember(self, directory: str) -> None:
+        pass
+
+    async def remove_leftovers(
+        self, directory: str, source: str, limit_s: float, *, force: bool
+    ) -> str:
+        await self._answer()
+        return ""
+
+    async def writable_mount(self, source: str) -> str:
+        return next((at for at, mounted in self._volumes.mounts.items() if mounted == source), "")
+
 
 class MemoryDaemons(MayHang):
     def __init__(self) -> None:

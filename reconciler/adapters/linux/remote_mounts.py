@@ -5,10 +5,12 @@ import errno
 import os
 import sys
 from collections.abc import Sequence
+from dataclasses import asdict
 from pathlib import Path
 
 from reconciler.adapters.linux import mount_release, mount_table
 from reconciler.adapters.linux.command import failed, run
+from reconciler.disks import namespaces
 from reconciler.ports.host import HostError
 from reconciler.ports.remote_mounts import MountAnswer
 from specs.program import DEFAULT_PATH
@@ -20,16 +22,21 @@ _ENVIRONMENT = {
     "PYTHONPATH": str(Path(__file__).resolve().parents[3]),
 }
 _DEAD = (os.strerror(errno.ENOTCONN), os.strerror(errno.ESTALE))
+_COPIES_STAY = "its copies in other mount namespaces do not go away"
 _UMOUNT = ("umount", "--no-canonicalize", "--internal-only")
 """Without these options, umount asks the server that may be gone."""
 
 
 class LinuxRemoteMounts:
-    """`_asking` has one question for each directory, so that those that hang do not pile up."""
+    """`_asking` has one question for each directory, so that those that hang do not pile up.
+
+    `_leaving` keeps a mount until its copies are gone, so that a repeated stop recognizes them.
+    """
 
     def __init__(self) -> None:
         self._asking: dict[str, asyncio.Task[tuple[int, str]]] = {}
         self._ending: set[asyncio.Task[tuple[int, str]]] = set()
+        self._leaving: dict[str, namespaces.Mount] = {}
 
     def mounted(self, directory: str) -> str | None:
         try:
@@ -63,6 +70,7 @@ class LinuxRemoteMounts:
             asking.cancel()
         if self.mounted(directory) is None:
             return ""
+        self.remember(directory)
         problem = await self._unmount_in_order(directory, limit_s * 0.8)
         if problem and not lazy:
             raise HostError(f"{directory} cannot be unmounted: {problem}")
@@ -73,20 +81,52 @@ class LinuxRemoteMounts:
             raise HostError(f"{directory} is still mounted: {problem or 'it has several mounts'}")
         return problem
 
+    def remember(self, directory: str) -> None:
+        try:
+            mounts = namespaces.own_mounts()
+        except OSError as error:
+            raise HostError(f"the mount table cannot be read: {error.strerror}") from error
+        self._leaving |= {mount.directory: mount for mount in mounts if mount.directory == directory}
+
+    async def remove_leftovers(
+        self, directory: str, source: str, limit_s: float, *, force: bool
+    ) -> str:
+        ours = self._leaving.get(directory)
+        if ours is None and not source:
+            return ""
+        remover = mount_release.command(
+            directory=directory,
+            source=source,
+            ours=asdict(ours) if ours else None,
+            force=force,
+            grace_s=limit_s * 0.1,
+        )
+        code, output = await self._step(remover, limit_s) or (1, _COPIES_STAY)
+        if code:
+            raise HostError(output or _COPIES_STAY)
+        self._leaving.pop(directory, None)
+        return output
+
+    async def writable_mount(self, source: str) -> str:
+        for pid, mount in await asyncio.to_thread(list, namespaces.visible_mounts()):
+            if mount.writable and mount.is_of(source):
+                return mount.directory + ("" if pid == os.getpid() else f" in /proc/{pid}/ns/mnt")
+        return ""
+
     async def _unmount_in_order(self, directory: str, limit_s: float) -> str:
         """Return why the directory could not be unmounted with all its data written, or ""."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + limit_s
         grace = f"{limit_s * 0.15:.3f}"
         ender = (sys.executable, "-m", f"{__package__}.mount_users", directory, grace)
-        # The copies go first: without our own mount, a repeated stop could not recognize them.
+        # The copies go first: our own mount is needed to flush what their users have written.
         remover = mount_release.command(directory=directory, grace_s=limit_s * 0.15, binds=True)
         removed = await self._step(remover, limit_s * 0.6)
         if removed is None or removed[0]:
             # The mount may be detached next, and its users would then write again later.
             await self._step(ender, (deadline - clock()) * 0.7)
             await self._step(("sync", "--file-system", directory), deadline - clock())
-            return removed[1] if removed else "its copies in other mount namespaces do not go away"
+            return removed[1] if removed else _COPIES_STAY
         result = await self._flush_and_unmount(directory, (deadline - clock()) * 0.4)
         if result and self.mounted(directory) is not None:
             await self._step(ender, (deadline - clock()) * 0.7)
