@@ -65,6 +65,28 @@ def test_what_was_written_is_on_the_server_after_the_stop(driving: Driving, kind
     assert driving.told("mount_detached") == []
 
 
+@pytest.mark.parametrize("kind", KINDS)
+def test_hidden_copies_go_and_a_separate_mount_is_reported(driving: Driving, kind: str) -> None:
+    guest, at = driving.guest, f"/tmp/{kind}"
+    _open(driving, kind, exclusive=True, stopTimeout="120s")
+    driving.activate("nas", 1)
+    options = "vers=4.2" if kind == "nfs" else "username=daemon"
+    guest.shell(
+        f"mkdir {at}2; PASSWD=se,cret mount -t {kind} -o {options} {KINDS[kind]['source']} {at}2"
+    )
+    hidden = f"exec 3>{at}/late; echo {kind} >&3; mount -t tmpfs cover {at}"
+    for name, flags, script in (("writer", "-m", hidden), ("admin", "-mr", f"cd {at}2")):
+        command = f"{script}; echo $$ >/run/{kind}-{name}; exec sleep 999"
+        guest.shell(f"setsid unshare {flags} sh -ec '{command}' </dev/null >/dev/null 2>&1 &")
+    guest.until("both", lambda g: len(g.shell(f"cat /run/{kind}-* 2>/dev/null || :").split()) == 2)
+    driving.deactivate("nas", 1)
+    assert guest.shell("cat /tmp/export/late").split() == [kind]
+    assert f" {at} " not in guest.shell("cat /proc/[0-9]*/mounts 2>/dev/null || :")
+    assert f" {at}2 " in guest.shell(f"cat /proc/$(cat /run/{kind}-admin)/mounts")
+    assert f"{at}2" in str(driving.told("stray_found"))
+    guest.shell(f"kill $(cat /run/{kind}-admin); umount {at}2")
+
+
 def test_a_mount_that_is_refused_says_why(driving: Driving) -> None:
     for kind, more, reason in (
         ("cifs", {"password": {"file": "/run/wrong"}}, "Permission denied"),
