@@ -86,7 +86,9 @@ class LinuxRemoteMounts:
             mounts = namespaces.own_mounts()
         except OSError as error:
             raise HostError(f"the mount table cannot be read: {error.strerror}") from error
-        self._leaving |= {mount.directory: mount for mount in mounts if mount.directory == directory}
+        self._leaving |= {
+            mount.directory: mount for mount in mounts if mount.directory == directory
+        }
 
     async def remove_leftovers(
         self, directory: str, source: str, limit_s: float, *, force: bool
