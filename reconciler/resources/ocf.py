@@ -388,9 +388,15 @@ class Ocf(ResourceType):
     async def stop_stray(self, place: Place, permit: Permit) -> None:
         limit = await self.stop_limit(place)
         permit.check()
-        said = await place.host.agents.run(self._call(place, "stop", limit * OWN_SHARE))
-        if said.exit_code != SUCCESS:
-            raise ResourceError(f"its stop: {explained(said.exit_code, said.output)}")
+        async with AsyncExitStack() as mounts:
+            if self.agent.endswith(":Filesystem"):
+                await mounts.enter_async_context(
+                    releasing_ocf_mount(place, self.parameters, limit, exclusive=self.one_writer)
+                )
+                permit.check()
+            said = await place.host.agents.run(self._call(place, "stop", limit * OWN_SHARE))
+            if said.exit_code != SUCCESS:
+                raise ResourceError(f"its stop: {explained(said.exit_code, said.output)}")
         await end_outside(place, await self._footprint(place), limit)
 
     async def stray_check_is_costly(self, place: Place) -> bool:  # noqa: ARG002 - it is a program

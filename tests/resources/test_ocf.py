@@ -3,6 +3,7 @@
 import asyncio
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -10,6 +11,7 @@ from reconciler.binding import BoundDriver
 from reconciler.decide.local.elsewhere import Elsewhere
 from reconciler.loops import start_order
 from reconciler.ports.driver import PermitExpired, ResourceError, ResourceState
+from reconciler.ports.host import HostError
 from reconciler.ports.probes import Sample
 from reconciler.ports.resource_agents import AgentCall, Heard
 from reconciler.resources._ocf_answers import heard_of
@@ -365,3 +367,14 @@ async def test_a_stop_ends_an_instance_that_was_started_by_hand_unless_the_spec_
     driver.place = replace(driver.place, elsewhere=lambda: Elsewhere(is_proven=is_proven))
     await driver.deactivate(1)
     assert ("state" not in host.agents.running) is is_proven
+
+
+async def test_a_stray_file_system_is_stopped_only_once_its_device_is_free(
+    host: MemoryHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    parameters = "  parameters: {device: /dev/sdb, directory: /srv}"
+    resource = resource_from(TEXT.replace("Dummy", "Filesystem") + parameters)
+    monkeypatch.setattr(host.agents, "run", AsyncMock(return_value=said(0)))
+    monkeypatch.setattr(host.volumes, "release", AsyncMock(side_effect=HostError("still held")))
+    with pytest.raises(HostError, match="still held"):
+        await resource.spec.stop_stray(driver_of(resource, host).place, permit())
