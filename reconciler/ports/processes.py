@@ -41,7 +41,10 @@ class Footprint:
 
 
 class Processes(Protocol):
-    """Every method ends in bounded time, and raises `HostError`."""
+    """Every method ends in bounded time, and raises `HostError`.
+
+    A container belongs to the resource that tracked its name first. For any other it is absent.
+    """
 
     async def running(self, command: Sequence[str]) -> tuple[FoundProcess, ...]:
         """Return the processes with exactly these arguments, except those that the cluster started
@@ -63,7 +66,7 @@ class Processes(Protocol):
         """Return the commands of docker and podman among the resource's own processes."""
         ...
 
-    async def stop_containers(self, footprint: Footprint, grace_s: float) -> bool:
+    async def stop_containers(self, resource: str, footprint: Footprint, grace_s: float) -> bool:
         """Ask the engines to stop those that run, which also suspends a restart policy.
 
         Return True if one used up `grace_s`. `remaining` tells whether they are gone.

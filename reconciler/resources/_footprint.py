@@ -18,7 +18,10 @@ _SWITCH = re.compile(
     r"-[adfitPq]+|--(rm|init|detach|attach|interactive|tty|privileged|read-only|replace|force"
     r"|ignore|publish-all|no-healthcheck|no-hosts|oom-kill-disable|quiet|rootfs|rmi|volumes)"
 )
+_MAX_LINE = 1000
+"""The time to search a line can grow with the square of its length."""
 _UNIT_KINDS = (".service", ".socket", ".timer", ".path", ".target", ".scope")
+_AFTERWARDS = ("echo", "logger", "exit", "return", "wait", "true", ":")
 _STARTS = ("start", "restart", "run")
 _STOPS = ("stop", "rm", "shutdown", "destroy")
 
@@ -70,17 +73,19 @@ def of_scripts(start: str, stop: str | None, variables: Mapping[str, str]) -> Fo
     return _footprint(started)
 
 
-def of_calls(start: Sequence[Call], stop: Sequence[Call]) -> Footprint:
-    """Return what a start starts and its stop surely stops, and the containers that it waits for.
+def of_calls(start: Sequence[Call], stop: Sequence[Call], *, is_resident: bool = True) -> Footprint:
+    """Return what a start starts and its stop surely stops, and the container that it ends with.
 
-    A container that is only started in the background may be a dependency that others share.
+    A container that is only started in the background may be a dependency that others share. One
+    that ends before the start does is a helper, whose name anything else may use afterwards.
     """
 
     def named(calls: Iterable[Call], verbs: tuple[str, ...]) -> set[tuple[str, str]]:
         return {target for call in calls for target in _named(call.words, verbs)}
 
     stopped = named((call for call in stop if call.sure), _STOPS) - named(stop, _STARTS)
-    awaited = {target for call in start if call.sure for target in _in_foreground(call.words)}
+    last = [call for call in start if is_resident and call.words[0] not in _AFTERWARDS][-1:]
+    awaited = {target for call in last if call.sure for target in _in_foreground(call.words)}
     return _footprint(named(start, _STARTS) & stopped | awaited)
 
 
@@ -151,7 +156,8 @@ def _options(words: list[str], *, is_run: bool) -> tuple[dict[str, str], list[st
             name, has_value, value = word.partition("=")
             takes_value = not (has_value or _SWITCH.fullmatch(name))
             is_next = takes_value and left and not left[0].startswith("-")
-            options[name] = left.pop(0) if is_next else value
+            # After an image in a variable, a second `--name` is the container's own argument.
+            options.setdefault(name, left.pop(0) if is_next else value)
         elif not word.startswith("$"):  # an unknown variable may hold more options
             operands.append(word)
     return options, operands
@@ -159,7 +165,7 @@ def _options(words: list[str], *, is_run: bool) -> tuple[dict[str, str], list[st
 
 def _in_foreground(command: Sequence[str]) -> Iterator[tuple[str, str]]:
     """Yield the container that a command runs and waits for."""
-    for verb, switch in (("run", r"-[it]*d[it]*|--detach"), ("start", r"-i?ai?|--attach")):
+    for verb, switch in (("run", r"-[itPq]*d.*|--detach"), ("start", r"-i?ai?|--attach")):
         if verb in command and command[0].rpartition("/")[2] in ENGINES:
             options, _ = _options(list(command[command.index(verb) + 1 :]), is_run=verb == "run")
             if any(re.fullmatch(switch, name) for name in options) == (verb == "start"):
@@ -189,7 +195,8 @@ def of_agent(agent: str, parameters: Mapping[str, str], resource: str) -> Footpr
 
 def gaps(text: str, agent: str = "") -> tuple[ReadinessWarning, ...]:
     """Return a warning for each way in which a script or a known agent leaves its runner."""
-    found = [advice for pattern, advice in _BY_TEXT.items() if re.search(pattern, _code(text))]
+    code = "\n".join(line[:_MAX_LINE] for line in _code(text).splitlines())
+    found = [advice for pattern, advice in _BY_TEXT.items() if re.search(pattern, code)]
     if known := _BY_AGENT.get(agent.removeprefix("heartbeat:")):
         found.append(known)
     return tuple(

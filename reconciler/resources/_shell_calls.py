@@ -4,12 +4,14 @@ A command is `sure` if it runs whenever the script does its work. Only those may
 one wrapper often serves several workloads, and chooses between them.
 """
 
+import asyncio
 import posixpath
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
+from functools import lru_cache
 
 from reconciler.ports.host import HostError
 from reconciler.ports.processes import REMOTE_ENGINE
@@ -21,6 +23,8 @@ MAX_LOOKUPS = 200
 MAX_STATEMENTS = 5000
 _MAX_NESTING = 20
 _MAX_WORD = 4096
+_TURN = 100
+"""After this many statements, the agent's other tasks may run."""
 UNKNOWN = "$?"
 """Stands for a value that only the running script knows."""
 
@@ -28,6 +32,7 @@ _SYSTEM = ("/bin", "/sbin", "/usr/bin", "/usr/sbin")
 _SHELLS = ("sh", "bash", "dash", "ksh", "zsh")
 _KNOWN = (
     *("service", "invoke-rc.d", "docker", "podman", "apachectl", "apache2ctl"),
+    *("mysqld_safe", "mariadbd-safe"),
     *("init-functions", "ocf-shellfuncs", ".ocf-shellfuncs"),
 )
 """Scripts of the distribution, whose text says nothing about their caller's workload."""
@@ -140,6 +145,8 @@ class _Walk:
             if self._left < 0 or self._nesting > _MAX_NESTING:
                 self.found.unread.append(shell.script)
                 break
+            if not self._left % _TURN:
+                await asyncio.sleep(0)
             if head == "()":
                 end = _end_of_body(statements, at)
                 shell.functions[rest[0]], at = statements[at:end], end
@@ -185,6 +192,8 @@ class _Walk:
             del arguments[1:2]
         elif words[0] == "shift" or words[:2] == ["set", "--"]:
             arguments[1:] = [UNKNOWN] * 9
+        elif words[0] == "eval":
+            shell.may_have_ended = True  # it may have set any variable
         elif words[0] == "cd":
             shell.directory = posixpath.join(shell.directory, words[-1]) if sure else UNKNOWN
         elif words[0] in shell.functions:
@@ -315,6 +324,7 @@ def _end_of_body(statements: list[_Statement], start: int) -> int:
     return len(statements)
 
 
+@lru_cache(maxsize=128)  # a script may be called many times, and each stray check follows it anew
 def _statements(text: str) -> list[_Statement]:
     """Split a script into commands and keywords, without comments and redirections.
 

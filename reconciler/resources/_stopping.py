@@ -54,7 +54,7 @@ async def end_outside(place: Place, footprint: Footprint, grace_s: float) -> Non
     for unit in footprint.units:
         if await host.units.active_parts(unit) and await host.units.stop(unit, None):
             report_kill(place)
-    if await host.processes.stop_containers(footprint, grace_s):
+    if await host.processes.stop_containers(place.name, footprint, grace_s):
         report_kill(place)
     left = await host.processes.remaining(place.name, footprint)
     # A guest may still be shutting down, and SIGTERM to its QEMU would cut its power.

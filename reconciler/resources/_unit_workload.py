@@ -35,6 +35,12 @@ def spelled_out(review: UnitReview) -> Footprint:
     return Footprint(containers=found.containers)
 
 
+def spelled_in(review: UnitReview, footprint: Footprint) -> Footprint:
+    """Return the part of the footprint that may be stopped as a stray without its unit."""
+    spelled = spelled_out(review).containers
+    return Footprint(containers=tuple(one for one in spelled if one in footprint.containers))
+
+
 async def coverage(place: Place, review: UnitReview) -> StartCheck:
     """Return the warnings for the gaps of the units, and of the scripts that they call."""
     found, names = StartCheck(), dict[str, list[str]]()

@@ -26,6 +26,7 @@ class Launch:
     directory: str = "/"
     user: str | None = None
     by_action: bool = False
+    is_resident: bool = True
 
     async def calls(self, place: Place, action: str) -> Calls:
         text = self.start if action == "start" else self.stop or ""
@@ -39,7 +40,7 @@ class Launch:
     async def footprint(self, place: Place, direct: Footprint | None = None) -> Footprint:
         """Return what surely belongs to the workload, with what its own text names (`direct`)."""
         start, stop = await self.calls(place, "start"), await self.calls(place, "stop")
-        found = of_calls(start.commands, stop.commands)
+        found = of_calls(start.commands, stop.commands, is_resident=self.is_resident)
         foreign = place.other_groups_units()
         found = replace(found, units=tuple(unit for unit in found.units if unit not in foreign))
         return self.visible(found | (direct or Footprint()))
@@ -82,5 +83,7 @@ async def of_clients(place: Place) -> Footprint:
 
     That needs no text, so it also finds those of a compiled program, or behind a condition.
     """
-    clients = await place.host.processes.container_clients(place.name)
-    return of_calls([Call(words, sure=True) for words in clients], [])
+    found = Footprint()
+    for words in await place.host.processes.container_clients(place.name):
+        found |= of_calls([Call(words, sure=True)], [])
+    return found

@@ -240,7 +240,8 @@ class Application(Program):
     @property
     def _launch(self) -> Launch:
         stop = shlex.join(self.stop_command) if self.stop_command else None
-        return Launch(shlex.join(self.command), stop, self.env, self.cwd, self.user)
+        start, is_resident = shlex.join(self.command), self.mode == "resident"
+        return Launch(start, stop, self.env, self.cwd, self.user, is_resident=is_resident)
 
     async def _footprint(self, place: Place) -> Footprint:
         stop = " ".join(self.stop_command) if self.stop_command else None
@@ -282,7 +283,8 @@ class Application(Program):
     @property
     def _own_container(self) -> Footprint:
         """The container, if the command itself is docker or podman."""
-        return self._launch.visible(of_calls([Call(tuple(self.command), sure=True)], []))
+        launch, command = self._launch, Call(tuple(self.command), sure=True)
+        return launch.visible(of_calls([command], [], is_resident=launch.is_resident))
 
     async def _unheld(self, place: Place) -> tuple[FoundProcess, ...]:
         return () if self.mode == "one-shot" else await place.host.processes.running(self.command)

@@ -330,7 +330,7 @@ class Ocf(ResourceType):
         settings = await self._settings(place) if text else {}
         variables = {f"OCF_RESKEY_{name}": value for name, value in settings.items()}
         variables["OCF_RESOURCE_INSTANCE"] = place.name
-        return Launch(text, text, variables, by_action=True)
+        return Launch(text, text, variables, by_action=True, is_resident=False)
 
     def _names_any_below(self, directories: Sequence[str]) -> bool:
         values = [value for value in self.parameters.values() if isinstance(value, str)]

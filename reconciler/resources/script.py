@@ -412,7 +412,8 @@ class Script(Program):
 
     @property
     def _launch(self) -> Launch:
-        return Launch(self.start.text, self.stop.text if self.stop else None, self.env, self.cwd)
+        stop, is_resident = self.stop.text if self.stop else None, self.mode == "resident"
+        return Launch(self.start.text, stop, self.env, self.cwd, is_resident=is_resident)
 
     async def _footprint(self, place: Place) -> Footprint:
         launch = self._launch

@@ -36,7 +36,7 @@ from reconciler.ports.units import (
 from reconciler.resources._stopping import end_outside, keep_tracking
 from reconciler.resources._strays import find_container, find_footprint
 from reconciler.resources._unit_advice import refusal
-from reconciler.resources._unit_workload import coverage, footprint_of, spelled_out
+from reconciler.resources._unit_workload import coverage, footprint_of, spelled_in
 from reconciler.resources._wrappers import of_clients
 from specs.declaration import live_field, resource_field
 from specs.resource import DriftRule, ResourceSpec, Use
@@ -267,14 +267,16 @@ class Service(ResourceType):
             await place.clock.sleep(LOOK_EVERY_S)
 
     async def _stop(self, place: Place, unit: str, grace_s: float | None) -> None:
-        attached = await of_clients(place)
-        if killed := await place.host.units.stop(unit, grace_s):
+        units, attached = place.host.units, await of_clients(place)
+        has_run = place.name in units.claims() or not units.is_absent(unit)
+        if killed := await units.stop(unit, grace_s):
             reason = f"processes of {', '.join(killed)} outlasted its stop; see stopTimeout"
             place.events.emit(
                 "resource_killed", group=place.group, resource=place.name, reason=reason
             )
-        # Before the first start, the name may be that of an unrelated container.
-        named = await self._footprint(place, unit) if place.elsewhere().is_proven else None
+        # Before the first start, or without the unit, a name may be that of something unrelated.
+        is_ours = has_run and place.elsewhere().is_proven
+        named = await self._footprint(place, unit) if is_ours else None
         await end_outside(place, attached | (named or Footprint()), grace_s or DEFAULT_STOP_S)
 
     async def deactivate(self, place: Place, epoch: int) -> None:
@@ -311,16 +313,20 @@ class Service(ResourceType):
             return Stray(f"active: {', '.join(parts)}")
         review = await units.review(self.unit)
         footprint = await footprint_of(place, review)
-        sure = tuple(one for one in spelled_out(review).containers if one in footprint.containers)
-        stray = await find_container(place, Footprint(containers=sure))
+        stray = await find_container(place, spelled_in(review, footprint))
         return stray or await find_footprint(place, footprint)
 
     async def stray_check_is_costly(self, place: Place) -> bool:  # noqa: ARG002
         return True  # and `follow` hears of a started unit at once
 
     async def stop_stray(self, place: Place, permit: Permit) -> None:
+        grace_s = min(self.stop_timeout or math.inf, STRAY_GRACE_S)
         permit.check()
-        await self._stop(place, self.unit, min(self.stop_timeout or math.inf, STRAY_GRACE_S))
+        await self._stop(place, self.unit, grace_s)
+        review = await place.host.units.review(self.unit)
+        if (sure := spelled_in(review, await footprint_of(place, review))).containers:
+            permit.check()
+            await end_outside(place, sure, grace_s)
 
     def shares_instance_with(self, other: ResourceSpec) -> bool:
         return isinstance(other, Service) and other.unit == self.unit

@@ -16,6 +16,7 @@ from reconciler.adapters.linux.host import LinuxHost
 from reconciler.binding import BoundDriver
 from reconciler.decide.local.elsewhere import Elsewhere
 from reconciler.ports.host import HostError
+from reconciler.ports.processes import Footprint
 from reconciler.ports.strays import Stray
 from reconciler.ports.units import UnitCommands, UnitReview
 from tests.resources.memory_host import MemoryHost
@@ -81,7 +82,7 @@ async def test_the_container_of_a_unit_is_found_tracked_and_stopped(
     stray = await driver.spec.find_stray(driver.place)
     assert stray is not None
     assert stray.certain is certain
-    await driver.keep_up(permit())
+    await driver.activate(permit())
     await tracked(host, container)
     await driver.deactivate(1)
     assert container.poll() is not None
@@ -105,6 +106,52 @@ async def test_the_stray_container_of_an_application_is_stopped(
     assert await driver.spec.find_stray(driver.place) == Stray("container db is running")
     await driver.spec.stop_stray(driver.place, permit())
     assert container.poll() is not None
+
+
+async def test_the_container_of_a_one_shot_is_no_certain_stray(
+    host: LinuxHost, container: Child
+) -> None:
+    fields = "  type: application\n  mode: one-shot\n  command: [docker, run, --name, db, img]\n"
+    driver = driver_of(resource_from(HEAD + fields), host)
+    await driver.spec.stop_stray(driver.place, permit())
+    assert container.poll() is None
+
+
+@pytest.mark.parametrize("certain", [True, False])
+async def test_without_its_unit_only_a_certain_stray_is_stopped(
+    host: LinuxHost, container: Child, certain: bool
+) -> None:
+    driver = service(host, "docker run --name db img" if certain else "docker start -a ${NAME}")
+    await driver.spec.stop_stray(driver.place, permit())
+    assert (container.poll() is not None) is certain
+
+
+async def test_a_unit_that_has_not_run_here_needs_no_engine(
+    host: LinuxHost, container: Child, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(host.processes, "_locate", _hanging)
+    driver = service(host, "docker run --name db img")
+    await driver.deactivate(1)
+    await driver.spec.activate(driver.place, permit())
+
+
+async def _hanging(footprint: Footprint) -> list[object]:
+    if footprint.containers:
+        raise HostError("docker did not end in time")
+    return []
+
+
+async def test_the_container_of_another_resource_is_left_alone(
+    host: LinuxHost, container: Child, tmp_path: Path
+) -> None:
+    await host.processes.track("other", Footprint(containers=(("docker", "db"),)))
+    async with LinuxHost(tmp_path / "run") as restarted:
+        driver = service(restarted, "docker run --name db img")
+        assert await driver.spec.find_stray(driver.place) is None
+        await driver.spec.activate(driver.place, permit())
+        await restarted.processes.track("db", Footprint(containers=(("docker", "db"),)))
+        await driver.deactivate(1)
+    assert container.poll() is None
 
 
 async def test_a_client_among_its_processes_reveals_the_container(

@@ -383,7 +383,7 @@ class MemoryProcesses:
     async def container_clients(self, resource: str) -> tuple[tuple[str, ...], ...]:
         return ()
 
-    async def stop_containers(self, footprint: Footprint, grace_s: float) -> bool:
+    async def stop_containers(self, resource: str, footprint: Footprint, grace_s: float) -> bool:
         return False
 
     async def track(

@@ -1,10 +1,12 @@
 """What is started from behind a wrapper script is reached if it surely is ours, or else named."""
 
+import asyncio
+
 import pytest
 
 from reconciler.plugin import Place
 from reconciler.ports.processes import Footprint
-from reconciler.resources._shell_calls import MAX_DEPTH
+from reconciler.resources._shell_calls import MAX_DEPTH, _statements
 from reconciler.resources._wrappers import Launch
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import driver_of, resource_from
@@ -52,6 +54,11 @@ def place_with(files: dict[str, str]) -> Place:
         ("unused() { docker run --name web img; }\nexec /opt/db", NOTHING),
         ("docker run -d --name cache img || true\ndocker start proxy\nexec /opt/db", NOTHING),
         ("docker run img app --name web", NOTHING),
+        ("docker run --name db $(cat image) --name web", DB),
+        ("docker run --rm --name migrate img\ndocker run --name db img\necho ended", DB),
+        ("docker run --rm --name migrate img\nexec /opt/db", NOTHING),
+        ("docker run -dp 80:80 --name proxy img", NOTHING),
+        ('N=web\neval "$(settings)"\ndocker run --name $N img', NOTHING),
         ("docker exec web app run --name web", NOTHING),
         ("docker -H tcp://n2 run --name db img", NOTHING),
         ("export DOCKER_HOST=tcp://n2\ndocker run --name db img", NOTHING),
@@ -79,6 +86,19 @@ async def test_a_control_script_is_followed_by_its_argument(caller: str) -> None
 async def test_a_stop_that_may_leave_early_stops_nothing_surely() -> None:
     place = place_with({"/down": "last_user || exit 0\nsystemctl stop db"})
     assert await Launch("systemctl start db", "/down").footprint(place) == NOTHING
+
+
+async def test_a_container_that_a_finite_start_waits_for_is_a_helper() -> None:
+    place = place_with({RUN: "docker run --rm --name migrate img"})
+    assert await Launch(RUN, is_resident=False).footprint(place) == NOTHING
+
+
+async def test_a_script_is_parsed_once_and_leaves_turns_to_other_tasks() -> None:
+    place, before = place_with({RUN: "/opt/ctl\n" * 300, "/opt/ctl": "a"}), _statements.cache_info()
+    other = asyncio.create_task(asyncio.sleep(0))
+    await Launch(RUN).footprint(place)
+    assert other.done()
+    assert _statements.cache_info().misses - before.misses < 10
 
 
 async def test_the_podman_of_another_user_is_not_the_agents() -> None:

@@ -37,6 +37,7 @@ class Outside:
 
     processes: tuple[FoundProcess, ...] = ()
     cgroups: tuple[str, ...] = ()
+    containers: tuple[tuple[str, str], ...] = ()
 
 
 class LinuxProcesses:
@@ -63,13 +64,14 @@ class LinuxProcesses:
     async def track(
         self, resource: str, footprint: Footprint, also: Sequence[FoundProcess] = ()
     ) -> None:
+        footprint = self._own(resource, footprint)
         units = [part for unit in footprint.units for part in await self._units.active_parts(unit)]
         cgroups, found = await unit_cgroups(units), await self._locate(footprint)
         # An engine that does not answer must not take a running container off the list.
         old = self._tracked.get(resource, Outside())
         known = (*old.processes, *found, *(replace(one, cwd="") for one in also))
         alive = tuple(one for one in dict.fromkeys(known) if identify(one.pid) == one)
-        new = Outside(alive, tuple(sorted({*old.cgroups, *cgroups})))
+        new = Outside(alive, tuple(sorted({*old.cgroups, *cgroups})), footprint.containers)
         if new != old:
             self._record(resource, new)
         if units and self._guarded.get(resource) != units:
@@ -89,18 +91,29 @@ class LinuxProcesses:
         except TimeoutError:
             return ()  # those that were found before stay tracked
 
-    async def stop_containers(self, footprint: Footprint, grace_s: float) -> bool:
+    async def stop_containers(self, resource: str, footprint: Footprint, grace_s: float) -> bool:
         was_killed = False
-        for program, name in footprint.containers:
+        for program, name in self._own(resource, footprint).containers:
             if await self._locate(Footprint(containers=((program, name),))):
                 was_killed |= await stop_container(program, name, grace_s)
         return was_killed
+
+    def _own(self, resource: str, footprint: Footprint) -> Footprint:
+        """Leave out the containers of other resources: groups that run apart may share a name."""
+        if not footprint.containers:
+            return footprint
+        taken = {one for outside in self._tracked.values() for one in outside.containers}
+        taken -= set(self._tracked.get(resource, Outside()).containers)
+        return replace(
+            footprint, containers=tuple(c for c in footprint.containers if c not in taken)
+        )
 
     def _record(self, resource: str, new: Outside) -> None:
         self._tracked[resource] = new
         content = {
             "processes": [[one.pid, one.start] for one in new.processes],
             "cgroups": new.cgroups,
+            "containers": new.containers,
         }
         try:
             write_json(self._directory / f"{resource}.json", content)
@@ -110,7 +123,7 @@ class LinuxProcesses:
     async def remaining(self, resource: str, footprint: Footprint) -> tuple[FoundProcess, ...]:
         found = list(self._tracked.get(resource, Outside()).processes)
         # After a failed start, a pid file may still be the previous owner's.
-        found += await self._locate(replace(footprint, pid_files=()))
+        found += await self._locate(replace(self._own(resource, footprint), pid_files=()))
         return tuple(one for one in dict.fromkeys(found) if identify(one.pid) == one)
 
     def forget(self, resource: str) -> None:
@@ -161,7 +174,8 @@ class LinuxProcesses:
 def _read(path: Path) -> Outside:
     content = read_json(path) or {}
     processes = (FoundProcess(pid, start) for pid, start in content.get("processes", ()))
-    return Outside(tuple(processes), tuple(content.get("cgroups", ())))
+    containers = tuple((program, name) for program, name in content.get("containers", ()))
+    return Outside(tuple(processes), tuple(content.get("cgroups", ())), containers)
 
 
 def identify(pid: int, cwd: str = "") -> FoundProcess | None:

@@ -49,7 +49,7 @@ def _commands(name: str, facts: Facts) -> UnitCommands:
 
     return UnitCommands(
         name,
-        lines("ExecStartPre", "ExecStart", "ExecStartPost"),
+        lines("ExecStartPre", "ExecStartPost", "ExecStart"),  # the workload outlasts the others
         lines("ExecStop", "ExecStopPost"),
         dict(one.partition("=")[::2] for one in facts.get("Environment", ())),
         tuple(path for path, _ in facts.get("EnvironmentFiles", ())),
