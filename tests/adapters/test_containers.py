@@ -8,10 +8,11 @@ from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
-from reconciler.adapters.linux import script_reader
+from reconciler.adapters.linux import footprints, script_reader
 from reconciler.adapters.linux.host import LinuxHost
 from reconciler.binding import BoundDriver
 from reconciler.decide.local.elsewhere import Elsewhere
@@ -139,6 +140,19 @@ async def _hanging(footprint: Footprint) -> list[object]:
     if footprint.containers:
         raise HostError("docker did not end in time")
     return []
+
+
+async def test_a_known_container_is_ended_although_its_engine_hangs(
+    host: LinuxHost, container: Child, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    driver = service(host, "docker run --name db img")
+    await driver.activate(permit())
+    await tracked(host, container)
+    monkeypatch.setattr(footprints, "run", AsyncMock(side_effect=HostError("it hangs")))
+    await driver.deactivate(1)
+    assert container.poll() is not None
+    with pytest.raises(HostError):  # it may have been started again
+        await driver.spec.find_stray(driver.place)
 
 
 async def test_the_container_of_another_resource_is_left_alone(

@@ -53,6 +53,7 @@ class LinuxProcesses:
         self._directory, self._units, self._domains = run_directory / "outside", units, domains
         self._record_of, self._escapes = record_of, Escapes()
         self._next_scan: asyncio.Task[_Table] | None = None
+        self._seen: dict[tuple[str, str], FoundProcess] = {}
         self._guarded: dict[str, list[str]] = {}
         self._tracked = {path.stem: _read(path) for path in json_files(self._directory)}
 
@@ -138,8 +139,21 @@ class LinuxProcesses:
         pids += [await asyncio.to_thread(pid_in, path) for path in footprint.pid_files]
         for program, name in footprint.containers:
             if shutil.which(program) is not None:
-                pids.append(await container_pid(program, name))
+                pids.append(await self._container_pid(program, name))
         return [found for pid in pids if pid is not None and (found := identify(pid))]
+
+    async def _container_pid(self, program: str, name: str) -> int | None:
+        """While its last known process lives, a container is found even if its engine hangs."""
+        self._seen = {key: one for key, one in self._seen.items() if identify(one.pid) == one}
+        try:
+            pid = await container_pid(program, name)
+        except HostError:
+            if (seen := self._seen.get((program, name))) is None:
+                raise
+            return seen.pid
+        if pid is not None and (found := identify(pid)):
+            self._seen[program, name] = found
+        return pid
 
     async def running(self, command: Sequence[str]) -> tuple[FoundProcess, ...]:
         if self._next_scan is None:
