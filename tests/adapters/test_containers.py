@@ -12,7 +12,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from reconciler.adapters.linux import footprints, script_reader
+from reconciler.adapters.linux import footprints, script_reader, unit_review
 from reconciler.adapters.linux.host import LinuxHost
 from reconciler.binding import BoundDriver
 from reconciler.decide.local.elsewhere import Elsewhere
@@ -20,6 +20,7 @@ from reconciler.ports.host import HostError
 from reconciler.ports.processes import Footprint
 from reconciler.ports.strays import Stray
 from reconciler.ports.units import UnitCommands, UnitReview
+from reconciler.resources._unit_workload import spelled_out
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import driver_of, permit, resource_from
 
@@ -88,6 +89,13 @@ async def test_the_container_of_a_unit_is_found_tracked_and_stopped(
     await driver.deactivate(1)
     assert container.poll() is not None
     assert (tmp_path / "docker.log").exists()
+
+
+def test_the_helpers_of_a_unit_are_not_its_container() -> None:
+    names = {"ExecStartPre": "migrate", "ExecStart": "db", "ExecStartPost": "notify"}
+    facts = {key: [("docker", ["docker", "run", "--name", n, "i"])] for key, n in names.items()}
+    commands = unit_review._commands("db.service", {**facts, "User": ""})
+    assert spelled_out(UnitReview(commands=(commands,))).containers == (("docker", "db"),)
 
 
 async def test_a_first_start_leaves_a_container_of_that_name_alone(
