@@ -22,7 +22,7 @@ from reconciler.loops.group_pause import GroupPause
 from reconciler.loops.group_slots import GroupSlots, MakeDriver
 from reconciler.loops.group_start import GroupStart
 from reconciler.loops.resource_slot import UNKNOWN_PAUSE_S, ResourceSlot, first_change
-from reconciler.loops.start_order import wanted, why_unwanted, with_dependents
+from reconciler.loops.start_order import is_storage, wanted, why_unwanted, with_dependents
 from reconciler.loops.state import AgentState
 from reconciler.loops.stray_gate import StrayGate
 from reconciler.ports.driver import Permit, PermitExpired, ResourceError, ResourceState
@@ -60,6 +60,7 @@ class GroupRunner:
         self._failed_spec, self._stuck_untried, self._stop_tries = "", False, 0
         self._left: tuple[str, ...] = ()  # never ran, and could not be stopped
         self._unwanted: list[str] = []  # why resources stay stopped with another one
+        self._stale: list[str] = []  # could not be stopped before the repair of their storage
         self._migrating, self._migrated_to = False, ""
         self._has_started = bool(adopted)  # any resource, in this boot
         self._asked: tuple[str | None, str] | None = None
@@ -224,6 +225,10 @@ class GroupRunner:
                 # Remember which request was brought up: a newer one ends the watch below.
                 current, revision = self._want, self._revision
                 await self._bring_up(current)
+                if stale := [name for name in self._stale if name in self.slots]:
+                    self._stale, self._settled = [], False
+                    await self._deactivate(with_dependents(stale, self._here.running()), want.epoch)
+                    continue
                 await self._watch_and_start(current, revision)
             except PermitExpired as error:
                 self._state.events.emit(
@@ -274,7 +279,7 @@ class GroupRunner:
                 self._epoch = want.epoch
                 raise
         self._restarts.clear()
-        self._asked = None
+        self._asked, self._stale = None, []
         self._here.rested.clear()
         self._start.begin_epoch()
         self.failure = self.stuck = ""
@@ -441,9 +446,30 @@ class GroupRunner:
             reason = f": {observation.reason}" if observation.reason else ""
             self._fail(f"{name} is {observation.state.value} again and again{reason}")
             return True
+        if is_storage(slot.resource):
+            await self._stop_users(name)
         if observation.state is not ResourceState.INACTIVE:
             await slot.deactivate(self._epoch)
         return True
+
+    async def _stop_users(self, storage: str) -> None:
+        """Stop what runs on storage that is about to be repaired.
+
+        It would write to the empty mount point, and keep those files open below the new mount.
+        """
+        slots = self.slots
+        users = [
+            name
+            for name in with_dependents([storage], self._here.running())
+            if name != storage and slots[name].is_up
+            if slots[name].state is not ResourceState.INACTIVE  # it is left stopped on purpose
+        ]
+        if users:
+            try:
+                await self._deactivate(users, self._epoch)
+            except ResourceError:
+                # Its stop script may be on that storage, which is no reason to reset the server.
+                self._stale = [name for name in users if name in self.slots]
 
     async def _restart_as_asked(self, resource: str | None, reason: str) -> None:
         self._asked = None

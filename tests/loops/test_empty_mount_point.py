@@ -149,3 +149,51 @@ async def test_a_new_agent_adopts_a_program_but_does_not_start_it_without_its_di
     async with running(group) as runner:
         await until(lambda: runner.failure or runner.status().retries)
         assert (runner.phase, group.db.starts) == (Phase.ONLINE, int(survived))
+
+
+async def test_a_program_does_not_run_while_its_disk_is_repaired():
+    group = Database(disk=NAS)
+    disk = group.drivers["disk"]
+    async with running(group, RAN) as runner:
+        await until(lambda: runner.is_settled)
+        disk.take_away()
+        await until(lambda: disk.starts == 2 and runner.is_settled)
+        assert (group.db.stops, group.db.starts, group.drivers["ip"].stops) == (1, 2, 0)
+    assert group.early == 0
+
+
+async def test_a_program_whose_stop_needs_the_disk_is_restarted_after_the_repair():
+    group = Database(disk=NAS)
+    disk, deactivate = group.drivers["disk"], group.db.deactivate
+
+    async def stop(epoch):
+        group.db.stuck = "" if disk.is_active else "its stop script is missing"
+        await deactivate(epoch)
+
+    group.db.deactivate = stop
+    async with running(group, RAN) as runner:
+        await until(lambda: runner.is_settled)
+        disk.take_away()
+        await until(lambda: runner.failure or (disk.starts == 2 and runner.is_settled))
+        assert (runner.failure, group.db.starts, group.db.is_active) == ("", 2, True)
+
+
+async def test_the_repair_of_an_address_restarts_no_program():
+    group = Database(disk=NAS)
+    async with running(group, RAN) as runner:
+        await until(lambda: runner.is_settled)
+        group.drivers["ip"].take_away()
+        await until(lambda: group.drivers["ip"].starts == 2 and runner.is_settled)
+        assert group.restarts() == 0
+
+
+async def test_the_repair_of_a_disk_does_not_start_what_is_left_stopped():
+    group = Database(disk=NAS, db=f"{OTHERS['db']}, byHand: follow")
+    disk = group.drivers["disk"]
+    async with running(group) as runner:
+        await until(lambda: runner.is_settled)
+        group.db.take_away()
+        await until(lambda: runner.slots["db"].is_left)
+        disk.take_away()
+        await until(lambda: disk.starts == 2 and runner._settled)
+        assert group.db.starts == 1
