@@ -34,12 +34,14 @@ class AddedRange:
     """The scans of one side, by (old size, new size).
 
     The data begins at byte `shift` of the device or file `path`. `directory` is the engine's.
+    `has_command` is set while a zeroing command that was handed out still works.
     """
 
     path: str = ""
     shift: int = 0
     directory: str = ""
     now: Callable[[], float] = time.monotonic
+    has_command: bool = False
     _scans: dict[tuple[int, int], tuple[BlankScan, float]] = field(default_factory=dict)
     _due: float = 0.0
     _was_busy: bool = False
@@ -90,6 +92,7 @@ class AddedRange:
         self._scans.clear()
         for link in Path(self.directory).glob("added-*") if self.directory else ():
             link.unlink()
+        self.has_command = False
 
     def _advance(self, scan: BlankScan, data: Readable) -> None:
         try:
@@ -112,6 +115,7 @@ class AddedRange:
         is_device = not os.path.isfile(self.path)
         with suppress(FileExistsError):
             os.symlink(self.path, link)
+        self.has_command = True
         first = max(begin, scan.found_at - scan.found_at % BLOCK)
         rest = min(first + BLOCK, scan.size)
         return " && ".join(

@@ -48,6 +48,11 @@ class Header:
     as_of: float = 0.0
     seal: str = ""
 
+    @property
+    def seal_without_time(self) -> str:
+        """The seal as that of a device: it compares only the content."""
+        return f"{self.seal.rsplit(':', 2)[0]}:0:0" if self.seal else ""
+
     def with_generation(self, generation: str) -> "Header":
         """Return a header that begins a new generation. The old one becomes a base of the peer."""
         bases = (*(b for b in self.bases if b != self.current), self.current)

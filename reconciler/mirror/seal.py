@@ -28,7 +28,8 @@ def seal(disk: Disk) -> None:
     header = disk.metadata.header
     if not header.fresh and not header.seal:
         offsets = sorted({offset - offset % SAMPLE_BYTES for offset in disk.last_writes})
-        disk.metadata.save(seal=_fingerprint(disk, offsets))
+        new = replace(header, seal=_fingerprint(disk, offsets))
+        disk.metadata.save(seal=new.seal_without_time if disk.added.has_command else new.seal)
 
 
 def sampled_offsets(header: Header) -> list[int]:

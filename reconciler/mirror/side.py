@@ -79,13 +79,17 @@ def grow(disk: Disk, size: int) -> bool:
     blocks count as different, because an older peer has not checked its own. If this raises
     `OSError`, the mirror has not changed.
     """
-    old = disk.metadata.header.size
+    header = disk.metadata.header
+    old = header.size
     if size <= old:
         return False
-    if disk.metadata.header.seal:
-        disk.metadata.save(seal="")
+    if header.seal != header.seal_without_time:
+        # The resize changes an image's time, and so does the command that zeroes the new part.
+        disk.metadata.save(seal=header.seal_without_time)
     disk.data.resize(max(size, disk.data.size))
     disk.added.check(disk.data, old, size)
+    if header.seal:
+        disk.metadata.save(seal="")
     disk.data.flush()
     runs = used_runs(disk.data, old, size, disk.metadata.geometry.block_shift)
     disk.metadata.grow(size, list(runs))

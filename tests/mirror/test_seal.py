@@ -16,6 +16,7 @@ from reconciler.mirror.seal import drop_lineage_if_changed, seal
 from reconciler.mirror.settings import Settings
 from reconciler.mirror.side import Disk, grow
 from tests.mirror.pair import DEADLINE_S, Side, pair, usable
+from tests.mirror.test_added_range import zero
 from tests.mirror.test_bindings import poke
 from tests.mirror.test_own_opening import SIZE, settings
 
@@ -67,6 +68,33 @@ def test_growing_keeps_the_lineage(settings: Settings) -> None:
     seal(disk)
     assert grow(disk, 2 * SIZE)
     assert not drop_lineage_if_changed(disk)
+
+
+@pytest.mark.parametrize("is_sealed_later", [False, True])
+def test_the_command_that_zeroes_an_added_range_keeps_the_lineage(
+    settings: Settings, is_sealed_later: bool
+) -> None:
+    disk = sealed(settings)
+    disk.data.resize(2 * SIZE)
+    disk.data.write(SIZE, b"leftover")
+    disk.metadata.save(seal="")
+    if not is_sealed_later:
+        seal(disk)
+    with pytest.raises(OSError, match="data at byte") as refusal:
+        grow(disk, 2 * SIZE)
+    os.utime(settings.data, (0, 0))
+    seal(disk)  # an idle engine does so every few seconds
+    assert zero(str(refusal.value)) == 0
+    assert not drop_lineage_if_changed(disk)
+
+
+def test_a_side_stays_sealed_while_it_refuses_to_grow(settings: Settings) -> None:
+    disk = sealed(settings)
+    poke(Path(settings.data), SIZE, b"leftover")
+    with pytest.raises(OSError, match="data at byte"):
+        grow(disk, 2 * SIZE)
+    poke(Path(settings.data), 0, b"by hand")
+    assert drop_lineage_if_changed(disk)
 
 
 @contextmanager
