@@ -142,16 +142,19 @@ class Growing:
         view = await self._view()
         while view.header.size < needed and tries < PLACE_TRIES:
             tries += 1
+            all_fit = last.extent.offset < view.header.size  # then a failover does not wait
             try:
                 self._may_grow(view, wanted := self.plan(place))
                 self.permit.check()
                 if not await _ask(place, place.name, wanted.size, self._progress):
-                    if last.extent.offset < view.header.size:
-                        break  # every volume can be mounted, so a failover does not wait
+                    if all_fit:
+                        break
                     tries = 0
                     patience.extend(last.system.mount_timeout_s)
                     await place.clock.sleep(PLACE_PAUSE_S)
             except _Waits as reason:
+                if all_fit:
+                    break
                 told = _tell(place, str(reason), told)
                 await place.clock.sleep(PLACE_PAUSE_S)
             except HostError as error:

@@ -206,8 +206,10 @@ async def test_without_a_place_for_the_new_one_nothing_is_mounted_by_halves(
     assert "n2 has" in told[0]
 
 
-@pytest.mark.usefixtures("no_pause")
-async def test_one_that_cannot_grow_yet_is_used_as_it_is(host: MemoryHost) -> None:
+async def test_one_that_cannot_grow_yet_is_used_as_it_is(
+    host: MemoryHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(_growing, "PLACE_PAUSE_S", None)  # the start must not pause
     behind = await stopped(host)
     host.mirrors.details = {"connected": True, "peer_size": behind}
     driver = driver_with(host, "first", LARGER)
