@@ -63,7 +63,7 @@ class NasMount(Claimed):
 
     Copies of the mount in other mount namespaces are removed too. If one stays, the stop of an
     `exclusive` share fails. A separate writable mount of such a share is reported as a possible
-    stray instance, and is never unmounted.
+    stray instance. It stays mounted, unless it cannot be told from a copy.
 
     ```yaml
     apiVersion: clusterctl/v1
