@@ -588,7 +588,9 @@ class Ocf(ResourceType):
                 # A start that is still under way must not interfere with the stop.
                 await place.host.runners.kill(place.name, epoch)
             limit = await self.stop_limit(place)
-            if self.agent.endswith(":Filesystem") and _judge(view)[0] is ResourceState.ACTIVE:
+            # Without a record it was mounted by hand. After a failed start it may not be ours.
+            was_mounted = view.epoch is None or _judge(view)[0] is ResourceState.ACTIVE
+            if self.agent.endswith(":Filesystem") and was_mounted:
                 await mounts.enter_async_context(
                     releasing_ocf_mount(place, self.parameters, limit, exclusive=self.one_writer)
                 )

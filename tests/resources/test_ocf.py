@@ -20,7 +20,7 @@ from reconciler.secret_source import SecretSource
 from specs.check import check
 from specs.errors import SpecErrors
 from specs.load import Source, load
-from tests.resources.memory_host import MemoryHost
+from tests.resources.memory_host import DUMMY, MemoryHost
 from tests.resources.places import REGISTRY, driver_of, permit, permit_for, resource_from
 
 TEXT = """
@@ -378,3 +378,21 @@ async def test_a_stray_file_system_is_stopped_only_once_its_device_is_free(
     monkeypatch.setattr(host.volumes, "release", AsyncMock(side_effect=HostError("still held")))
     with pytest.raises(HostError, match="still held"):
         await resource.spec.stop_stray(driver_of(resource, host).place, permit())
+
+
+@pytest.mark.parametrize("by_hand", [True, False])
+async def test_a_file_system_is_stopped_only_once_its_device_is_free(
+    host: MemoryHost, monkeypatch: pytest.MonkeyPatch, by_hand: bool
+) -> None:
+    parameters = "  parameters: {device: /dev/sdb, directory: /srv}"
+    resource = resource_from(TEXT.replace("Dummy", "Filesystem") + parameters)
+    monkeypatch.setattr(host.agents, "metadata", AsyncMock(return_value=DUMMY))
+    driver = driver_of(resource, host)
+    driver.place = replace(driver.place, elsewhere=lambda: Elsewhere(is_proven=True))
+    if by_hand:
+        host.agents.running.add("state")
+    else:
+        await driver.activate(permit())
+    monkeypatch.setattr(host.volumes, "release", AsyncMock(side_effect=HostError("still held")))
+    with pytest.raises(ResourceError, match="still held"):
+        await driver.deactivate(1)
