@@ -127,6 +127,15 @@ class Volumes(Protocol):
         """
         ...
 
+    async def unmount_in(
+        self, pid: int, device: str, grace_s: float, limit_s: float = UNMOUNT_LIMIT_S
+    ) -> None:
+        """Unmount a block device in other mount namespaces, such as that of `pid`, if possible.
+
+        This is for types that were written for 0.1.0 and 0.2.0. Only `release` proves the result.
+        """
+        ...
+
     async def release(
         self,
         disk: str,

@@ -166,6 +166,23 @@ async def test_the_mount_of_an_ocf_agent_is_freed(
         assert not is_taken(device)
 
 
+@pytest.mark.parametrize("is_mounted_here", [True, False])
+async def test_a_type_of_an_earlier_release_unmounts_in_another_namespace(
+    host: LinuxHost, device: str, tmp_path: Path, is_mounted_here: bool
+) -> None:
+    at = str(tmp_path / "mnt")
+    run("mount", "--mkdir", device, at)
+    try:
+        async with namespace(IDLE) as daemon:
+            if not is_mounted_here:
+                run("umount", at)
+            await host.volumes.unmount_in(daemon.pid, device, 0.0)
+            assert at not in table(daemon)
+            assert is_taken(device) is is_mounted_here
+    finally:
+        await host.volumes.unmount(at, 0.0)
+
+
 async def test_a_remote_mount_goes_everywhere_and_its_sibling_stays(
     host: LinuxHost, tmp_path: Path
 ) -> None:

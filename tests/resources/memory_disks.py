@@ -192,6 +192,11 @@ class MemoryVolumes:
         await self._answer()
         self.mounts.pop(directory, None)
 
+    async def unmount_in(
+        self, pid: int, device: str, grace_s: float, limit_s: float = UNMOUNT_LIMIT_S
+    ) -> None:
+        await self._answer()
+
     async def release(
         self,
         disk: str,

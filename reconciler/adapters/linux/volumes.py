@@ -182,6 +182,19 @@ class LinuxVolumes:
                 await mount_release.release(limit_s, directory=directory, grace_s=grace_s)
                 are_copies_removed = True
 
+    async def unmount_in(
+        self,
+        pid: int,  # noqa: ARG002 - all namespaces are searched
+        device: str,
+        grace_s: float,
+        limit_s: float = UNMOUNT_LIMIT_S,
+    ) -> None:
+        with suppress(HostError):  # the caller looks again
+            if own := await self.mounts_of(device):
+                await self.remove_copies(own[-1].directory, grace_s, limit_s)
+            else:
+                await self.release(device, (), grace_s, limit_s)
+
     async def release(
         self,
         disk: str,
