@@ -14,6 +14,7 @@ import pytest
 from reconciler.binding import BoundDriver, LeftoverDriver
 from reconciler.plugin import ResourceType
 from reconciler.ports.driver import PermitExpired, ResourceError, ResourceState
+from reconciler.ports.host import StopPlan
 from specs.diff import disturbs
 from specs.resource import Resource
 from tests.resources.by_hand import WITHOUT_STRAYS, start_by_hand
@@ -247,3 +248,23 @@ async def test_a_stray_is_found_and_stopped_only_under_a_permit(
         assert stray.certain
     await spec.stop_stray(place, permit())
     assert await spec.find_stray(place) is None
+
+
+@pytest.mark.parametrize("is_killed", [True, False])
+@pytest.mark.parametrize(
+    "tag", ["application", "cifs-share", "job", "ocf", "print-spool", "script"]
+)
+async def test_a_kill_at_the_stop_is_an_event(
+    host: MemoryHost, monkeypatch: pytest.MonkeyPatch, tag: str, is_killed: bool
+) -> None:
+    (found,) = (one for one in REGISTRY.resource_types() if one.tag() == tag)
+    driver, stop = driver_of(example_of(found), host), host.runners.stop
+
+    async def stop_and_tell(name: str, epoch: int, plan: StopPlan) -> bool:
+        await stop(name, epoch, plan)
+        return is_killed
+
+    await driver.activate(permit())
+    monkeypatch.setattr(host.runners, "stop", stop_and_tell)
+    await driver.deactivate(1)
+    assert ("resource_killed" in dict(driver.place.events.events)) is is_killed

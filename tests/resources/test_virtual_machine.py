@@ -102,6 +102,7 @@ async def test_a_guest_that_does_not_shut_down_is_ended(
     await driver.activate(permit())
     await driver.deactivate(1)
     assert (await driver.observe()).state is ResourceState.INACTIVE
+    assert "resource_killed" in dict(driver.place.events.events)
 
 
 async def test_a_paused_machine_is_ended_without_its_power_button(host: MemoryHost) -> None:

@@ -197,7 +197,7 @@ async def test_a_tree_that_ignores_signals_and_leaves_its_session_is_killed(
     )
     await runners.start("web", shell(mark, script), permit())
     await until(lambda: len(marked(mark)) >= 5, "the whole tree runs")
-    await runners.stop("web", 1, StopPlan(grace_s=0.1))
+    assert await runners.stop("web", 1, StopPlan(grace_s=0.1))
     assert not marked(mark)
 
 
@@ -210,7 +210,7 @@ async def test_the_stop_command_ends_it_in_order(
     await until(said.exists, "the trap is set")
     pid = (await runners.observe("web")).pid
     plan = StopPlan(command=("/bin/sh", "-c", f"kill -USR1 {pid}"), grace_s=60.0)
-    await runners.stop("web", 1, plan)
+    assert not await runners.stop("web", 1, plan)
     assert said.read_text() == "end\n"
 
 
