@@ -85,7 +85,8 @@ class BoundDriver:
         except HostError as error:
             raise ResourceError(str(error), output=error.output) from error
         except TimeoutError:
-            text = f"start took longer than {limit:g} s{await self._given_up(permit)}"
+            ended = await self._given_up(permit)
+            text = f"start took longer than {limit:g} s (startTimeout){ended}"
             raise ResourceError(text) from None
         await self._begin_upkeep(permit)
 

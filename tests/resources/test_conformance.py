@@ -218,7 +218,7 @@ async def test_a_change_between_observing_and_waiting_is_not_missed(
 async def test_a_start_that_hangs_ends_with_a_sentence(example: Resource, host: MemoryHost) -> None:
     host.hang()
     driver = driver_of(example, host, start_timeout=0.05)
-    with pytest.raises(ResourceError, match=r"longer than 0\.05 s"):
+    with pytest.raises(ResourceError, match=r"longer than 0\.05 s \(startTimeout\)"):
         await driver.activate(permit())
 
 
