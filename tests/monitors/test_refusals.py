@@ -3,13 +3,14 @@
 import asyncio
 import socket
 import ssl
+import threading
 
 import pytest
 
 from reconciler.probe import login, middleware, tls
 from reconciler.probe.answer import Answer
 from reconciler.probe.clients.attempt import Attempt
-from reconciler.probe.result import Result, Settings, found, no_connection
+from reconciler.probe.result import Finding, Result, Settings, found, no_connection
 from tests.monitors.watch import Serve, Watch, server
 
 
@@ -77,6 +78,24 @@ def test_mysql_never_fails_twice_with_one_name(monkeypatch: pytest.MonkeyPatch) 
     for _ in range(3):
         database.greet()
     assert len(users) == 3
+
+
+def test_mysql_that_delays_one_account_is_only_busy(monkeypatch: pytest.MonkeyPatch) -> None:
+    attempt, is_cut = Attempt({"user": "monitor", "database": "shop"}, 0), threading.Event()
+    database = pytest.importorskip("reconciler.probe.clients.mysql").Mysql(attempt)
+    error = pytest.importorskip("pymysql").OperationalError
+
+    def log_in(user: str, *_: object) -> None:
+        if user != "monitor":
+            raise error(1045, "Access denied")
+        is_cut.wait()
+        raise error(2013, "Lost connection")
+
+    monkeypatch.setattr(attempt, "cut", is_cut.set)
+    monkeypatch.setattr(database, "_log_in", log_in)
+    with pytest.raises(Finding, match="delays logins of monitor") as caught:
+        database.connect()
+    assert caught.value.result is Result.BUSY
 
 
 def test_a_newer_python_refuses_no_more_certificates(monkeypatch: pytest.MonkeyPatch) -> None:
