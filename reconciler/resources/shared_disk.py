@@ -315,10 +315,14 @@ class SharedDisk(MountedDisk):
     async def _end(self, place: Place, claim: Claim | None) -> None:
         """End every mount of the disk, then the reservation, then the claim."""
         volumes, disks = place.host.volumes, place.host.disks
+        times, unmounted = (self.unmount_grace, self.stop_timeout), list[str]()
         for name in dict.fromkeys((self.disk, claim.node if claim is not None else "")):
             for mount in await volumes.mounts_of(name) if name else ():
-                await volumes.unmount(mount.directory, self.unmount_grace, self.stop_timeout)
+                await volumes.unmount(mount.directory, *times)
+                unmounted.append(mount.directory)
         if claim is None:
+            if unmounted:  # a mount made by hand has copies in other namespaces, too
+                await release_disk(place, self.disk, unmounted, *times)
             return
         if claim.directory:
             # Unmount the directory too: the disk may be gone, or the spec may name another one.
@@ -326,7 +330,6 @@ class SharedDisk(MountedDisk):
         if claim.is_device:
             await self._access(place).let_go(place, claim)
         else:
-            times = (self.unmount_grace, self.stop_timeout)
             await release_disk(place, claim.device, (claim.directory,), *times)
             await volumes.until_free(claim.device)
         disks.disclaim(place.name)

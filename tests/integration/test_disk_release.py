@@ -146,6 +146,16 @@ async def test_a_shared_file_is_freed(tmp_path: Path, host: LinuxHost, has_spec:
         assert str(tmp_path) not in table(daemon)
 
 
+@pytest.mark.parametrize("is_stray", [True, False])
+async def test_a_shared_disk_that_was_mounted_by_hand_is_freed(
+    driver: BoundDriver, device: str, tmp_path: Path, is_stray: bool
+) -> None:
+    run("mount", "--mkdir", device, str(tmp_path / "mnt"))
+    async with namespace(IDLE):
+        await (driver.spec.stop_stray(driver.place, permit()) if is_stray else driver.deactivate(1))
+        assert not is_taken(device)
+
+
 async def test_another_disk_under_the_same_path_stays(driver: BoundDriver, tmp_path: Path) -> None:
     await driver.activate(permit())
     at = tmp_path / "mnt"
