@@ -120,6 +120,7 @@ class Side:
         self.settings, self.cluster, self._prefix = settings, cluster, list(prefix)
         self.name = settings.server
         self.process: subprocess.Popen[bytes] | None = None
+        self._attending: threading.Thread | None = None
         self.loop = ""
         self.mount = Path(settings.directory) / "mnt"
 
@@ -226,7 +227,8 @@ class Side:
             self.process.send_signal(signal.SIGKILL)
             self.process.wait(DEADLINE_S)
             self.process = None
-            self._attending.join(DEADLINE_S)
+            if self._attending is not None:  # None if the engine did not start
+                self._attending.join(DEADLINE_S)
         for command in (
             ["umount", "-l", str(self.mount)],
             ["losetup", "-d", self.loop or "/dev/null"],

@@ -102,23 +102,27 @@ async def server(serve: Serve, tls: ssl.SSLContext | None = None) -> AsyncIterat
     tasks: list[asyncio.Task[None]] = []
 
     async def one(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        try:
-            with suppress(OSError, EOFError):
-                await serve(reader, writer)
-        finally:
-            writer.transport.abort()
+        with suppress(OSError, EOFError):
+            await serve(reader, writer)
 
-    listener = await asyncio.start_server(
-        lambda *ends: tasks.append(asyncio.create_task(one(*ends))), "127.0.0.1", 0, ssl=tls
-    )
+    def accept(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        tasks.append(task := asyncio.create_task(one(reader, writer)))
+        # Not in a `finally`: a task that is cancelled before its first step runs none.
+        task.add_done_callback(lambda _: writer.transport.abort())
+
+    listener = await asyncio.start_server(accept, "127.0.0.1", 0, ssl=tls)
     try:
         yield listener.sockets[0].getsockname()[1]
     finally:
+        # A connection that was just accepted needs a few turns of the loop to reach `accept`.
+        asyncio.get_running_loop().remove_reader(listener.sockets[0].fileno())
+        for _ in range(5):
+            await asyncio.sleep(0)
         listener.close()
-        await asyncio.sleep(0)
         for task in tasks:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
+        await asyncio.sleep(0)
 
 
 @contextmanager
