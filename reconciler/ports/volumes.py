@@ -37,6 +37,15 @@ class Mounted:
 
 
 @dataclass(frozen=True, slots=True)
+class HiddenMount:
+    """A mount in the namespace of process `pid`, or without `directory` a detached one."""
+
+    pid: int
+    directory: str = ""
+    writable: bool = True
+
+
+@dataclass(frozen=True, slots=True)
 class Scanned:
     """A scan has seen only zeros before `offset`, and goes on to `end` unless it found data."""
 
@@ -111,6 +120,10 @@ class Volumes(Protocol):
         For a file, these are the mounts of its loop device. This includes mounts that other
         programs made.
         """
+        ...
+
+    async def hidden_mounts(self, disk: str) -> tuple[HiddenMount, ...]:
+        """Return what keeps the file system of a disk alive for which `mounts_of` finds nothing."""
         ...
 
     async def changed(self) -> None:

@@ -80,13 +80,13 @@ async def releasing_ocf_mount(
     if share:
         await release_share(place, directory, share, limit_s, exclusive=exclusive)
         return
-    device = _device_path(str(parameters.get("device", "")))
+    device = device_path(str(parameters.get("device", "")))
     # Another resource may have mounted another subvolume of the same device.
     if device.startswith("/dev/") and not await volumes.mounts_of(device):
         await release_disk(place, device, (directory,), grace_s, limit_s)
 
 
-def _device_path(device: str) -> str:
+def device_path(device: str) -> str:
     """Return the path of a device that is named as for mount(8), such as `-U 1234` or `LABEL=x`."""
     tagged = re.fullmatch(r"(-[UL]|(?:PART)?(?:UUID|LABEL))[= ]*\"?([^\"]+)\"?", device)
     if tagged is None:

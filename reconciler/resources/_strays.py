@@ -9,6 +9,8 @@ from reconciler.ports.host import HeldAddress
 from reconciler.ports.inventory import StartCheck
 from reconciler.ports.processes import Footprint, FoundProcess
 from reconciler.ports.strays import Stray
+from reconciler.resources._disk_fields import is_stable
+from reconciler.resources._release import device_path
 
 
 async def _copies(place: Place, address: str, *, on_loopback: bool) -> list[HeldAddress]:
@@ -46,6 +48,22 @@ async def find_footprint(place: Place, footprint: Footprint) -> Stray | None:
             f"its container or guest runs as process {found[0].pid}", certain=False, named=True
         )
     return None
+
+
+async def hidden_mount(place: Place, device: str, directory: str) -> Stray | None:
+    """Look for a file system that is still alive here, although it was unmounted by hand.
+
+    Only a copy on the resource's own directory is certain: a local disk may have the same name.
+    """
+    volumes, disk = place.host.volumes, device_path(device)
+    if not disk.startswith("/") or await volumes.mounts_of(disk):
+        return None
+    if not (found := await volumes.hidden_mounts(disk)):
+        return None
+    own = [one for one in found if one.directory == directory]
+    detail = f"process {(own or found)[0].pid} still has the file system of {disk}"
+    likely = is_stable(disk) and any(one.writable for one in found)
+    return Stray(detail, certain=bool(own), likely=likely)
 
 
 async def find_container(place: Place, footprint: Footprint) -> Stray | None:

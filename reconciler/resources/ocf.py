@@ -39,6 +39,7 @@ from reconciler.resources._stopping import (
     keep_tracking,
     stop_runner,
 )
+from reconciler.resources._strays import hidden_mount
 from reconciler.resources._wrappers import Launch
 from reconciler.secret_source import SecretSource
 from specs.declaration import field
@@ -381,9 +382,16 @@ class Ocf(ResourceType):
         # Many agents answer with an error on a standby, which lacks the disk with their files.
         if is_running(said):
             return Stray("its agent's monitor says so")
-        _, share = ocf_mount(self.parameters)
-        is_exclusive = self.agent.endswith(":Filesystem") and share and self.one_writer
-        return await separate_mount(place, share) if is_exclusive else None
+        return await self._other_mount(place)
+
+    async def _other_mount(self, place: Place) -> Stray | None:
+        """Look for what the agent `Filesystem` cannot see: it reads only one mount table."""
+        directory, share = ocf_mount(self.parameters)
+        if not self.agent.endswith(":Filesystem") or not self.one_writer:
+            return None
+        if share:
+            return await separate_mount(place, share)
+        return await hidden_mount(place, str(self.parameters.get("device", "")), directory)
 
     async def stop_stray(self, place: Place, permit: Permit) -> None:
         limit = await self.stop_limit(place)
@@ -576,7 +584,10 @@ class Ocf(ResourceType):
 
     async def _was_started_by_hand(self, place: Place) -> bool:
         is_ours = place.elsewhere().is_proven and self.agent not in _ONE_PER_SERVER
-        return is_ours and is_running(await self._ask(place))
+        if not is_ours or is_running(await self._ask(place)):
+            return is_ours
+        left = await self._other_mount(place)  # an earlier stop may have failed to release it
+        return left is not None and left.certain
 
     async def _end(self, place: Place, epoch: int, view: RunnerView) -> None:
         """Stop the resource.

@@ -27,6 +27,7 @@ from reconciler.resources._file_systems import needs_of
 from reconciler.resources._release import release_disk
 from reconciler.resources._scanning import refusal, scan
 from reconciler.resources._shared_access import SharedAccess
+from reconciler.resources._strays import hidden_mount
 from specs.declaration import live_field, resource_field
 from specs.resource import Use
 from specs.scalars import Duration
@@ -321,8 +322,9 @@ class SharedDisk(MountedDisk):
                 await volumes.unmount(mount.directory, *times)
                 unmounted.append(mount.directory)
         if claim is None:
-            if unmounted:  # a mount made by hand has copies in other namespaces, too
-                await release_disk(place, self.disk, unmounted, *times)
+            # A mount made by hand has copies too, which may have outlasted an earlier stop.
+            if unmounted or ((left := await self._hidden(place)) and left.certain):
+                await release_disk(place, self.disk, unmounted or [self.mount_point or ""], *times)
             return
         if claim.directory:
             # Unmount the directory too: the disk may be gone, or the spec may name another one.
@@ -338,7 +340,11 @@ class SharedDisk(MountedDisk):
         """A mount on another directory may be a local disk that has the same name here."""
         mounts = await place.host.volumes.mounts_of(self.disk)
         certain = any(mount.directory == self.mount_point for mount in mounts)
-        return Stray(_where(mounts), certain) if mounts else None
+        likely = is_stable(self.disk) and not all(mount.read_only for mount in mounts)
+        return Stray(_where(mounts), certain, likely) if mounts else await self._hidden(place)
+
+    async def _hidden(self, place: Place) -> Stray | None:
+        return await hidden_mount(place, self.disk, self.mount_point) if self.mount_point else None
 
     async def stop_stray(self, place: Place, permit: Permit) -> None:
         stray = await self.find_stray(place)

@@ -156,6 +156,36 @@ async def test_a_shared_disk_that_was_mounted_by_hand_is_freed(
         assert not is_taken(device)
 
 
+@pytest.mark.parametrize("is_stray", [True, False])
+async def test_a_copy_of_a_mount_that_was_unmounted_by_hand_is_found_and_freed(
+    driver: BoundDriver, device: str, tmp_path: Path, is_stray: bool
+) -> None:
+    run("mount", "--mkdir", device, at := str(tmp_path / "mnt"))
+    async with namespace(IDLE) as container:
+        run("umount", at)
+        stray = await driver.spec.find_stray(driver.place)
+        assert stray.certain
+        assert f"process {container.pid} " in stray.detail
+        await (driver.spec.stop_stray(driver.place, permit()) if is_stray else driver.deactivate(1))
+        assert not is_taken(device)
+        assert await driver.spec.find_stray(driver.place) is None
+
+
+async def test_the_user_of_a_lazily_detached_disk_is_reported(
+    driver: BoundDriver, device: str, tmp_path: Path
+) -> None:
+    run("mount", "--mkdir", device, at := str(tmp_path / "mnt"))
+    user = await asyncio.create_subprocess_exec("sleep", "600", cwd=at)
+    try:
+        run("umount", "--lazy", at)
+        stray = await driver.spec.find_stray(driver.place)
+        assert not stray.certain
+        assert f"process {user.pid} " in stray.detail
+    finally:
+        user.kill()
+        await user.wait()
+
+
 async def test_another_disk_under_the_same_path_stays(driver: BoundDriver, tmp_path: Path) -> None:
     await driver.activate(permit())
     at = tmp_path / "mnt"

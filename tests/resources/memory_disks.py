@@ -183,6 +183,9 @@ class MemoryVolumes:
         found = [at for at, source in self.mounts.items() if source.split("+")[0] in names]
         return tuple(Mounted(at, device, self.read_only) for at in reversed(found))
 
+    async def hidden_mounts(self, disk: str) -> tuple[()]:
+        return ()
+
     async def changed(self) -> None:
         await self.changes.wait()
 

@@ -14,6 +14,7 @@ from reconciler.ports.driver import PermitExpired, ResourceError, ResourceState
 from reconciler.ports.host import HostError
 from reconciler.ports.probes import Sample
 from reconciler.ports.resource_agents import AgentCall, Heard
+from reconciler.ports.volumes import HiddenMount
 from reconciler.resources._ocf_answers import heard_of
 from reconciler.resources.ocf import Ocf
 from reconciler.secret_source import SecretSource
@@ -396,3 +397,17 @@ async def test_a_file_system_is_stopped_only_once_its_device_is_free(
     monkeypatch.setattr(host.volumes, "release", AsyncMock(side_effect=HostError("still held")))
     with pytest.raises(ResourceError, match="still held"):
         await driver.deactivate(1)
+
+
+async def test_a_copy_that_the_agent_cannot_see_is_a_stray(
+    host: MemoryHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    parameters = "  parameters: {device: LABEL=db, directory: /srv}"
+    resource = resource_from(TEXT.replace("Dummy", "Filesystem") + parameters)
+    monkeypatch.setattr(host.agents, "run", AsyncMock(return_value=said(7)))
+    for directory, certain in (("/srv", True), ("/data", False)):
+        hidden = AsyncMock(return_value=(HiddenMount(12, directory),))
+        monkeypatch.setattr(host.volumes, "hidden_mounts", hidden)
+        stray = await resource.spec.find_stray(driver_of(resource, host).place)
+        assert (stray.certain, stray.likely) == (certain, True)
+        hidden.assert_awaited_with("/dev/disk/by-label/db")

@@ -284,3 +284,16 @@ async def test_several_paths_are_counted() -> None:
     host.disks.seen_paths = (1, 2)
     found = await driver.observe()
     assert (found.state, found.reason) == (ResourceState.ACTIVE, "1 of 2 paths")
+
+
+@pytest.mark.parametrize(
+    ("device", "read_only", "holds"),
+    [(DEVICE, False, True), (DEVICE, True, False), ("/dev/sdb", False, False)],
+)
+async def test_a_writable_mount_of_the_very_disk_holds_a_start_elsewhere(
+    device: str, read_only: bool, holds: bool
+) -> None:
+    host, resource = MemoryHost(), disk(device=device, allowUnstableName=True)
+    host.volumes.mounts["/mnt"], host.volumes.read_only = device, read_only
+    stray = await resource.spec.find_stray(driver_of(resource, host).place)
+    assert (stray.certain, stray.likely) == (False, holds)

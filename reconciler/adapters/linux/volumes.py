@@ -13,6 +13,7 @@ from reconciler.adapters.linux import (
     blank,
     file_system_check,
     growth,
+    hidden_mounts,
     loop_device,
     mount_release,
     mount_table,
@@ -22,7 +23,7 @@ from reconciler.adapters.linux.command import OUTPUT_LIMIT, failed, run
 from reconciler.disks.release import loop_devices
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import HostError
-from reconciler.ports.volumes import UNMOUNT_LIMIT_S, FileSystem, Mounted, Scanned
+from reconciler.ports.volumes import UNMOUNT_LIMIT_S, FileSystem, HiddenMount, Mounted, Scanned
 
 _T = TypeVar("_T")
 _LOOKERS = ThreadPoolExecutor(4, "mounts")
@@ -154,6 +155,9 @@ class LinuxVolumes:
 
     async def mounts_of(self, device: str) -> tuple[Mounted, ...]:
         return await _looked(mount_table.of, device)
+
+    async def hidden_mounts(self, disk: str) -> tuple[HiddenMount, ...]:
+        return await _looked(hidden_mounts.of, disk)
 
     async def changed(self) -> None:
         try:
