@@ -78,6 +78,7 @@ def full_status(engine: Engine) -> dict[str, Any]:
         "boot": engine.disk.boot,
         "size": header.size,
         "room": room(engine.settings),
+        "checks_growth": True,
         "asynchronous": engine.settings.asynchronous,
         "bytes_to_copy": engine.disk.metadata.dirty.count * block,
         "limit": engine.limit,

@@ -47,7 +47,7 @@ class Following:
             self._progress, self._told = Progress(place, _ADDED), ("", "")
             return
         try:
-            await _ask(place, name, size, self._progress)
+            await _ask(place, name, view, size, self._progress)
         except HostError as error:
             # While it is connected, the serving side waits for it and the replication goes on.
             follows = bool(view.details.get("connected"))
@@ -59,8 +59,14 @@ class Following:
             self._told = told
 
 
-async def _ask(place: Place, name: str, size: int, progress: Progress) -> bool:
+async def _ask(place: Place, name: str, view: EngineView, size: int, progress: Progress) -> bool:
     """Ask the engine to grow. Return False while it still reads the added range."""
+    # Engines outlive upgrades. Only a device has `room`, and may have data behind the mirror.
+    if view.details.get("room") and not view.details.get("checks_growth"):
+        raise HostError(
+            "its engine was started before the upgrade, and would not check the added range; "
+            f"next: drain and reboot {place.server}"
+        )
     answer = await place.host.mirrors.ask(name, {"do": "grow", "size": size})
     if "scanned" in answer:
         progress.show(int(answer["scanned"]))
@@ -123,7 +129,7 @@ class Growing:
         if view.header.size < wanted.size and not view.suspended:
             self._may_grow(view, wanted)
             self.permit.check()
-            await _ask(self.place, self.place.name, wanted.size, self._progress)
+            await _ask(self.place, self.place.name, view, wanted.size, self._progress)
             view = await mirrors.view(self.place.name)
         if view is not None and view.serves and not view.suspended:
             mounted = await self.systems.mounted(self.place)
@@ -146,7 +152,7 @@ class Growing:
             try:
                 self._may_grow(view, wanted := self.plan(place))
                 self.permit.check()
-                if not await _ask(place, place.name, wanted.size, self._progress):
+                if not await _ask(place, place.name, view, wanted.size, self._progress):
                     if all_fit:
                         break
                     tries = 0

@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from reconciler.adapters.linux.growth import file_system_size
-from reconciler.adapters.linux.mirrors import _differ_in_size_only
+from reconciler.adapters.linux.mirrors import LinuxMirrors, _differ_in_size_only
 from reconciler.binding import BoundDriver
 from reconciler.mirror.bitmap import Bitmap
 from reconciler.mirror.header import Header
@@ -238,3 +238,21 @@ def test_runs_of_bits_are_set_and_unset_as_single_ones_are(
     found.clear_below(end)
     assert set(found) == {bit for bit in bits if bit >= end}
     assert found.count == len(set(found))
+
+
+@pytest.mark.parametrize("is_new", [False, True])
+async def test_an_older_engine_does_not_grow_on_a_device(host: MemoryHost, is_new: bool) -> None:
+    driver = await running(host, room=NEW, checks_growth=is_new)
+    events = driver.place.events.events
+    try:
+        await until(lambda: bool(host.volumes.grown) or "before the upgrade" in str(events))
+        assert (await host.mirrors.view("data")).header.size == (NEW if is_new else OLD)
+    finally:
+        await driver.close()
+
+
+async def test_the_zeroing_command_of_a_killed_engine_ends_with_its_mirror(tmp_path: Path) -> None:
+    (link := tmp_path / "mirrors/data/added-1048576").parent.mkdir(parents=True)
+    link.symlink_to("/dev/null")
+    await LinuxMirrors(tmp_path, None, "boot").quit("data")
+    assert not link.is_symlink()

@@ -20,6 +20,7 @@ from typing import Any
 
 from reconciler import json_lines
 from reconciler.files import replace_file
+from reconciler.mirror.added_range import AddedRange
 from reconciler.mirror.header import Header
 from reconciler.mirror.settings import Settings
 from reconciler.ports.host import HostError
@@ -190,6 +191,8 @@ class LinuxMirrors:
             await self._call(name, {"do": "quit"})
         await self._until(name, None)
         await self._until_let_go(name)
+        with suppress(OSError):  # a killed engine left them; another server may grow the disk next
+            AddedRange(directory=str(self._root / name)).forget()
 
     async def _until_let_go(self, name: str) -> None:
         """Wait until the engine has released its metadata.
