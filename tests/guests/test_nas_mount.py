@@ -74,13 +74,13 @@ def test_hidden_copies_go_and_a_separate_mount_is_reported(driving: Driving, kin
     guest.shell(
         f"mkdir {at}2; PASSWD=se,cret mount -t {kind} -o {options} {KINDS[kind]['source']} {at}2"
     )
-    hidden = f"exec 3>{at}/late; echo {kind} >&3; mount -t tmpfs cover {at}"
+    hidden = f"exec 3>{at}/late-{kind}; echo {kind} >&3; mount -t tmpfs cover {at}"
     for name, flags, script in (("writer", "-m", hidden), ("admin", "-mr", f"cd {at}2")):
         command = f"{script}; echo $$ >/run/{kind}-{name}; exec sleep 999"
         guest.shell(f"setsid unshare {flags} sh -ec '{command}' </dev/null >/dev/null 2>&1 &")
     guest.until("both", lambda g: len(g.shell(f"cat /run/{kind}-* 2>/dev/null || :").split()) == 2)
     driving.deactivate("nas", 1)
-    assert guest.shell("cat /tmp/export/late").split() == [kind]
+    assert guest.shell(f"cat /tmp/export/late-{kind}").split() == [kind]
     assert f" {at} " not in guest.shell("cat /proc/[0-9]*/mounts 2>/dev/null || :")
     assert f" {at}2 " in guest.shell(f"cat /proc/$(cat /run/{kind}-admin)/mounts")
     assert f"{at}2" in str(driving.told("stray_found"))
