@@ -1,11 +1,13 @@
 """Metadata stays with its disk, whatever happens to names and paths."""
 
+import asyncio
+import json
 import os
 import shutil
 import subprocess
 from collections.abc import Callable
 from contextlib import ExitStack, closing
-from dataclasses import replace
+from dataclasses import asdict, replace
 from pathlib import Path
 from unittest.mock import AsyncMock
 
@@ -245,3 +247,45 @@ async def test_a_side_that_has_just_lost_its_lineage_is_not_reported_as_blank(
     assert not (await mirrors.view("a")).inspected
     await mirrors.ensure(plan(tmp_path))
     assert "ext4" in (await mirrors.view("a")).content
+
+
+async def test_a_disk_gets_its_new_name_only_after_the_old_engine_has_sealed_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """A fingerprint that is written later would outlive the start, and never match again."""
+    binding, running, has_ended = built(plan(tmp_path)), {"a"}, asyncio.Event()
+    (folder := tmp_path / "mirrors/a").mkdir(parents=True)
+    (folder / "settings.json").write_text(json.dumps(asdict(plan(tmp_path))))
+    view = EngineView(False, 0, "", False, "", Header("a", SIZE, "g1", fresh=False), "boot")
+    may_seal, order = asyncio.Event(), []
+
+    async def end(name: str) -> None:
+        running.discard(name)
+        has_ended.set()
+        await may_seal.wait()
+
+    async def look(name: str) -> EngineView | None:
+        if name == "a" and has_ended.is_set():
+            may_seal.set()  # the new name has seen that the engine is gone
+        return view if name in running else None
+
+    plain_seal, plain_bind = bindings.seal, bindings.bind
+    monkeypatch.setattr(bindings, "seal", lambda one: (plain_seal(one), order.append("seal")))
+    monkeypatch.setattr(bindings, "bind", lambda one: order.append("bind") or plain_bind(one))
+    monkeypatch.setattr(LinuxMirrors, "view", AsyncMock(side_effect=look))
+    monkeypatch.setattr(LinuxMirrors, "quit", AsyncMock(side_effect=end))
+    monkeypatch.setattr(LinuxMirrors, "ensure", AsyncMock())
+    mirrors = BoundMirrors(tmp_path, None, "boot")
+    monkeypatch.setattr(mirrors, "_retire_if_reset", AsyncMock())
+    ending = asyncio.create_task(mirrors.quit("a"))
+    await has_ended.wait()
+    await asyncio.gather(mirrors.ensure(plan(tmp_path, "b")), ending)
+    assert order == ["seal", "bind"]
+    assert not binding.seal.exists()
+
+
+def test_a_fingerprint_does_not_stay_beside_a_running_engine(tmp_path: Path) -> None:
+    bindings.seal(binding := built(plan(tmp_path)))
+    poke(tmp_path / "one", 8192, b"by the engine")
+    bindings.refresh(binding)
+    assert bindings.find(plan(tmp_path)) is not None

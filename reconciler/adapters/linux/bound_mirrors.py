@@ -63,6 +63,7 @@ class BoundMirrors(LinuxMirrorEngines):
         self._problems: dict[str, str] = {}
         self._wanted: dict[str, tuple[str, float]] = {}
         self._locks = defaultdict[str, asyncio.Lock](asyncio.Lock)
+        self._ending = defaultdict[str, asyncio.Lock](asyncio.Lock)
         self._pending: dict[str, asyncio.Future[Any]] = {}
         self._published: Mapping[str, int] = {}
         self._has_published = asyncio.Event()
@@ -217,6 +218,8 @@ class BoundMirrors(LinuxMirrorEngines):
                     await asyncio.sleep(POLL_S)
                 else:
                     raise HostError(f"{plan.data} is still in use by mirror {other}")
+            async with self._ending[other]:
+                pass  # its engine is gone, but the fingerprint of the disk may still be written
 
     def _same_disk(self, plan: MirrorPlan) -> list[tuple[str, str]]:
         medium = medium_of(plan.data)
@@ -295,13 +298,14 @@ class BoundMirrors(LinuxMirrorEngines):
             await self._end(name)
 
     async def _end(self, name: str) -> None:
-        view = await super().view(name)
-        binding = await self._running(name) if view is not None and not view.over else None
-        await super().quit(name)
-        self._sides.pop(name, None)
-        if binding is not None:
-            with suppress(HostError):  # a failed or full disk must not keep a mirror from ending
-                await self._io(name, bindings.seal, binding)
+        async with self._ending[name]:
+            view = await super().view(name)
+            binding = await self._running(name) if view is not None and not view.over else None
+            await super().quit(name)
+            self._sides.pop(name, None)
+            if binding is not None:
+                with suppress(HostError):  # a failed or full disk must not prevent the end
+                    await self._io(name, bindings.seal, binding)
 
     async def _io(self, name: str, call: Callable[[_A], _T], argument: _A) -> _T:
         """Run a blocking call. A disk that hangs occupies at most one thread."""

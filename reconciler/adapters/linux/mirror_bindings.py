@@ -125,6 +125,8 @@ def refresh(binding: Binding, *, copied: bool = False) -> Binding | None:
     if earlier.medium and not identity.continues(Identity(earlier.medium) if copied else earlier):
         return None
     new = replace(binding, identity=identity)
+    with suppress(OSError):  # a fingerprint whose write had timed out may have appeared since
+        new.seal.unlink()
     if new != _load(_file_of(new.metadata)) and is_used(new):
         _sync(Path(new.data))  # after a power loss the disk must not look older than its binding
         with suppress(OSError):  # a full system disk must not prevent a failover

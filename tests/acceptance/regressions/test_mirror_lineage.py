@@ -127,6 +127,8 @@ def test_swapped_names_keep_each_lineage(lab: LabUnderTest) -> None:
     until("one", state="in-sync")
     serves(lab, "books", "wednesday")
     serves(lab, "mail", "letters")
+    for server in ("n1", "n2"):  # the fingerprint of a disk in use would end its lineage later
+        assert ".seal" not in lab.output(server, "ls", "/var/lib/clusterctl/mirrors")
 
 
 def test_a_rename_within_a_running_group(lab: LabUnderTest) -> None:
@@ -148,18 +150,22 @@ def test_a_disk_is_recognised_after_a_power_loss(lab: LabUnderTest) -> None:
 
 def test_a_server_that_is_reset_to_a_snapshot_gets_no_partial_resync(lab: LabUnderTest) -> None:
     root = plan.load(lab.directory).node_directory("n1")
-    files = [next(root.rglob("books.img")), *(root / "state/mirrors").glob("[!.]*")]
+    (binding,) = (
+        file
+        for file in (root / "state/mirrors").glob("*.binding")
+        if json.loads(file.read_text())["name"] == "books"
+    )
+    checkpoint = binding.with_suffix(".checkpoint")
+    eventually(checkpoint.exists, "it has a checkpoint")
+    files = [next(root.rglob("books.img")), binding, binding.with_suffix(""), checkpoint]
     snapshot = {file: file.read_bytes() for file in files}
-
-    def counters() -> int:
-        saved = (file.read_text() for file in files if file.suffix == ".checkpoint")
-        return sum(json.loads(text)["count"] for text in saved)
 
     def has_moved_on() -> bool:
         write(lab, "wednesday-late")
-        return counters() >= before + 2  # the first of the two is in the store by then
+        # The first of the two is in the store by then.
+        return json.loads(checkpoint.read_text())["count"] >= before + 2
 
-    before = counters()
+    before = json.loads(snapshot[checkpoint])["count"]
     eventually(has_moved_on, "the checkpoint has advanced", 90)
     lab.lab("power", "n1", "off")
     for file, content in snapshot.items():
@@ -170,7 +176,7 @@ def test_a_server_that_is_reset_to_a_snapshot_gets_no_partial_resync(lab: LabUnd
     clusterctl("mirror", "discard", "books", "--server", "n1")
     until("books", state="in-sync")
     assert holds(lab, "n1", "books", "wednesday-late")
-    until("one", state="in-sync")  # nothing was written to it since the snapshot
+    until("one", state="in-sync")  # the other mirror only lost power
 
 
 def test_a_replaced_disk_with_data_is_overwritten_only_with_consent(lab: LabUnderTest) -> None:
