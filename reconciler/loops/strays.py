@@ -14,7 +14,7 @@ from reconciler.decide.records.strays import FoundStray, StrayReport
 from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.snapshot import Snapshot, Specs
 from reconciler.loops.act import until_next_look
-from reconciler.loops.start_order import levels
+from reconciler.loops.start_order import is_storage, levels
 from reconciler.loops.state import AgentState
 from reconciler.loops.stray_trust import CheckTrust
 from reconciler.patience import limited
@@ -227,6 +227,8 @@ class StrayLoop:
         resource = snapshot.specs.resources.get(name) if snapshot else None
         if resource is None or (spec := _searched(resource)) is None:
             return False
+        if is_storage(resource) and not spec.stray_check_id:
+            return False  # a mount table never shows another server's mount
         try:
             return await _find(spec, self._place(resource)) is not None
         except Exception:  # noqa: BLE001 - without an answer, the standby's finding stands

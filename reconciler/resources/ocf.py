@@ -587,7 +587,7 @@ class Ocf(ResourceType):
         if not is_ours or is_running(await self._ask(place)):
             return is_ours
         left = await self._other_mount(place)  # an earlier stop may have failed to release it
-        return left is not None and left.certain
+        return left is not None and (left.certain or left.likely)
 
     async def _end(self, place: Place, epoch: int, view: RunnerView) -> None:
         """Stop the resource.

@@ -323,7 +323,7 @@ class SharedDisk(MountedDisk):
                 unmounted.append(mount.directory)
         if claim is None:
             # A mount made by hand has copies too, which may have outlasted an earlier stop.
-            if unmounted or ((left := await self._hidden(place)) and left.certain):
+            if unmounted or ((left := await self._hidden(place)) and (left.certain or left.likely)):
                 await release_disk(place, self.disk, unmounted or [self.mount_point or ""], *times)
             return
         if claim.directory:

@@ -368,3 +368,10 @@ async def test_status_shows_a_held_start_and_a_failed_check() -> None:
     held, failed = stray_notes(records)
     assert (held[:2], failed[:2]) == ((True, "group/web"), (False, "resource/db"))
     assert "clusterctl clear group/web" in held[3]
+
+
+async def test_a_mount_on_the_owner_does_not_explain_one_on_a_standby() -> None:
+    standby = Standby(f"{HEAD}  type: shared-disk\n  device: /dev/vg/db\n  mountPoint: /srv/db\n")
+    standby.host.volumes.mounts["/mnt"] = "/dev/vg/db"  # the owner's check sees the same host
+    await standby.check()
+    assert await standby.owner_waits()
