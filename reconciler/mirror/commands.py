@@ -94,6 +94,7 @@ def full_status(engine: Engine) -> dict[str, Any]:
         peer = engine.listening.current
         status["connected"] = peer.session is not None
         status["data_as_of"] = peer.data_as_of or None
+        status["follows_older_engine"] = not peer.checks_growth
         if peer.session is not None:
             status["bytes_to_copy"] = peer.session.to_copy * block
     elif not header.fresh:

@@ -114,6 +114,7 @@ class Dialing:
             "epoch": self._primary.epoch,
             "nonce": self._nonce,
             "size": self._primary.disk.metadata.header.size,
+            "checks_growth": True,
         }
         self.channel.send(Op.HELLO, to_json(hello))
         self.channel.push()

@@ -52,6 +52,7 @@ class IncomingPeer:
         self.channel.ping = lambda: to_json({"size": owner.disk.metadata.header.size})
         self.session: Secondary | None = None
         self.data_as_of = 0.0
+        self.checks_growth = False
         self._nonce = secrets.token_hex(16)
         self._their_nonce, self._server, self._epoch, self._size = "", "", 0, 0
 
@@ -77,6 +78,7 @@ class IncomingPeer:
             raise ProtocolError(f"it mirrors {found.get('resource')}")
         self._server, self._epoch = str(found["server"]), int(found["epoch"])
         self._their_nonce, self._size = str(found["nonce"]), int(found.get("size", 0))
+        self.checks_growth = bool(found.get("checks_growth"))
         self.channel.send(Op.CHALLENGE, to_json({"nonce": self._nonce}))
 
     def _prove(self, message: Message) -> None:

@@ -67,6 +67,9 @@ async def _ask(place: Place, name: str, view: EngineView, size: int, progress: P
             "its engine was started before the upgrade, and would not check the added range; "
             f"next: drain and reboot {place.server}"
         )
+    if view.details.get("room") and view.details.get("follows_older_engine"):
+        # After a failover, that engine would take on this side's size without any check.
+        raise HostError("the primary's engine was started before the upgrade; next: move the group")
     answer = await place.host.mirrors.ask(name, {"do": "grow", "size": size})
     if "scanned" in answer:
         progress.show(int(answer["scanned"]))

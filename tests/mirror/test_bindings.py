@@ -289,3 +289,20 @@ def test_a_fingerprint_does_not_stay_beside_a_running_engine(tmp_path: Path) -> 
     poke(tmp_path / "one", 8192, b"by the engine")
     bindings.refresh(binding)
     assert bindings.find(plan(tmp_path)) is not None
+
+
+@pytest.mark.parametrize(("is_new", "size"), [(False, 2 * SIZE), (True, 2 * SIZE), (False, SIZE)])
+async def test_an_older_secondary_is_restarted_before_its_device_grows(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_new: bool, size: int
+) -> None:
+    header, details = Header("a", SIZE, "g1", fresh=False), {"room": size, "checks_growth": is_new}
+    view = EngineView(False, 0, "", False, "", header, "boot", details)
+    monkeypatch.setattr(LinuxMirrors, "view", AsyncMock(return_value=view))
+    monkeypatch.setattr(LinuxMirrors, "ensure", started := AsyncMock())
+    monkeypatch.setattr(LinuxMirrors, "quit", ended := AsyncMock())
+    mirrors, binding = BoundMirrors(tmp_path, None, "boot"), built(plan(tmp_path))
+    await mirrors.ensure(plan(tmp_path))
+    ended.reset_mock()
+    await mirrors.ensure(replace(plan(tmp_path), size=size))
+    assert ended.called is (not is_new and size > SIZE)
+    assert started.call_args.args[0].metadata == binding.metadata

@@ -22,6 +22,7 @@ from reconciler.mirror.settings import SHARED_METADATA, Settings
 from reconciler.mirror.side import Disk, grow
 from reconciler.mirror.wire import Message, Op, to_json
 from reconciler.ports.host import HostError
+from reconciler.ports.mirrors import EngineView
 from reconciler.resources import _growing
 from reconciler.resources._file_systems import FileSystems
 from reconciler.resources.mirror_disk import MirrorDisk
@@ -256,3 +257,14 @@ async def test_the_zeroing_command_of_a_killed_engine_ends_with_its_mirror(tmp_p
     link.symlink_to("/dev/null")
     await LinuxMirrors(tmp_path, None, "boot").quit("data")
     assert not link.is_symlink()
+
+
+async def test_a_secondary_does_not_outgrow_an_older_primary(host: MemoryHost) -> None:
+    place, ask = driver_of(resource_from(TEXT), host).place, AsyncMock(return_value={})
+    host.mirrors.ask = ask
+    for is_older in (True, False):
+        details = {"room": NEW, "checks_growth": True, "follows_older_engine": is_older}
+        view = EngineView(False, 0, "", False, "", Header("data", OLD, "g1"), "boot", details)
+        host.mirrors.view = AsyncMock(return_value=view)
+        await _growing.Following(place).look("data", NEW)
+        assert ask.called is not is_older

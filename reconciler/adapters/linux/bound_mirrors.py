@@ -167,6 +167,8 @@ class BoundMirrors(LinuxMirrorEngines):
             if view.serves:
                 await self.abort(plan.name, _RESET)
                 raise HostError(_RESET)
+        elif _would_grow_unchecked(plan, view):
+            pass  # a new engine takes its place
         elif binding is not None and binding.data == plan.data and not binding.held:
             binding = await self._refreshed(plan.name, binding, view)
             # DRBD must not be set up again with new metadata in place of a lost file.
@@ -320,6 +322,12 @@ class BoundMirrors(LinuxMirrorEngines):
             raise HostError(f"the disk of mirror {name} does not answer") from None
         except OSError as error:
             raise HostError(f"{error.filename or 'its disk'}: {error.strerror}") from error
+
+
+def _would_grow_unchecked(plan: MirrorPlan, view: EngineView) -> bool:
+    """Return whether this is an idle engine from before 0.3.0, on a device that is to grow."""
+    is_older = bool(view.details.get("room")) and not view.details.get("checks_growth")
+    return is_older and not view.serves and view.header.size < plan.size
 
 
 def _generation(view: EngineView) -> str:
