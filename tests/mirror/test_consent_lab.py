@@ -43,11 +43,14 @@ def test_a_forgotten_consent_is_given_later(lab: LabUnderTest, tmp_path: Path) -
 
     specs.write_text(SPECS)
     assert "formatConsent" not in clusterctl("apply", "-f", str(specs)).stderr
-    online("n1")
-    row(lab, "n1", "first")
-    clusterctl("move", "group/db", "--to", "n2")
-    online("n2")
-    assert rows(lab, "n2") == {"first"}
+    # Failed starts alternate between the servers, so the consent may reach either of them.
+    owner = online("n1", "n2")
+    other = "n2" if owner == "n1" else "n1"
+    row(lab, owner, "first")
+    is_in("in-sync")
+    clusterctl("move", "group/db", "--to", other)
+    online(other)
+    assert rows(lab, other) == {"first"}
     assert clusterctl("events").stdout.count("mirror_formatted") == 1
 
 

@@ -48,13 +48,18 @@ def rows(lab: LabUnderTest, node: str) -> set[str]:
     return set(text.split()) - {"lost+found"}
 
 
-def online(node: str) -> None:
+def online(*nodes: str) -> str:
+    """Wait until the group is online on one of these servers, and return that one."""
+    found = {}
+
     def there() -> bool:
+        nonlocal found
         done = clusterctl("get", "group/db", "-o", "json", check=False)
         found = json.loads(done.stdout)[0]["status"] if done.returncode == 0 else {}
-        return (found.get("phase"), found.get("owner")) == ("online", node)
+        return found.get("phase") == "online" and found.get("owner") in nodes
 
-    eventually(there, f"group db is online on {node}", WAIT_S)
+    eventually(there, f"group db is online on {' or '.join(nodes)}", WAIT_S)
+    return found["owner"]
 
 
 # overrides the time-out of all lab tests
