@@ -5,7 +5,7 @@ Called by the group runner, once for each resource of a group that this server o
 
 import asyncio
 from collections.abc import Callable
-from signal import SIGTERM
+from signal import SIGKILL, SIGTERM
 
 from reconciler.patience import limited
 from reconciler.plugin import Place, ResourceType
@@ -124,6 +124,23 @@ class BoundDriver:
             raise ResourceError(str(error), output=error.output) from error
         except TimeoutError:
             raise ResourceError(f"stop took longer than {limit:g} s") from None
+
+    async def kill(self, epoch: int) -> None:
+        """See `ports.driver.Kills`. It reaches the same processes as the dead-man."""
+        host, name = self.place.host, self.place.name
+        domains = host.virtual_machines.domains
+        try:
+            if (await leftovers(host)).get(name, 0) > epoch:
+                return
+            outside = await host.processes.remaining(name, Footprint())
+            await host.processes.end(outside, SIGKILL, 0.0)
+            await host.runners.kill(name, epoch)
+            if (started := host.units.claims().get(name)) is not None:
+                await host.units.stop(started.unit, 0.0)
+            if (machine := domains.claims().get(name)) is not None:
+                await domains.end(machine.domain, 0.0)
+        except HostError as error:
+            raise ResourceError(str(error), output=error.output) from error
 
     async def adapt(self, new: Resource, permit: Permit) -> bool:
         """Returns whether it runs by the new spec now; whatever fails, a restart puts it right."""

@@ -8,6 +8,7 @@ import asyncio
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+from reconciler.loops.failed_storage import kill_without_storage
 from reconciler.loops.resource_slot import ResourceSlot
 from reconciler.loops.start_order import levels
 from reconciler.loops.state import AgentState
@@ -105,7 +106,7 @@ class GroupSlots:
         for level in reversed(order):
             chosen = [name for name in level if name in names]
             results = await asyncio.gather(
-                *(self.slots[name].stop(epoch, retries) for name in chosen), return_exceptions=True
+                *(self._stop(name, epoch, retries) for name in chosen), return_exceptions=True
             )
             for name, result in zip(chosen, results, strict=True):
                 if result is None:
@@ -115,6 +116,16 @@ class GroupSlots:
             for result in results:
                 if isinstance(result, BaseException):
                     raise result
+
+    async def _stop(self, name: str, epoch: int, retries: int) -> None:
+        limit = asyncio.ensure_future(
+            kill_without_storage(name, self.slots, epoch, self._state.clock)
+        )
+        try:
+            await self.slots[name].stop(epoch, retries)
+        finally:
+            limit.cancel()
+            await asyncio.gather(limit, return_exceptions=True)
 
     def leave(self, names: Iterable[str]) -> None:
         """Count these resources as gone although they were not seen stopped."""

@@ -3,6 +3,7 @@
 import asyncio
 import math
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
@@ -12,6 +13,7 @@ from reconciler.loops.state import AgentState
 from reconciler.patience import reporting
 from reconciler.ports.driver import (
     Driver,
+    Kills,
     Observation,
     Permit,
     ResourceError,
@@ -144,6 +146,17 @@ class ResourceSlot:
                 await self._state.clock.sleep(self._state.jitter(RETRY_PAUSE_S))
         self.stop_ms = (self._state.clock.now() - began) * 1000
         self._emit("resource_stopped", epoch, duration_ms=round(self.stop_ms, 1))
+
+    async def kill(self, epoch: int, reason: str) -> None:
+        """Kill the resource's processes, so that a stop that waits for them ends."""
+        if not isinstance(self.driver, Kills):
+            return
+        group = self.resource.spec.group
+        with suppress(ResourceError):  # the stop reports what does not end
+            await self.driver.kill(epoch)
+            self._state.events.emit(
+                "resource_killed", group=group, resource=self.name, reason=reason
+            )
 
     def is_repaired(self, found: ResourceState) -> bool:
         """Return whether this deviation gets repaired.

@@ -133,6 +133,18 @@ class Refreshes(Protocol):
 
 
 @runtime_checkable
+class Kills(Protocol):
+    """A driver that can cut a graceful stop short."""
+
+    async def kill(self, epoch: int) -> None:
+        """Kill the processes of `epoch` or earlier, beside a `deactivate` that waits for them.
+
+        Raises `ResourceError`.
+        """
+        ...
+
+
+@runtime_checkable
 class KeepsUp(Protocol):
     """A driver that has work to do while its resource is active."""
 

@@ -56,6 +56,7 @@ UNITS = {
     "busy.service": "[Service]\nType=notify\nNotifyAccess=all\nKillMode=mixed\n"
     "ExecStart=/usr/local/bin/progress\nTimeoutSec=3\n",
     "deaf.service": f"{WORKER}KillSignal=SIGCONT\nTimeoutStopSec=1\nSendSIGKILL=no\n",
+    "hangs.service": f"{WORKER}KillSignal=SIGCONT\nTimeoutStopSec=1h\nExecStop=/bin/sleep 3600\n",
     "plain.service": f"{WORKER}TimeoutStopSec=900\nUser=nobody\n",
     "box.service": "[Service]\nExecStart=/bin/sh -c 'exec docker run app'\n",
     "pod.service": "[Service]\nExecStart=/usr/bin/podman run --cgroups=split app\n",
@@ -259,6 +260,18 @@ async def test_timeouts_follow_the_spec_and_default_to_the_unit(
     for timeouts, shown in ((UnitTimeouts(stop_s=7200), "2h"), (OWN_TIMEOUTS, "15min")):
         await host.units.track("plain", timeouts)
         assert show(server, "plain", "TimeoutStopUSec") == shown
+
+
+async def test_a_kill_ends_a_stop_that_hangs(server: SystemdServer, host: MemoryHost) -> None:
+    driver = await started(host, "hangs")
+    stop = asyncio.create_task(driver.deactivate(1))
+    while show(server, "hangs", "SubState") != "stop":  # noqa: ASYNC110 - systemd's state
+        await asyncio.sleep(0.05)
+    await driver.kill(0)
+    assert show(server, "hangs", "SubState") == "stop"
+    await driver.kill(1)
+    await stop
+    assert await host.units.active_parts("hangs.service") == ()
 
 
 async def test_a_kill_is_an_event(host: MemoryHost) -> None:

@@ -166,6 +166,13 @@ async def test_a_stop_of_an_older_epoch_leaves_the_newer_one_alone(
     assert host.traces() == ()
 
 
+async def test_it_stops_cleanly_after_a_kill(driver: BoundDriver) -> None:
+    await driver.activate(permit())
+    await driver.kill(1)
+    await driver.deactivate(1)
+    assert (await driver.observe()).state is ResourceState.INACTIVE
+
+
 async def test_another_agent_adopts_and_stops_it(example: Resource, host: MemoryHost) -> None:
     first, second = driver_of(example, host), driver_of(example, host)
     await first.activate(permit(3))

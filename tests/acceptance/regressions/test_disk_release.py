@@ -38,6 +38,15 @@ spec:
   type: script
   start: {text: "#!/bin/sh\\ntrue\\n"}
   stop: {text: "#!/bin/sh\\nhostname >/var/lib/data/stopped || true\\n"}
+---
+apiVersion: clusterctl/v1
+kind: Resource
+metadata: {name: server}
+spec:
+  group: db
+  type: application
+  command: [/bin/sh, -c, "trap 'test -e /run/hang || exit 0' TERM; while :; do sleep 0.2; done"]
+  stopTimeout: 1h
 """
 # A small file system stands in for the system disk. The store's member keeps its own.
 SMALL_DISK = f"""
@@ -97,15 +106,17 @@ def test_a_full_system_disk_under_a_sparse_image(lab: LabUnderTest) -> None:
     write = "dd if=/dev/urandom of=/var/lib/data/{} bs=1M count=4 conv=fsync"
     lab.output("n1", "sh", "-c", write.format("acknowledged"))
     digest = lab.output("n1", "sha256sum", "/var/lib/data/acknowledged")
+    lab.output("n1", "touch", "/run/hang")  # as PostgreSQL may, once it cannot write
     lab.run("n1", "sh", "-c", f"cat /dev/zero >{STATE}/filler")
     try:
         status_says(f"the disk of {STATE} is full")
         assert lab.run("n1", "sh", "-c", write.format("refused"))[0]
         online("n2")
         assert lab.output("n2", "sha256sum", "/var/lib/data/acknowledged") == digest
+        assert "after its storage failed" in clusterctl("events").stdout
         cost_no_server()
     finally:
-        lab.output("n1", "rm", f"{STATE}/filler")
+        lab.output("n1", "rm", f"{STATE}/filler", "/run/hang")
 
 
 def test_a_read_only_system_disk_and_a_new_agent(lab: LabUnderTest) -> None:

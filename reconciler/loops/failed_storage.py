@@ -1,0 +1,45 @@
+"""Limits the stop of a workload whose storage has failed.
+
+A long stop timeout lets a database write its buffers. Without storage it cannot, and some then hang
+until that timeout, which is an hour for Debian's PostgreSQL.
+"""
+
+from collections.abc import Mapping
+
+from reconciler.loops.resource_slot import ResourceSlot
+from reconciler.loops.start_order import is_storage, prerequisites
+from reconciler.ports.clock import Clock
+from reconciler.ports.driver import ResourceError, ResourceState
+
+GRACE_S = 30.0
+LOOK_EVERY_S = 5.0
+
+
+async def kill_without_storage(
+    name: str, slots: Mapping[str, ResourceSlot], epoch: int, clock: Clock
+) -> None:
+    """Kill the stopping resource once all its storage has been failed for `GRACE_S`.
+
+    Runs beside the stop until it is cancelled. With any healthy storage left, the workload may
+    still be saving data there, and keeps its own timeout.
+    """
+    await clock.sleep(LOOK_EVERY_S)  # most stops end before this
+    slot = slots[name]
+    try:
+        needed = prerequisites([name], {n: each.resource for n, each in slots.items()})
+    except ResourceError:
+        return  # old and new specs together have no order
+    storage = [slots[n] for n in sorted(needed) if is_storage(slots[n].resource)]
+    if not storage or is_storage(slot.resource):
+        return
+    since: float | None = None
+    while True:
+        states = {(await each.observe()).state for each in storage}
+        if states != {ResourceState.FAILED}:
+            since = None
+        elif since is None:
+            since = clock.now()
+        elif clock.now() - since >= GRACE_S:
+            await slot.kill(epoch, f"it did not stop within {GRACE_S:g} s after its storage failed")
+            since = None
+        await clock.sleep(LOOK_EVERY_S)
