@@ -199,8 +199,8 @@ class ClusterSpec(Model):
         default_factory=RebootLimitSpec,
     )
     store_election: Literal["early", "wait"] = live_field(
-        "When the store's leader falls silent with its server: have another member elected at "
-        "once, or wait for etcd's own time-out.",
+        "No effect: etcd elects a new leader after its own election timeout. Accepted for "
+        "compatibility with 0.2.0.",
         default="early",
         example="wait",
     )

@@ -103,7 +103,8 @@ def test_every_emitted_name_is_in_the_catalogue(emissions: list[Emission]) -> No
 
 def test_every_entry_is_emitted_somewhere(emissions: list[Emission]) -> None:
     emitted = {name for emission in emissions for name in emission.names}
-    assert sorted(set(CATALOGUE) - emitted) == []
+    only_from_older_agents = ["store_election_not_early", "store_leader_replaced"]
+    assert sorted(set(CATALOGUE) - emitted) == only_from_older_agents
 
 
 def test_events_carry_the_fields_of_their_entry(emissions: list[Emission]) -> None:

@@ -129,7 +129,6 @@ class AgentLoops:
                     tasks.create_task(loop)
         finally:
             self._preparation.close()
-            self._store_failover.close()
             for runner in self.runners.values():
                 await runner.close()
 

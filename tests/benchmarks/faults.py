@@ -60,8 +60,7 @@ async def _crash(cluster: Observer, client: Client, victim: str, head: str) -> R
     about = {"server": victim}
     parts: Parts = {
         "two missed heartbeats": ("server_suspected", about),
-        "the other heartbeats, and the election": ("store_leader_replaced", about),
-        "storing the challenge": ("server_challenged", about),
+        "the other heartbeats, the election, and the challenge": ("server_challenged", about),
         "time for an answer": ("fence_requested", about),
         "the BMC switches off": ("power_off", {}),
         "reading that back, and probe of the address": ("fence_executed", about),

@@ -1,16 +1,9 @@
-"""Who may give up on a member of the store, and who may have its leader replaced."""
+"""Who may give up on a member of the store."""
 
 from dataclasses import replace
 
-from reconciler.decide.fencing.store_failover import is_gone, may_call_election, suspected
+from reconciler.decide.fencing.store_failover import is_gone, suspected
 from tests.decide.build import Scene
-
-
-def upgraded(me: str) -> Scene:
-    scene = Scene(me)
-    for name in ("n1", "n2", "n3"):
-        scene.session(name, features=("store_election",))
-    return scene.lead("n1").silence("n1")
 
 
 def test_a_member_is_avoided_at_a_suspicion_and_left_only_when_all_agree() -> None:
@@ -27,15 +20,3 @@ def test_a_server_that_is_alone_or_late_or_new_gives_up_on_nobody() -> None:
     for snapshot in (alone, late, Scene().never_heard("n3").snapshot()):
         assert suspected(snapshot) == []
         assert not is_gone(snapshot, "n3")
-
-
-def test_only_the_deputy_calls_the_election() -> None:
-    assert may_call_election(upgraded("n2").snapshot())
-    assert not may_call_election(upgraded("n3").snapshot())
-
-
-def test_no_early_election_beside_an_older_agent_or_against_the_spec() -> None:
-    assert not may_call_election(upgraded("n2").session("n1", features=("maintenance",)).snapshot())
-    scene = upgraded("n2")
-    scene.cluster["storeElection"] = "wait"
-    assert not may_call_election(scene.snapshot())

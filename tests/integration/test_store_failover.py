@@ -1,22 +1,18 @@
-"""Early elections in real etcd, whose own time-out is too long to be mistaken for one."""
+"""A client of real etcd when a member is gone, or the leader changes."""
 
 import asyncio
 from collections.abc import AsyncIterator
-from dataclasses import replace
 
 import pytest
 
 from reconciler.adapters.etcd import EtcdStore
-from reconciler.adapters.etcd.campaign import campaign
 from reconciler.adapters.etcd.store import StoreTiming
 from reconciler.adapters.etcd.watch import WatchTiming
-from reconciler.adapters.etcd.wire import LeaseAnswer, MemberStatus, Wire
-from reconciler.ports.store import Put, Transaction, Unavailable, Unchanged
-from tests.integration import etcd_cluster
+from reconciler.adapters.etcd.wire import LeaseAnswer, Wire
+from reconciler.ports.store import Put, Transaction, Unchanged
 from tests.integration.etcd_cluster import RELEASES, EtcdCluster
 
 pytestmark = [pytest.mark.integration, pytest.mark.long]
-STEP_S = 1.0
 WRITE = Transaction((Unchanged("/k", 0),), (Put("/k", b"v"),), guard="/k")
 PATIENT = StoreTiming(hedge_s=60, attempt_s=60, watch=WatchTiming(60, 60))
 
@@ -25,13 +21,8 @@ PATIENT = StoreTiming(hedge_s=60, attempt_s=60, watch=WatchTiming(60, 60))
 async def cluster(
     request: pytest.FixtureRequest,
     tmp_path_factory: pytest.TempPathFactory,
-    monkeypatch: pytest.MonkeyPatch,
 ) -> AsyncIterator[EtcdCluster]:
     request.param.require()
-    usual = etcd_cluster._arguments
-    monkeypatch.setattr(
-        etcd_cluster, "_arguments", lambda *a: [*usual(*a), "--election-timeout=8000"]
-    )
     cluster = EtcdCluster.start(tmp_path_factory.mktemp("etcd"), 3, release=request.param)
     try:
         await cluster.ready()
@@ -48,51 +39,6 @@ async def store(cluster: EtcdCluster) -> AsyncIterator[EtcdStore]:
     await store.get("/k")
     yield store
     await store.close()
-
-
-async def status(store: EtcdStore) -> MemberStatus:
-    return await store._endpoints.configured()[0].wire().status(STEP_S)
-
-
-async def test_a_lost_leader_is_replaced_and_the_write_that_went_to_it_is_stored(
-    cluster: EtcdCluster, store: EtcdStore
-) -> None:
-    assert not await store.failover.is_lost_leader("m3", STEP_S)
-    before = await status(store)
-    cluster.members[2].freeze()
-    write = asyncio.create_task(store.commit(WRITE, timeout_s=7))
-    assert not await store.failover.is_lost_leader("m2", STEP_S)
-    assert await store.failover.is_lost_leader("m3", STEP_S)
-    assert await store.failover.replace_leader("m3", STEP_S, lambda: False) is None
-    assert await store.failover.replace_leader("m3", STEP_S, lambda: True) in ("m1", "m2")
-    assert (await write).succeeded
-
-    # Neither a second caller nor a message that comes late starts another election.
-    cluster.members[2].thaw()
-    await store.move_leader("m2")
-    term = (await status(store)).term
-    assert await store.failover.replace_leader("m3", STEP_S, lambda: True) is None
-    await campaign(cluster.peers["m1"], before, cluster.admin, STEP_S)
-    await store.get("/k")
-    assert (await status(store)).term == term
-
-
-async def test_nobody_stands_without_a_majority_or_in_an_unknown_store(
-    cluster: EtcdCluster, store: EtcdStore
-) -> None:
-    before = await status(store)
-    foreign = replace(before, header=replace(before.header, cluster_id=1))
-    for wrong, why in (
-        (replace(before, version="4.0.0"), "not tested"),
-        (foreign, "refused"),
-        (replace(before, applied=0), "not applied"),
-    ):
-        with pytest.raises(Unavailable, match=why):
-            await campaign(cluster.peers["m1"], wrong, cluster.admin, STEP_S)
-    cluster.members[1].kill()
-    cluster.members[2].kill()
-    assert await store.failover.replace_leader("m3", STEP_S, lambda: True) is None
-    assert (await status(store)).term == before.term
 
 
 async def test_calls_and_watches_leave_a_member_that_is_gone(cluster: EtcdCluster) -> None:

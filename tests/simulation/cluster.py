@@ -268,7 +268,7 @@ class SimCluster:
             read_resource=read_resource,
             follow=NO_FOLLOW,
             start_checks=SimInventory(world, server).checks(),
-            store_failover=SimFailover(world, server, clock),
+            store_failover=SimFailover(),
             power=SimPower(world, server, clock, self.set_power),
             prober=SimProber(world, server, clock),
             take_sample=SimProbes(world, server, clock).sample,

@@ -4,7 +4,7 @@ A leader needs a majority of members that stand and reach it; without one nothin
 lease ends, and a new one prolongs all leases, as etcd does.
 """
 
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from contextvars import Context
 from typing import TYPE_CHECKING, Any
 
@@ -28,7 +28,6 @@ class StorePaths:
     def __init__(self, world: "World") -> None:
         self._world = world
         self.leader: str | None = None
-        self.lost: str | None = None  # the leader that the members still wait for
         self._electing_until = 0.0
         self._known: dict[str, bool] = {}
         self.reached_since: dict[str, float] = {}
@@ -38,7 +37,7 @@ class StorePaths:
         world = self._world
         self._known = {}
         if self.leader is not None and not self._has_majority(self.leader):
-            self.leader, self.lost = None, self.leader
+            self.leader = None
             self._electing_until = world.loop.now + world.rng.uniform(*ELECTION_S)
             world.note("store_leader_lost")
         if self.leader is None:
@@ -50,13 +49,12 @@ class StorePaths:
         if self.leader is not None or world.loop.now < self._electing_until:
             return
         fit = [name for name in world.names if self._has_majority(name)]
-        self.lost = None
         if fit:
             self.lead_with(world.rng.choice(fit))
 
     def lead_with(self, server: str) -> None:
         world = self._world
-        self.leader, self.lost = server, None
+        self.leader = server
         world.state.leader = self.leader
         self._known = {}
         world.note("store_leader_elected", server=self.leader)
@@ -93,37 +91,12 @@ class StorePaths:
 
 
 class SimFailover:
-    """Early elections as seen from one server (`ports.store_failover.StoreFailover`)."""
-
-    def __init__(self, world: "World", server: str, clock: SimClock) -> None:
-        self._world, self._server, self._clock = world, server, clock
+    """The twin of `ports.store_failover.StoreFailover`."""
 
     def avoid(self, addresses: Collection[str]) -> None:
         """Simulated calls go to no certain member."""
 
     leave = avoid
-
-    async def is_lost_leader(self, server: str, timeout_s: float) -> bool:
-        """It errs more often than the real one: a leader out of this server's reach is lost."""
-        paths = self._world.paths
-        if not self._world.variant.early_election or server != (paths.leader or paths.lost):
-            return False
-        if paths._follows(server, self._server):
-            return False
-        await self._clock.sleep(timeout_s)
-        return True
-
-    async def replace_leader(
-        self, server: str, timeout_s: float, is_wanted: Callable[[], bool]
-    ) -> str | None:
-        paths = self._world.paths
-        await self._clock.sleep(timeout_s / 10)
-        if server != (paths.leader or paths.lost) or not paths._has_majority(self._server):
-            return None
-        if not is_wanted():
-            return None
-        paths.lead_with(self._server)
-        return self._server
 
 
 class SimState(MemoryState):

@@ -24,7 +24,7 @@ class Variant:
     `fence_s`: time-out of fence devices, 0 for a short one. `relation`: what the second group wants
     of the first one, as the field of its spec says it; "" for nothing. `live`: all that runs can
     move while it runs; only stories of migrations have it. `ask_s`: how long groups ask
-    before a failover, 0 for not at all. `early_election`: the release of etcd allows one."""
+    before a failover, 0 for not at all."""
 
     stop: tuple[str, ...] = ()
     expires: bool = False
@@ -40,7 +40,6 @@ class Variant:
     relation: str = ""
     live: bool = False
     ask_s: float = 0.0
-    early_election: bool = False
 
     @property
     def is_plain(self) -> bool:
@@ -94,5 +93,4 @@ def variant_of(seed: int, groups: tuple[str, ...] = ("a", "b")) -> Variant:
         deceives=rng.random() < 0.5,
         fence_s=rng.choice((0.0, 0.0, 60.0)),
         relation=relation,
-        early_election=seed % 16 == 13,
     )

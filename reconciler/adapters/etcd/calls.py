@@ -7,7 +7,7 @@ intervals. Used by `store`; nothing here knows what a request means.
 import asyncio
 import random
 from collections.abc import Awaitable, Callable
-from typing import Any, Generic, TypeVar
+from typing import Generic, TypeVar
 
 from reconciler.adapters.etcd.endpoints import Endpoint, Endpoints
 from reconciler.adapters.etcd.failure import AttemptFailed, Kind, indeterminate, store_error
@@ -33,12 +33,6 @@ class Calls:
         self._endpoints = endpoints
         self._hedge_s = hedge_s
         self._attempt_s = attempt_s
-        self._races: set[_Race[Any]] = set()
-
-    def try_again(self) -> None:
-        """Give each hedged call a new attempt now: those that went to a lost leader never end."""
-        for race in self._races:
-            race.again.cancel()
 
     async def in_turn(self, what: str, send: Send[T], timeout_s: float, *, once: bool = False) -> T:
         """Try one member after the other until one answers. The time-outs double with each round.
@@ -84,11 +78,9 @@ class Calls:
         change it. Raises `Indeterminate` if an attempt may have arrived without an answer.
         """
         race = _Race(self._endpoints, what, send, conclusive)
-        self._races.add(race)
         try:
             return await race.run(timeout_s, self._hedge_s, self._attempt_s)
         finally:
-            self._races.discard(race)
             await race.cancel()
 
 
@@ -105,11 +97,9 @@ class _Race(Generic[T]):
         self._conclusive = conclusive
         self._running: dict[asyncio.Task[T], Endpoint] = {}  # in the order of their start
         self._failures: list[AttemptFailed] = []
-        self._forgiven: set[asyncio.Task[T]] = set()  # lost with a leader: no fault of the member
         self._launched = 0
         self._unknown = False
         self._held_back: list[T] = []
-        self.again: asyncio.Future[T] = asyncio.get_running_loop().create_future()
 
     async def run(self, timeout_s: float, hedge_s: float, attempt_s: float) -> T:
         loop = asyncio.get_running_loop()
@@ -119,10 +109,6 @@ class _Race(Generic[T]):
             now = loop.time()
             if deadline - now < _MIN_ATTEMPT_S:
                 raise self._out_of_time()
-            if self.again.done():
-                self.again, launch_at = loop.create_future(), now
-                self._order, self._launched = self._endpoints.in_order(), 0
-                self._forgiven = set(self._running)
             if now >= launch_at and not self._held_back:
                 self._launch(min(attempt_s, deadline - now))
                 launch_at = now + hedge_s
@@ -145,8 +131,11 @@ class _Race(Generic[T]):
         self._running[task] = endpoint
 
     async def _wait(self, seconds: float) -> None:
-        awaited = (*self._running, self.again)
-        await asyncio.wait(awaited, timeout=max(0.0, seconds), return_when=asyncio.FIRST_COMPLETED)
+        seconds = max(0.0, seconds)
+        if self._running:
+            await asyncio.wait(self._running, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+        else:
+            await asyncio.sleep(seconds)
 
     def _collect(self) -> list[T]:
         """Return the deciding answer, if there is one. Raise if the call has ended without one."""
@@ -176,7 +165,7 @@ class _Race(Generic[T]):
     def _put_slow_last(self, earlier: list["asyncio.Task[T]"]) -> None:
         # These attempts started before the winner, so their members are slow or frozen.
         for task in earlier:
-            if task in self._running and not task.done() and task not in self._forgiven:
+            if task in self._running and not task.done():
                 self._endpoints.put_last(self._running[task])
 
     def _out_of_time(self) -> StoreError:

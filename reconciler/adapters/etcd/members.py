@@ -65,12 +65,6 @@ class Members:
         known = (e.url for e in self._endpoints.configured() if e.url in member.client_urls)
         return next(chain(known, member.client_urls), None)
 
-    async def voters(self, timeout_s: float) -> tuple[Member, ...]:
-        """Return the voting members as last known, or none."""
-        if asyncio.get_running_loop().time() >= self._learn_at:
-            await self._learn(timeout_s)
-        return self._known
-
     async def _ask_all(self, timeout_s: float) -> tuple[MemberHealth, ...]:
         asked = [
             self._ask(server, self._endpoints.endpoint(url), timeout_s)

@@ -54,7 +54,7 @@ class EtcdStore:
         self._calls = Calls(endpoints, timing.hedge_s, timing.attempt_s)
         self._watermark = Watermark()
         self._members = Members(endpoints, self._calls, self._watermark, clock)
-        self.failover = EtcdFailover(endpoints, self._calls, self._members, self._watermark)
+        self.failover = EtcdFailover(endpoints)
 
     @classmethod
     def connect(

@@ -87,17 +87,13 @@ class LeaseAnswer:
 
 @dataclass(frozen=True, slots=True)
 class MemberStatus:
-    """Sizes are bytes: of the file, and of what is used in it. The last three are raft's."""
+    """Sizes are bytes: of the file, and of what is used in it."""
 
     header: Header
     leader_id: int
     errors: tuple[str, ...] = ()
     size: int = 0
     size_in_use: int = 0
-    version: str = ""
-    term: int = 0
-    index: int = 0
-    applied: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -233,10 +229,6 @@ class Wire:
             tuple(answer.errors),
             answer.dbSize,
             answer.dbSizeInUse,
-            answer.version,
-            answer.raftTerm,
-            answer.raftIndex,
-            answer.raftAppliedIndex,
         )
 
     async def voting_members(self, timeout_s: float) -> tuple[Member, ...]:

@@ -1,16 +1,10 @@
 """When a server stops counting on another one's member of the store, before any time-out.
 
 Invariants: a server that is late, or hears no majority, gives up on nobody, because it may be the
-one that is cut off; a leader is replaced only when all agree that its server is silent.
+one that is cut off; watches leave a member only when all agree that its server is silent.
 """
 
-from reconciler.decide.servers.membership import (
-    Role,
-    agreed_silent,
-    can_judge,
-    hears_majority,
-    role,
-)
+from reconciler.decide.servers.membership import agreed_silent, can_judge, hears_majority
 from reconciler.decide.snapshot import Snapshot
 
 
@@ -24,20 +18,5 @@ def suspected(snapshot: Snapshot) -> list[str]:
 
 
 def is_gone(snapshot: Snapshot, server: str) -> bool:
-    """Return whether watches leave this server's member, and its lead may be given away."""
+    """Return whether watches leave this server's member."""
     return server in suspected(snapshot) and agreed_silent(snapshot, server)
-
-
-def may_call_election(snapshot: Snapshot) -> bool:
-    """Return whether this server is the one that starts an election early.
-
-    An older agent may believe a replaced leader that renews its session. Its margin
-    includes the time of an ordinary election.
-    """
-    return (
-        snapshot.specs.cluster.spec.store_election == "early"
-        and role(snapshot) is not Role.NONE
-        and all(
-            "store_election" in session.record.features for session in snapshot.sessions.values()
-        )
-    )

@@ -97,12 +97,12 @@ EVENTS: tuple[EventType, ...] = (
     info(
         "store_leader_replaced",
         "server to",
-        "The store's leader fell silent with its server, and another member was elected at once.",
+        "Only from agents of 0.2.0: a silent store leader was replaced by an early election.",
     ),
     info(
         "store_election_not_early",
         "server error",
-        "If this server's member led the store, etcd replaces it only after its own time-out.",
+        "Only from agents of 0.2.0: an early election of the store's leader was not possible.",
     ),
     warning(
         "store_leader_kept",

@@ -1,17 +1,12 @@
-"""The store's leader is replaced early when its server is gone, and at no other time."""
+"""The store's leader is fenced when its server is gone, and at no other time."""
 
 import asyncio
 
 import pytest
 
-from tests.simulation.chaos import run_seed
 from tests.simulation.cluster import SimCluster
 from tests.simulation.play import Story, play, until
 from tests.simulation.scenarios import all_up, converged, expect, isolate, ownership, rejoin
-from tests.simulation.store import ELECTION_S
-from tests.simulation.variants import Variant
-
-EARLY = Variant(early_election=True)
 
 
 async def head(cluster: SimCluster) -> str:
@@ -24,7 +19,7 @@ async def head(cluster: SimCluster) -> str:
 
 async def leader_and_coordinator_die(cluster: SimCluster) -> None:
     cluster.set_power(await head(cluster), False)
-    await until(cluster, cluster.world.paths.has_leader, "a leader", ELECTION_S[0] - 0.1)
+    await until(cluster, cluster.world.paths.has_leader, "a leader")
     await until(cluster, lambda: converged(cluster), "all runs again")
 
 
@@ -70,15 +65,8 @@ async def leader_stands_still_for_three_heartbeats(cluster: SimCluster) -> None:
         (leader_stands_still_for_three_heartbeats, False),
     ],
 )
-def test_only_a_leader_that_is_gone_is_replaced_and_fenced(story: Story, is_gone: bool) -> None:
-    outcome = play(1, story, variant=EARLY)
+def test_only_a_leader_that_is_gone_is_fenced(story: Story, is_gone: bool) -> None:
+    outcome = play(1, story)
     assert outcome.violation is None, "\n".join(outcome.trace[-60:])
     assert outcome.happened("server_suspected")
-    assert outcome.happened("store_leader_replaced") is is_gone
     assert outcome.happened("fence_requested") is is_gone
-
-
-@pytest.mark.long
-@pytest.mark.parametrize("seed", range(16))
-def test_early_elections_break_no_promise_under_any_fault(seed: int) -> None:
-    assert run_seed(seed, variant=EARLY).violation is None
