@@ -14,6 +14,7 @@ from reconciler.events.__main__ import PAGE, page
 
 ROOT = Path(__file__).parents[1]
 PACKAGES = ("specs", "reconciler", "clusterctl")
+RETIRED = ["store_election_not_early", "store_leader_replaced"]  # only older agents emit them
 
 
 @dataclass(frozen=True)
@@ -103,8 +104,7 @@ def test_every_emitted_name_is_in_the_catalogue(emissions: list[Emission]) -> No
 
 def test_every_entry_is_emitted_somewhere(emissions: list[Emission]) -> None:
     emitted = {name for emission in emissions for name in emission.names}
-    only_from_older_agents = ["store_election_not_early", "store_leader_replaced"]
-    assert sorted(set(CATALOGUE) - emitted) == only_from_older_agents
+    assert sorted(set(CATALOGUE) - emitted) == RETIRED
 
 
 def test_events_carry_the_fields_of_their_entry(emissions: list[Emission]) -> None:
@@ -113,7 +113,7 @@ def test_events_carry_the_fields_of_their_entry(emissions: list[Emission]) -> No
         for name in emission.names:
             given.setdefault(name, set()).update(emission.fields)
     wanted = {name: set(entry.fields) for name, entry in CATALOGUE.items()}
-    assert given == wanted
+    assert given == {name: fields for name, fields in wanted.items() if name not in RETIRED}
 
 
 def test_names_and_fields_are_snake_case() -> None:
