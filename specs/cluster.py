@@ -1,5 +1,6 @@
 """Kind Cluster: networks and timing of the whole cluster."""
 
+import math
 from dataclasses import dataclass
 from typing import Annotated, ClassVar, Literal, TypeVar
 
@@ -15,7 +16,19 @@ T = TypeVar("T")
 NEWER_FIELDS = ("heartbeat_neighbours", "store_election")
 """Fields of the Cluster that an agent can read only if its session names them as features."""
 
-ProfileName = Literal["default", "fast-lan", "no-realtime", "wan"]
+ProfileName = Literal["default", "fast-lan", "no-realtime", "virtual", "wan"]
+
+CLOCK_DRIFT = 0.1
+"""How much the speed of two clocks may differ at most (rho)."""
+RESET_S = 1.0
+"""The time for the reset: cgroup kill, and removal of addresses."""
+DEAD_MAN_S = 6.0
+SESSION_TTL_S = 10.0
+"""Dead-man time and life of a session where no stall is tolerated."""
+USUAL_WATCHDOG_S = 8.0
+"""Much hardware takes no shorter time-out, so a derived session leaves room for it."""
+LONGEST_FEED_PAUSE_S = 1.0
+"""The pulse feeds a watchdog at least this often."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,11 +44,35 @@ class Timing:
     profile: str
     etcd_heartbeat_ms: int
     etcd_election_ms: int
+    stall_tolerance: float = 0.0
 
     @property
     def silence(self) -> float:
         """Return the seconds without any heartbeat after which a server is suspected (K x H)."""
         return self.heartbeat_interval * self.heartbeat_misses
+
+    @property
+    def stop_after(self) -> float:
+        """Return the seconds without a proven session after which groups with `onStoreLoss: stop`
+        are stopped in order: the tolerance, and half of what is left until the dead-man."""
+        return (self.stall_tolerance + self.dead_man) / 2
+
+    def watchdog_timeout(self, written: float) -> float:
+        """Return the time-out that a Server's watchdog is armed with. It outlasts a stall."""
+        return max(written, _shortest_watchdog(self.stall_tolerance))
+
+
+def _shortest_watchdog(tolerance: float) -> float:
+    return float(math.ceil(tolerance + LONGEST_FEED_PAUSE_S))
+
+
+def _session_ttl(dead_man: float, tolerance: float) -> float:
+    """Return the whole seconds that a session must last for this dead-man time and a watchdog."""
+    if not tolerance:
+        return SESSION_TTL_S
+    watchdog = max(_shortest_watchdog(tolerance), USUAL_WATCHDOG_S)
+    self_end = (dead_man + watchdog) * (1 + CLOCK_DRIFT) + RESET_S
+    return float(math.ceil(self_end / (1 - CLOCK_DRIFT)))
 
 
 PROFILES: dict[str, Timing] = {
@@ -43,18 +80,20 @@ PROFILES: dict[str, Timing] = {
         heartbeat_interval=interval,
         heartbeat_misses=misses,
         challenge_timeout=challenge,
-        session_ttl=10.0,
+        session_ttl=_session_ttl(DEAD_MAN_S + tolerance, tolerance),
         session_renewal=1.0,
-        dead_man=6.0,
+        dead_man=DEAD_MAN_S + tolerance,
         profile=name,
         etcd_heartbeat_ms=etcd_heartbeat,
         etcd_election_ms=etcd_election,
+        stall_tolerance=tolerance,
     )
-    for name, interval, misses, challenge, etcd_heartbeat, etcd_election in (
-        ("default", 0.050, 4, 0.150, 50, 500),
-        ("fast-lan", 0.020, 4, 0.100, 20, 200),
-        ("no-realtime", 0.100, 5, 0.300, 100, 1000),
-        ("wan", 0.500, 6, 1.500, 250, 2500),
+    for name, tolerance, interval, misses, challenge, etcd_heartbeat, etcd_election in (
+        ("default", 4.0, 0.050, 4, 0.150, 50, 500),
+        ("fast-lan", 0.0, 0.020, 4, 0.100, 20, 200),
+        ("no-realtime", 4.0, 0.100, 5, 0.300, 100, 1000),
+        ("virtual", 30.0, 0.100, 5, 0.300, 100, 1000),
+        ("wan", 4.0, 0.500, 6, 1.500, 250, 2500),
     )
 }
 
@@ -68,8 +107,15 @@ class TimingSpec(Model):
 
     profile: ProfileName = live_field(
         "Set of timings to start from: default, fast-lan (a quiet LAN with real-time scheduling), "
-        "no-realtime (shared or virtual machines), wan.",
+        "no-realtime (busy or shared machines), virtual (virtual machines and clouds), wan.",
         default="default",
+    )
+    stall_tolerance: Annotated[Duration, Field(ge=0, le=120)] | None = live_field(
+        "Silence alone powers no server off before this time has passed (T). Dead-man, session, "
+        "watchdog and mirror timings follow from it.",
+        default=None,
+        example="4s",
+        default_text="4s; 30s for virtual; 0s for fast-lan, or if a timing below is set",
     )
     heartbeat_interval: Annotated[Duration, Field(ge=0.005, le=10)] | None = live_field(
         "Time between two heartbeats on each path (H).",
@@ -110,19 +156,32 @@ class TimingSpec(Model):
         default_text="from the profile",
     )
 
+    @property
+    def is_tuned(self) -> bool:
+        """Whether a single timing is given, which was then chosen to fit the others."""
+        detection = self.heartbeat_interval, self.heartbeat_misses, self.challenge_timeout
+        deadlines = self.session_ttl, self.session_renewal, self.dead_man
+        return any(value is not None for value in (*detection, *deadlines))
+
     def resolved(self) -> Timing:
         """Return the profile's timings, with the given fields in their place."""
         base = PROFILES[self.profile]
+        # Tuned specs from before there was a tolerance must keep their meaning and stay valid.
+        # None of those has the profile `virtual`.
+        is_older = self.is_tuned and self.profile != "virtual"
+        tolerance = _given(self.stall_tolerance, 0.0 if is_older else base.stall_tolerance)
+        dead_man = _given(self.dead_man, DEAD_MAN_S + tolerance)
         return Timing(
             heartbeat_interval=_given(self.heartbeat_interval, base.heartbeat_interval),
             heartbeat_misses=_given(self.heartbeat_misses, base.heartbeat_misses),
             challenge_timeout=_given(self.challenge_timeout, base.challenge_timeout),
-            session_ttl=_given(self.session_ttl, base.session_ttl),
+            session_ttl=_given(self.session_ttl, _session_ttl(dead_man, tolerance)),
             session_renewal=_given(self.session_renewal, base.session_renewal),
-            dead_man=_given(self.dead_man, base.dead_man),
+            dead_man=dead_man,
             profile=base.profile,
             etcd_heartbeat_ms=base.etcd_heartbeat_ms,
             etcd_election_ms=base.etcd_election_ms,
+            stall_tolerance=tolerance,
         )
 
 

@@ -72,9 +72,9 @@ class WatchdogSpec(Model):
     )
     timeout: Annotated[Duration, Field(ge=1, le=300), AfterValidator(_whole_seconds)] = live_field(
         "Time without feeding after which the watchdog resets the server (W), in whole seconds. "
-        "It must fit with `deadMan` into `sessionTTL`; the sum is checked. If the device does not "
-        "support such a short time-out, its shortest one is used, and `apply` and `doctor` report "
-        "it.",
+        "It is raised to `stallTolerance` + 1s, and must fit with `deadMan` into `sessionTTL`. If "
+        "the device does not support such a short time-out, its shortest one is used, and `apply` "
+        "and `doctor` report it.",
         example="8s",
     )
     stall: Annotated[Duration, Field(ge=5, le=3600)] | None = live_field(

@@ -3,18 +3,24 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from specs.cluster import Timing, TimingSpec
+from specs.cluster import CLOCK_DRIFT, RESET_S, Timing, TimingSpec
 from specs.errors import SpecProblem
 from specs.fields import key_of
 from specs.spec_set import LoadedObject
 from specs.yaml_text import Path
 
+__all__ = [
+    "CLOCK_DRIFT",
+    "RESET_S",
+    "STORE_CALL_S",
+    "check_timing",
+    "check_watchdog",
+    "self_end",
+    "timing_sums",
+]
+
 STORE_CALL_S = 0.7
 """The deadline of every call to the store."""
-CLOCK_DRIFT = 0.1
-"""How much the speed of two clocks may differ at most (rho)."""
-RESET_S = 1.0
-"""The time for the reset: cgroup kill, and removal of addresses."""
 _SHORTEST_SILENCE_S = 0.06
 _ROUNDING = 1e-9
 
@@ -22,7 +28,13 @@ _ROUNDING = 1e-9
 def timing_sums(timing: Timing, watchdog: float = 0.0) -> tuple[str, ...]:
     """Return the checked sums with their results, one a line. `watchdog` is the longest time-out
     (W) of a Server's watchdog, 0 if there is none."""
-    return (_renewal_sum(timing), _dead_man_sum(timing, watchdog), _detection_sum(timing))
+    armed = timing.watchdog_timeout(watchdog) if watchdog else 0.0
+    return (
+        _renewal_sum(timing),
+        _dead_man_sum(timing, armed),
+        _detection_sum(timing),
+        _stall_sum(timing),
+    )
 
 
 def self_end(timing: Timing, watchdog: float) -> float:
@@ -33,11 +45,14 @@ def self_end(timing: Timing, watchdog: float) -> float:
 
 def check_watchdog(item: LoadedObject, timeout: float, timing: Timing) -> Iterator[SpecProblem]:
     """Check the time-out of a Server's watchdog. `item` is the Server."""
-    usable = timing.session_ttl * (1 - CLOCK_DRIFT)
+    usable, timeout = timing.session_ttl * (1 - CLOCK_DRIFT), timing.watchdog_timeout(timeout)
     if self_end(timing, timeout) > usable + _ROUNDING:
         longest = int((usable - RESET_S) / (1 + CLOCK_DRIFT) - timing.dead_man + _ROUNDING)
         other = "lower deadMan or raise sessionTTL in the Cluster"
-        advice = f"timeout can be {_s(longest)} at most, or {other}" if longest >= 1 else other
+        if timing.stall_tolerance:  # either of them alone would switch the tolerance off
+            other += f", with stallTolerance: {_s(timing.stall_tolerance)} beside it"
+        fits = longest >= timing.watchdog_timeout(1)
+        advice = f"timeout can be {_s(longest)} at most, or {other}" if fits else other
         yield item.problem(
             ("spec", "watchdog", "timeout"),
             f"does not hold: {_dead_man_sum(timing, timeout)}; the watchdog could reset the server "
@@ -84,11 +99,9 @@ def _session_rules(t: Timing) -> Iterator[_Rule]:
         f"ended: {advice if latest >= _renewals_need(t) else 'raise sessionTTL'}",
     )
     yield _Rule(
-        ("deadMan", "sessionRenewal"),
+        ("deadMan", "sessionRenewal", "stallTolerance"),
         t.dead_man < _renewals_need(t) - _ROUNDING,
-        f"does not hold: 2 x sessionRenewal {_s(t.session_renewal)} + store call "
-        f"{_s(STORE_CALL_S)} = {_s(_renewals_need(t))} <= deadMan {_s(t.dead_man)}; one lost "
-        "renewal would stop a healthy server",
+        f"does not hold: {_stall_sum(t)}; one lost renewal would stop a healthy server",
     )
 
 
@@ -121,7 +134,7 @@ def _s(seconds: float) -> str:
 
 
 def _renewals_need(t: Timing) -> float:
-    return 2 * t.session_renewal + STORE_CALL_S
+    return t.stall_tolerance + 2 * t.session_renewal + STORE_CALL_S
 
 
 def _renewal_need(t: Timing) -> float:
@@ -132,6 +145,13 @@ def _renewal_sum(t: Timing) -> str:
     return (
         f"3 x sessionRenewal {_s(t.session_renewal)} + store call {_s(STORE_CALL_S)} = "
         f"{_s(_renewal_need(t))} <= sessionTTL {_s(t.session_ttl)}"
+    )
+
+
+def _stall_sum(t: Timing) -> str:
+    return (
+        f"stallTolerance {_s(t.stall_tolerance)} + 2 x sessionRenewal {_s(t.session_renewal)} + "
+        f"store call {_s(STORE_CALL_S)} = {_s(_renewals_need(t))} <= deadMan {_s(t.dead_man)}"
     )
 
 

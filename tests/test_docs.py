@@ -71,7 +71,8 @@ def profile_row(name: str, timing: Timing) -> str:
         return f"{seconds * 1000:g}ms"
 
     return (
-        f"| `{name}` | {ms(timing.heartbeat_interval)} x {timing.heartbeat_misses} "
+        f"| `{name}` | {timing.stall_tolerance:g}s "
+        f"| {ms(timing.heartbeat_interval)} x {timing.heartbeat_misses} "
         f"| {ms(timing.challenge_timeout)} "
         f"| {timing.etcd_heartbeat_ms}ms, {timing.etcd_election_ms}ms "
         f"| {timing.session_ttl:g}s, {timing.session_renewal:g}s | {timing.dead_man:g}s |"
@@ -87,8 +88,8 @@ def test_the_sums_that_are_shown_are_those_that_are_checked() -> None:
     page = text_of("docs/safety.md")
     assert [line for line in timing_sums(PROFILES["default"]) if line not in page] == []
     longer = timing_sums(PROFILES["default"], watchdog=1.0)[1]
-    assert re.findall(r"= ([\d.]+s) <=.* = (\d+s)$", longer) == [("8.7s", "9s")]
-    assert "8.7s <= 9s" in page
+    assert re.findall(r"= ([\d.]+s) <=.* = ([\d.]+s)$", longer) == [("17.5s", "21.6s")]
+    assert "17.5s <= 21.6s" in page
     owned = Ownership(
         group="web", epoch=1, owner="n1", on_store_loss="stop", dead_man_s=6.0, watchdog_s=1.0
     )

@@ -65,7 +65,7 @@ def _explained(function: Callable[P, R]) -> Callable[P, R]:
 @click.option("--public", default=None, help="Network of the clients, as a CIDR.")
 @click.option(
     "--profile",
-    type=click.Choice(["default", "fast-lan", "no-realtime", "wan"]),
+    type=click.Choice(["default", "fast-lan", "no-realtime", "virtual", "wan"]),
     default="default",
     show_default=True,
     help="Timing profile.",

@@ -93,7 +93,7 @@ def _report(output: str, data: dict[str, Any], text: str) -> None:
 @click.option("--systemd", is_flag=True, help="Each server boots a systemd of its own.")
 @click.option(
     "--profile",
-    type=click.Choice(["default", "fast-lan", "no-realtime", "wan"]),
+    type=click.Choice(["default", "fast-lan", "no-realtime", "virtual", "wan"]),
     default="default",
     show_default=True,
     help="Timing profile.",

@@ -75,7 +75,9 @@ def _just_installed(specs: Specs) -> StoredRecords:
             boot_id=name,
             incarnation=name,
             lease=1,
-            watchdog_s=server.spec.watchdog.timeout if server.spec.watchdog else 0.0,
+            watchdog_s=specs.timing.watchdog_timeout(server.spec.watchdog.timeout)
+            if server.spec.watchdog
+            else 0.0,
             dead_man_s=specs.timing.dead_man,
         )
         for name, server in specs.servers.items()

@@ -29,6 +29,7 @@ from reconciler.loops.act import until_next_look
 from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
 from reconciler.pulse.packet import key_id
+from specs.cluster import Timing
 from specs.server import WatchdogSpec
 
 KILL_LIST_EVERY_S = 1.0
@@ -179,7 +180,7 @@ class PulseSetup:
             if (lent := self._peers.borrow_watchdog()) is None:
                 return
             self._watchdog.adopt(lent)
-        arm = self._timeout(wanted), (wanted.stall or 0.0) if wanted else 0.0
+        arm = self._timeout(wanted, specs.timing), (wanted.stall or 0.0) if wanted else 0.0
         if not arm[0] or arm == self._armed:
             return
         if not self._watchdog.is_open and not self._peers.view().pulse_alive:
@@ -192,7 +193,7 @@ class PulseSetup:
             return
         self._armed = arm
 
-    def _timeout(self, wanted: WatchdogSpec | None) -> float:
+    def _timeout(self, wanted: WatchdogSpec | None, timing: Timing) -> float:
         """Return the time-out that the watchdog may have now, or 0 for no watchdog.
 
         A longer one must wait, as in `_dead_man`. An open watchdog must be fed until the next boot,
@@ -203,10 +204,8 @@ class PulseSetup:
         if wanted is None:
             fed = promised or self._peers.status().watchdog_s
             return fed if self._watchdog.is_open else 0.0
-        bound = self._bound()
-        return min(
-            wanted.timeout, promised or wanted.timeout, bound[1] if bound else wanted.timeout
-        )
+        bound, timeout = self._bound(), timing.watchdog_timeout(wanted.timeout)
+        return min(timeout, promised or timeout, bound[1] if bound else timeout)
 
     def _terms_of(self, resource: str) -> dict[str, Any]:
         """Return what the pulse must know of a resource that runs here."""

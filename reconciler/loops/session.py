@@ -257,10 +257,11 @@ class SessionLoop:
 def _facts(snapshot: Snapshot) -> dict[str, float]:
     """Return how long this server may act after its last proof, both now and in the near future."""
     pulse, server = snapshot.peers, snapshot.specs.servers.get(snapshot.me)
-    wanted = server.spec.watchdog.timeout if server and server.spec.watchdog else 0.0
+    timing, watchdog = snapshot.specs.timing, server.spec.watchdog if server else None
+    wanted = timing.watchdog_timeout(watchdog.timeout) if watchdog else 0.0
     return {
         "watchdog_s": max(pulse.watchdog_s, wanted) if pulse.watchdog_s else 0.0,
-        "dead_man_s": max(pulse.dead_man_s, snapshot.specs.timing.dead_man),
+        "dead_man_s": max(pulse.dead_man_s, timing.dead_man),
     }
 
 

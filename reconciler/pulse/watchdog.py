@@ -33,6 +33,7 @@ TWO_TURNS = frozenset({"iTCO_wdt"})
 are off, which no program can find out."""
 _LONGER_BY = 16  # seconds above the wanted time-out to try before the driver's own is used
 _FEEDS_PER_TIMEOUT = 5
+_LONGEST_PAUSE_S = 0.5  # what has passed since the last feeding is lost for outlasting a stall
 
 
 class WatchdogDevice(Protocol):
@@ -232,7 +233,8 @@ class Watchdog:
             return
         if self._device is None:
             return
-        if now - self._fed_at < self.timeout / self._device.turns / _FEEDS_PER_TIMEOUT:
+        pause = self.timeout / self._device.turns / _FEEDS_PER_TIMEOUT
+        if now - self._fed_at < min(pause, _LONGEST_PAUSE_S):
             return
         try:
             self._device.feed()

@@ -204,9 +204,9 @@ spec:
   watchdog: {timeout: 1s}
 """
     assert "W0613" not in applied(told, server)[1]
-    told.put(KEYS.server_facts("n1"), ServerFacts(server="n1", boot_id="b", watchdog_least_s=6.0))
+    told.put(KEYS.server_facts("n1"), ServerFacts(server="n1", boot_id="b", watchdog_least_s=9.0))
     code, said = applied(told, server)
     assert code == 0
     assert "data.yaml:6:23  warning: spec.watchdog.timeout: /dev/watchdog of n1" in said
-    assert "supports no time-out below 6s" in said
-    assert "(deadMan 6s + watchdog 6s)" in said, "what has to change with it"
+    assert "supports no time-out below 9s" in said
+    assert "(deadMan 10s + watchdog 9s)" in said, "what has to change with it"

@@ -56,6 +56,8 @@ class Scene(Given):
                 "metadata": {"name": CLUSTER},
                 "spec": {
                     "networks": [{"name": "private", "cidr": "10.0.0.0/24"}],
+                    # Most scenes are about what follows a fence, not about the wait before it.
+                    "timing": {"stallTolerance": "0s"},
                     **self.cluster,
                 },
             }

@@ -12,6 +12,7 @@ import pytest
 from reconciler.decide.hearing import PeersView
 from reconciler.loops import pulse_setup
 from reconciler.loops.pulse_setup import PulseSetup
+from specs.cluster import TimingSpec
 from specs.server import WatchdogSpec
 
 SPEC = WatchdogSpec(device="/dev/watchdog", timeout=5, stall=7)
@@ -48,7 +49,8 @@ class Agent:
 
     def look(self, wanted: WatchdogSpec | None) -> list[tuple[int, float, float]]:
         specs: Any = SimpleNamespace(
-            servers={"n1": SimpleNamespace(spec=SimpleNamespace(watchdog=wanted))}
+            servers={"n1": SimpleNamespace(spec=SimpleNamespace(watchdog=wanted))},
+            timing=TimingSpec(stall_tolerance=0).resolved(),
         )
         self.setup._arm_watchdog(specs)
         told, self.armed[:] = list(self.armed), []

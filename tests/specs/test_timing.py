@@ -26,7 +26,10 @@ def test_a_profile_sets_all_and_a_field_overrides_it() -> None:
 
 
 def test_the_sums_are_printed() -> None:
-    renewal, dead_man, detection = timing_sums(PROFILES["default"])
+    renewal, dead_man, detection, stall = timing_sums(TimingSpec(stall_tolerance=0).resolved())
+    assert stall == (
+        "stallTolerance 0s + 2 x sessionRenewal 1s + store call 700ms = 2.7s <= deadMan 6s"
+    )
     assert renewal == "3 x sessionRenewal 1s + store call 700ms = 3.7s <= sessionTTL 10s"
     assert dead_man == (
         "(deadMan 6s + watchdog 0s) x 1.1 + reset 1s = 7.6s <= sessionTTL 10s x 0.9 = 9s"
@@ -69,10 +72,55 @@ def test_unwise_timings_are_warnings(fields: str, message: str) -> None:
     assert message in problem.message
 
 
-def with_watchdog(timeout: str) -> tuple[str, ...]:
+def with_watchdog(timeout: str, timing: str = "stallTolerance: 0s") -> tuple[str, ...]:
     """The sound set with a watchdog for n1."""
     addresses = "  addresses: {private: 10.77.1.11"
-    return replaced(addresses, f"  watchdog: {{timeout: {timeout}}}\n{addresses}")
+    texts = replaced(addresses, f"  watchdog: {{timeout: {timeout}}}\n{addresses}")
+    return tuple(text.replace("profile: default", timing) for text in texts)
+
+
+@pytest.mark.parametrize(
+    ("fields", "tolerance", "dead_man", "ttl", "stop_after", "watchdog"),
+    [
+        ({}, 4, 10, 24, 7, 5),
+        ({"profile": "virtual"}, 30, 36, 83, 33, 31),
+        ({"profile": "virtual", "heartbeat_interval": 0.2}, 30, 36, 83, 33, 31),
+        ({"profile": "fast-lan"}, 0, 6, 10, 3, 1),
+        ({"stall_tolerance": 0}, 0, 6, 10, 3, 1),
+        ({"heartbeat_misses": 8}, 0, 6, 10, 3, 1),
+        ({"dead_man": 4}, 0, 4, 10, 2, 1),
+        ({"session_ttl": 30}, 0, 6, 30, 3, 1),
+        ({"session_ttl": 30, "stall_tolerance": 4}, 4, 10, 30, 7, 5),
+        ({"dead_man": 20, "stall_tolerance": 1.5}, 1.5, 20, 36, 10.75, 3),
+    ],
+)
+def test_deadlines_follow_from_the_tolerance(
+    fields: dict[str, object],
+    tolerance: float,
+    dead_man: float,
+    ttl: float,
+    stop_after: float,
+    watchdog: float,
+) -> None:
+    found = TimingSpec.model_validate(fields).resolved()
+    assert (found.stall_tolerance, found.dead_man, found.session_ttl) == (tolerance, dead_man, ttl)
+    assert (found.stop_after, found.watchdog_timeout(1)) == (stop_after, watchdog)
+
+
+@given(st.integers(min_value=0, max_value=120_000))
+def test_every_tolerance_holds_with_a_watchdog(milliseconds: int) -> None:
+    assert checked(*with_watchdog("1s", f"stallTolerance: {milliseconds}ms")) == []
+
+
+def test_a_dead_man_within_the_tolerance_is_refused() -> None:
+    problem = only(checked(*replaced("profile: default", "stallTolerance: 4s, deadMan: 6s")))
+    assert "stallTolerance 4s + 2 x sessionRenewal 1s + store call 700ms = 6.7s" in problem.message
+
+
+def test_the_advice_for_a_long_watchdog_keeps_the_tolerance() -> None:
+    problem = only(checked(*with_watchdog("9s", "profile: default")))
+    assert "timeout can be 8s at most" in problem.message
+    assert "with stallTolerance: 4s beside it" in problem.message
 
 
 def test_a_watchdog_that_fits_is_taken() -> None:

@@ -60,11 +60,12 @@ def is_isolated(snapshot: Snapshot) -> bool:
 
 
 def is_unproven(snapshot: Snapshot) -> bool:
-    """Return whether half of the dead-man time has passed without proof. Groups that must not run
-    without the store are then stopped in order, while there is time; at the end the pulse kills
-    them. A new agent gets a little longer to make its session."""
-    part = 0.75 if snapshot.own_session is None else 0.5
-    return snapshot.now - snapshot.proof_at > snapshot.specs.timing.dead_man * part
+    """Return whether the time for an orderly stop has come, for lack of proof. Groups that must
+    not run without the store are then stopped while there is time; at the dead-man time the pulse
+    kills them. A new agent gets a little longer to make its session."""
+    timing = snapshot.specs.timing
+    longer = (timing.dead_man - timing.stop_after) / 2 if snapshot.own_session is None else 0.0
+    return snapshot.now - snapshot.proof_at > timing.stop_after + longer
 
 
 def is_overdue(snapshot: Snapshot) -> bool:

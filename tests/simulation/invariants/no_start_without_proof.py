@@ -4,7 +4,7 @@ A renewal counts from its sending, and for the dead-man time only. After a pause
 machine only one that left since then counts: all else may have been overtaken meanwhile.
 """
 
-from specs.cluster import PROFILES
+from specs.cluster import DEAD_MAN_S
 from specs.timing_rules import CLOCK_DRIFT
 from tests.simulation.facts import Fact, Frozen, Powered, Pulse, Renewed, Up
 from tests.simulation.invariants.base import Handler, Invariant
@@ -14,7 +14,7 @@ PAUSE_S = 0.2
 # Until the agent learns that its pulse is gone.
 NOTICED_S = 1.0
 # D on the slowest of clocks.
-OVERDUE_S = PROFILES["default"].dead_man / (1 - CLOCK_DRIFT)
+OVERDUE_S = DEAD_MAN_S / (1 - CLOCK_DRIFT)
 
 
 class NoStartWithoutProof(Invariant):
