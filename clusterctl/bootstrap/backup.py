@@ -1,9 +1,9 @@
 """Writes and reads backups: what the store must not lose and, on request, this server's secrets.
 
 A backup is one gzipped tar: `manifest.json` (a description, and the SHA-256 of every other file),
-`store.jsonl` (one key a line, all of one revision), `cluster.json`, and with secrets `secrets/…`.
-Sessions, status and other records that only make sense in a running cluster are left out. Used by
-commands/backup.py.
+`store.jsonl` and `operations.jsonl` (one key a line, all of one revision), `cluster.json`, and with
+secrets `secrets/…`. Releases up to 0.2 neither write nor restore `operations.jsonl`. Sessions,
+status and other records that only make sense in a running cluster are left out.
 """
 
 import base64
@@ -17,20 +17,25 @@ import secrets
 import tarfile
 import zlib
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
 from pathlib import Path
 
 from pydantic import BaseModel, ConfigDict, ValidationError
 
 from clusterctl.bootstrap.layout import BootstrapError, Layout
+from reconciler import __version__
+from reconciler.config import load_config
 from reconciler.decide.keys import Keys
 from reconciler.ports.store import KeyValue, Store
+from reconciler.repository import SpecRepository
 
 FORMAT = 1
 SIZE_LIMIT = 2 * 1024**3
 PAGE_KEYS = 32
 """A synchronised file may have 1MiB, and a page must fit into one answer of the store."""
 SECRETS = ("pki/ca.key", "pki/ca.crt", "cluster.key")
+OPERATIONS = "operations.jsonl"
 NEXT = "take another backup file: this one cannot be trusted"
 
 
@@ -57,11 +62,22 @@ class Manifest(BaseModel):
 
 @dataclass(frozen=True, slots=True)
 class Backup:
-    """A backup that was read and verified: `values` by key, `files` by name."""
+    """A backup that was read and verified: `values` and `operations` by key, `files` by name."""
 
     manifest: Manifest
     values: Mapping[str, bytes]
     files: Mapping[str, bytes]
+    operations: Mapping[str, bytes] = field(default_factory=dict)
+
+    @property
+    def omitted(self) -> tuple[str, ...]:
+        """Return what a restore of this backup cannot bring back. Scripts rely on these words."""
+        found = ["events", "sessions", "short-lived-tokens", "secret-files", "workload-data"]
+        if not self.manifest.has_secrets:
+            found += ["keys", "passwords"]
+        if OPERATIONS not in self.files:
+            found += ["accounts", "audit", "maintenance", "sync"]
+        return tuple(found)
 
 
 def belongs(keys: Keys, key: str) -> bool:
@@ -81,10 +97,79 @@ def belongs(keys: Keys, key: str) -> bool:
     )
 
 
+def is_operational(keys: Keys, item: KeyValue) -> bool:
+    """Return whether this is an account, the audit, or something that holds the cluster back.
+
+    A restore passes these through `revival`. A leased key is left out, since nothing would end it.
+    """
+    areas = (
+        *(("access", area) for area in ("users", "tokens", "audit")),
+        *(("run", area) for area in ("pauses", "cordons", "sync")),
+    )
+    return not item.lease and keys.parse(item.key)[:2] in areas
+
+
 async def collect(store: Store, keys: Keys) -> tuple[int, tuple[KeyValue, ...]]:
     """Return (revision, all keys that belong in a backup). Raises `StoreError`."""
     listing = await store.list(keys.root, timeout_s=120.0, page_keys=PAGE_KEYS)
-    return listing.revision, tuple(item for item in listing.items if belongs(keys, item.key))
+    return listing.revision, tuple(
+        item for item in listing.items if belongs(keys, item.key) or is_operational(keys, item)
+    )
+
+
+async def save(
+    store: Store,
+    keys: Keys,
+    layout: Layout,
+    path: Path,
+    secrets_by_name: Mapping[str, bytes],
+    *,
+    passwords: bool,
+) -> Backup:
+    """Write a backup of the store, and return it as read back. Raises `BootstrapError`."""
+    revision, items = await collect(store, keys)
+    head = await SpecRepository(store, keys).head()
+    # oldest first, which is the only order that the audit has
+    operational = sorted(
+        (item for item in items if is_operational(keys, item)), key=lambda one: one.create_revision
+    )
+    if not passwords:
+        operational = [_without_password(keys, item) for item in operational]
+    files = {
+        "store.jsonl": store_lines(item for item in items if belongs(keys, item.key)),
+        OPERATIONS: store_lines(operational),
+        **secrets_by_name,
+    }
+    if layout.cluster_facts.exists():
+        files["cluster.json"] = layout.cluster_facts.read_bytes()
+    manifest = Manifest(
+        format=FORMAT,
+        cluster=keys.cluster,
+        server=load_config(layout.agent_config).server if layout.agent_config.exists() else "",
+        revision=revision,
+        store_id=store.store_id,
+        specs_revision=head.revision if head else None,
+        keys=len(items),
+        created=datetime.now(UTC).isoformat(timespec="seconds"),
+        version=__version__,
+        files=digests(files),
+    )
+    try:
+        write(path, manifest, files)
+    except OSError as error:
+        raise BootstrapError(f"{path} cannot be written: {error.strerror}") from error
+    return read(path)  # a backup that cannot be read is useless, so find out now
+
+
+def _without_password(keys: Keys, item: KeyValue) -> KeyValue:
+    """Remove a password's hash, which allows guessing. That of a random token does not."""
+    if keys.parse(item.key)[:2] != ("access", "users"):
+        return item
+    try:
+        record = {**json.loads(item.value), "secret_hash": ""}
+    except (ValueError, TypeError):
+        record = {}
+    return replace(item, value=json.dumps(record).encode())
 
 
 def store_lines(items: Iterable[KeyValue]) -> bytes:
@@ -92,7 +177,7 @@ def store_lines(items: Iterable[KeyValue]) -> bytes:
         json.dumps({"key": item.key, "value": base64.b64encode(item.value).decode()})
         for item in items
     )
-    return ("\n".join(lines) + "\n").encode()
+    return "".join(f"{line}\n" for line in lines).encode()
 
 
 def secret_files(layout: Layout) -> dict[str, bytes]:
@@ -154,9 +239,11 @@ def read(path: Path) -> Backup:
         raise BootstrapError(f"{path} is damaged: its checksums do not match; {NEXT}")
     try:
         values = _values(files["store.jsonl"])
+        operations = _values(files.get(OPERATIONS, b""))
+        datetime.fromisoformat(manifest.created)
     except (KeyError, ValueError, TypeError, binascii.Error) as error:
         raise BootstrapError(f"{path} is damaged; {NEXT}") from error
-    return Backup(manifest, values, files)
+    return Backup(manifest, values, files, operations)
 
 
 def _unpack(path: Path) -> dict[str, bytes]:
@@ -180,7 +267,7 @@ def _unpack(path: Path) -> dict[str, bytes]:
 
 def _values(lines: bytes) -> dict[str, bytes]:
     found = {}
-    for line in lines.decode().splitlines():
+    for line in lines.decode().strip().splitlines():
         entry = json.loads(line)
         found[str(entry["key"])] = base64.b64decode(entry["value"], validate=True)
     return found

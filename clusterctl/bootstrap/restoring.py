@@ -10,7 +10,8 @@ interrupted restore can be repeated with the same command.
 import hashlib
 import json
 import secrets
-from collections.abc import Sequence
+import time
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -21,10 +22,11 @@ from clusterctl.bootstrap.backup import Backup
 from clusterctl.bootstrap.facts import Facts, read_facts, require_free
 from clusterctl.bootstrap.first_server import Identity, open_admin, open_store
 from clusterctl.bootstrap.layout import CLIENT_PORT, PEER_PORT, BootstrapError, Layout, write_file
+from clusterctl.bootstrap.revival import Revival, revive
 from reconciler.config import load_config
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import StoreLife
-from reconciler.ports.store import Put, Store, StoreError, Transaction
+from reconciler.ports.store import Delete, Put, Store, StoreError, Transaction
 
 BATCH_KEYS = 100
 BATCH_BYTES = 1_000_000
@@ -41,6 +43,7 @@ class Plan:
     digest: str
     facts: Facts
     identity: Identity
+    revival: Revival
 
     @property
     def keys(self) -> Keys:
@@ -63,7 +66,27 @@ class Plan:
         return isinstance(found, dict) and found.get("backup") == self.digest
 
 
-def plan(layout: Layout, backup: Backup, server: str | None, addresses: Sequence[str]) -> Plan:
+def revival_of(backup: Backup, without: Collection[str] = ()) -> Revival:
+    """Return what a restore would bring back now. Raises `BootstrapError` for an unknown name."""
+    found = revive(
+        Keys(backup.manifest.cluster),
+        backup.operations,
+        saved_wall=datetime.fromisoformat(backup.manifest.created).timestamp(),
+        wall=time.time(),
+        without=without,
+    )
+    if unknown := sorted(set(without) - set(found.left_out)):
+        raise BootstrapError(f"the backup has no {unknown[0]}: see `clusterctl backup show`")
+    return found
+
+
+def plan(
+    layout: Layout,
+    backup: Backup,
+    server: str | None,
+    addresses: Sequence[str],
+    without: Collection[str] = (),
+) -> Plan:
     """Check that this server can take the backup, and restore its secrets if they are missing."""
     layout.prepare()
     if layout.cluster_facts.exists():
@@ -73,6 +96,7 @@ def plan(layout: Layout, backup: Backup, server: str | None, addresses: Sequence
                 f"the backup is from cluster {backup.manifest.cluster}, but this server belongs to "
                 f"{own}"
             )
+    revival = revival_of(backup, without)
     if not layout.key("ca").exists():
         _bring_secrets(layout, backup)
     if not layout.cluster_facts.exists():
@@ -85,6 +109,7 @@ def plan(layout: Layout, backup: Backup, server: str | None, addresses: Sequence
         hashlib.sha256(backup.manifest.model_dump_json().encode()).hexdigest(),
         facts,
         identity,
+        revival,
     )
 
 
@@ -215,18 +240,27 @@ async def _put_all(store: Store, todo: Plan) -> int:
     first = Put(keys.store_life, values.pop(keys.store_life, unknown))
     head = values.pop(keys.head, None)
     await store.commit(Transaction((), (first,)))
-    batch: list[Put] = []
-    for key in sorted(values):
-        size = sum(len(put.value) for put in batch) + len(values[key])
-        if batch and (len(batch) >= BATCH_KEYS or size > BATCH_BYTES):
-            await store.commit(Transaction((), tuple(batch)), timeout_s=10.0)
-            batch = []
-        batch.append(Put(key, values[key]))
-    if batch:
-        await store.commit(Transaction((), tuple(batch)), timeout_s=10.0)
+    # An interrupted attempt may have written what this one leaves out.
+    for key in todo.revival.left_out.values():
+        await store.commit(Transaction((), (Delete(key),)))
+    for batch in _batches([*sorted(values.items()), *todo.revival.values.items()]):
+        await store.commit(Transaction((), batch), timeout_s=10.0)
     if head is not None:
         await store.commit(Transaction((), (Put(keys.head, head),)))
-    return len(values) + 1 + (head is not None)
+    return len(values) + len(todo.revival.values) + 1 + (head is not None)
+
+
+def _batches(items: Iterable[tuple[str, bytes]]) -> Iterator[tuple[Put, ...]]:
+    """Split into transactions. Keys ascend within each, so the store keeps the given order."""
+    batch: list[Put] = []
+    for key, value in items:
+        size = sum(len(put.value) for put in batch) + len(value)
+        if batch and (len(batch) >= BATCH_KEYS or size > BATCH_BYTES or key < batch[-1].key):
+            yield tuple(batch)
+            batch = []
+        batch.append(Put(key, value))
+    if batch:
+        yield tuple(batch)
 
 
 def set_aside(layout: Layout) -> Path | None:

@@ -2,9 +2,8 @@
 
 import asyncio
 import json
-from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
@@ -12,6 +11,10 @@ from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.views.backup import omitted_text, revival_json, revival_lines
+
+if TYPE_CHECKING:
+    from clusterctl.bootstrap.backup import Backup
 
 FILE = click.Path(path_type=Path, dir_okay=False)
 NEXT = "clusterctl store restored"
@@ -25,63 +28,37 @@ def command() -> None:
 @command.command(cls=ClusterCommand)
 @click.argument("file", type=FILE)
 @click.option(
-    "--with-secrets", is_flag=True, help="Include the keys of the CA and of the heartbeats."
+    "--with-secrets", is_flag=True, help="Include the cluster's keys and the password hashes."
 )
 @output_option("text", "json")
 @click.pass_obj
 def save(cli: CliContext, file: Path, with_secrets: bool, output: str) -> ExitCode:
-    """Write all specs with their history, and which groups are stopped, into FILE (mode 0600).
+    """Write specs, accounts, the audit, pauses, drains and sync state into FILE (mode 0600).
 
     A backup with secrets lets its reader become a server of the cluster: keep it like a password.
     """
-    from clusterctl.bootstrap import backup
-    from clusterctl.bootstrap.layout import BootstrapError, Layout
+    from clusterctl.bootstrap.layout import BootstrapError
 
-    layout = Layout()
     try:
-        files = backup.secret_files(layout) if with_secrets else {}
-        manifest = asyncio.run(_save(cli, layout, file, files))
+        saved = asyncio.run(_save(cli, file, with_secrets=with_secrets))
     except BootstrapError as error:
         raise Failure(str(error), ExitCode.FAILED) from error
+    manifest = saved.manifest
     text = f"{file}: {manifest.keys} keys of cluster {manifest.cluster}, {_holds(manifest)}"
-    _report(output, manifest, text)
+    _report(output, saved, [text, omitted_text(saved.omitted)])
     return ExitCode.DONE
 
 
-async def _save(cli: CliContext, layout: Any, file: Path, files: dict[str, bytes]) -> Any:
-    from importlib.metadata import version
-
+async def _save(cli: CliContext, file: Path, *, with_secrets: bool) -> "Backup":
     from clusterctl.bootstrap import backup
+    from clusterctl.bootstrap.layout import Layout
 
+    layout = Layout()
+    files = backup.secret_files(layout) if with_secrets else {}
     async with connected(cli) as connection:
-        revision, items = await backup.collect(connection.store, connection.keys)
-        head = await connection.repository.head()
-        store_id = connection.store.store_id
-        cluster = connection.keys.cluster
-    files = {"store.jsonl": backup.store_lines(items), **files}
-    if layout.cluster_facts.exists():
-        files["cluster.json"] = layout.cluster_facts.read_bytes()
-    manifest = backup.Manifest(
-        format=backup.FORMAT,
-        cluster=cluster,
-        server=_server(layout),
-        revision=revision,
-        store_id=store_id,
-        specs_revision=head.revision if head else None,
-        keys=len(items),
-        created=datetime.now(UTC).isoformat(timespec="seconds"),
-        version=version("clusterctl"),
-        files=backup.digests(files),
-    )
-    backup.write(file, manifest, files)
-    backup.read(file)  # a backup that cannot be read is useless, so find out now
-    return manifest
-
-
-def _server(layout: Any) -> str:
-    from reconciler.config import load_config
-
-    return load_config(layout.agent_config).server if layout.agent_config.exists() else ""
+        return await backup.save(
+            connection.store, connection.keys, layout, file, files, passwords=with_secrets
+        )
 
 
 @command.command(cls=ClusterCommand)
@@ -89,15 +66,17 @@ def _server(layout: Any) -> str:
 @output_option("text", "json")
 def show(file: Path, output: str) -> ExitCode:
     """Check FILE and show what it contains."""
-    from clusterctl.bootstrap import backup
+    from clusterctl.bootstrap import backup, restoring
     from clusterctl.bootstrap.layout import BootstrapError
 
     try:
-        manifest = backup.read(file).manifest
+        found = backup.read(file)
     except BootstrapError as error:
         raise Failure(str(error), ExitCode.FAILED) from error
+    manifest, revival = found.manifest, restoring.revival_of(found)
     text = f"cluster {manifest.cluster}, {manifest.created}, {_holds(manifest)}; checksums hold"
-    _report(output, manifest, text)
+    lines = [text, *revival_lines(revival), omitted_text(found.omitted)]
+    _report(output, found, lines, revival_json(revival))
     return ExitCode.DONE
 
 
@@ -107,9 +86,13 @@ def _holds(manifest: Any) -> str:
     return f"{f'specs revision {specs}' if specs else 'no specs'}, {secret} secrets"
 
 
-def _report(output: str, manifest: Any, text: str) -> None:
+def _report(
+    output: str, backup: "Backup", lines: list[str], more: dict[str, Any] | None = None
+) -> None:
+    manifest = backup.manifest
     data = manifest.model_dump(exclude={"files"}) | {"secrets": manifest.has_secrets}
-    click.echo(json.dumps(data) if output == "json" else text)
+    data |= {"omitted": backup.omitted, **(more or {})}
+    click.echo(json.dumps(data) if output == "json" else "\n".join(lines))
 
 
 @command.command(cls=ClusterCommand)
@@ -121,10 +104,21 @@ def _report(output: str, manifest: Any, text: str) -> None:
     multiple=True,
     help="Address of this server; the store's network first (default: as they were).",
 )
+@click.option(
+    "--without",
+    multiple=True,
+    metavar="KIND/NAME",
+    help="Leave out what was revoked or ended since, such as token/ci or drain/n2.",
+)
 @click.option("--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for etcd.")
 @output_option("text", "json")
 def restore(
-    file: Path, server: str | None, addresses: tuple[str, ...], wait_s: float, output: str
+    file: Path,
+    server: str | None,
+    addresses: tuple[str, ...],
+    without: tuple[str, ...],
+    wait_s: float,
+    output: str,
 ) -> ExitCode:
     """Start a new store on this server from FILE, after the old one was lost.
 
@@ -134,29 +128,42 @@ def restore(
     from clusterctl.bootstrap.layout import BootstrapError
 
     try:
-        todo, count = asyncio.run(_restore(file, server, addresses, wait_s, output))
+        todo, count = asyncio.run(_restore(file, server, addresses, without, wait_s, output))
     except BootstrapError as error:
         raise Failure(str(error), ExitCode.FAILED) from error
     name = todo.identity.server
     data = {"server": name, "keys": count, "endpoint": todo.endpoint, "next": NEXT}
-    text = (
-        f"{count} keys are in a new store on {name}; no agent acts on it yet\n"
+    data |= {"omitted": todo.backup.omitted, **revival_json(todo.revival)}
+    lines = [
+        f"{count} keys are in a new store on {name}; no agent acts on it yet",
+        *revival_lines(todo.revival),
+        omitted_text(todo.backup.omitted),
+    ]
+    if todo.revival.accounts:
+        created = todo.backup.manifest.created
+        lines.append(f"warning: users and tokens that were removed after {created} are valid again")
+    lines.append(
         "next: on each other server `clusterctl cluster join - --discard-store …` with a token of "
         f"this one; then here `{NEXT}`"
     )
-    click.echo(json.dumps(data) if output == "json" else text)
+    click.echo(json.dumps(data) if output == "json" else "\n".join(lines))
     return ExitCode.DONE
 
 
 async def _restore(
-    file: Path, server: str | None, addresses: tuple[str, ...], wait_s: float, output: str
+    file: Path,
+    server: str | None,
+    addresses: tuple[str, ...],
+    without: tuple[str, ...],
+    wait_s: float,
+    output: str,
 ) -> tuple[Any, int]:
     from clusterctl.bootstrap import backup, restoring, units
     from clusterctl.bootstrap.layout import Layout
 
     found = backup.read(file)
     installed = units.are_installed()
-    todo = restoring.plan(Layout(), found, server, addresses)
+    todo = restoring.plan(Layout(), found, server, addresses, without)
     await restoring.refuse_living_store(todo)
     if installed and not todo.is_under_way():
         units.stop([units.ETCD])

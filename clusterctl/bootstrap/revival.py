@@ -1,0 +1,117 @@
+"""Decides which accounts, pauses, drains and sync state of a backup a restore brings back. Pure.
+
+A backup knows nothing of what was revoked or ended after it was saved. So whatever grants access or
+withholds an action is named to the operator, and whatever has expired since is left out.
+"""
+
+import hashlib
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+
+from pydantic import ValidationError
+
+from clusterctl.access.accounts import StoredAccount
+from clusterctl.access.roles import Method
+from reconciler.decide.keys import Keys
+from reconciler.decide.records import Cordon, Record
+from reconciler.decide.records.maintenance import Pause
+from reconciler.decide.records.sync import SyncControl
+
+ACCOUNTS = {"users": "user", "tokens": "token"}
+
+
+@dataclass(slots=True)
+class Revival:
+    """`values` are to be written, in this order. The lists hold names such as `token/ci`."""
+
+    values: dict[str, bytes] = field(default_factory=dict)
+    accounts: list[str] = field(default_factory=list)
+    without_password: list[str] = field(default_factory=list)
+    in_force: list[str] = field(default_factory=list)
+    left_out: dict[str, str] = field(default_factory=dict)  # with their keys
+    audit_entries: int = 0
+
+
+def revive(
+    keys: Keys,
+    saved: Mapping[str, bytes],
+    *,
+    saved_wall: float,
+    wall: float,
+    without: Collection[str] = (),
+) -> Revival:
+    """Return what a restore at `wall` makes of the records. `without` names what it must omit."""
+    found = Revival()
+    for key, value in saved.items():
+        path = keys.parse(key)
+        name = _name(path)
+        if path[:2] == ("access", "audit"):
+            found.values[_audit_key(keys, path, found.audit_entries)] = value
+            found.audit_entries += 1
+        elif name in without:
+            found.left_out[name] = key
+        else:
+            try:
+                _revive_one(found, keys, key, value, saved_wall, wall)
+            except ValidationError:
+                found.left_out[name] = key
+    return found
+
+
+def _name(path: tuple[str, ...]) -> str:
+    area = {**ACCOUNTS, "pauses": "pause", "cordons": "drain"}.get(path[1], path[1])
+    return "/".join((area, *path[2:]))
+
+
+def _audit_key(keys: Keys, path: tuple[str, ...], number: int) -> str:
+    """Return a key that sorts by age: entries of one transaction are listed by their keys."""
+    unique = hashlib.sha256("/".join(path).encode()).hexdigest()[:12]
+    return keys.access("audit", f"{path[2]}/{number:08x}{unique}")
+
+
+def _revive_one(
+    found: Revival, keys: Keys, key: str, value: bytes, saved_wall: float, wall: float
+) -> None:
+    path = keys.parse(key)
+    name = _name(path)
+    if path[0] == "access" and path[1] in ACCOUNTS:
+        account = StoredAccount.from_bytes(value)
+        if account.ends_wall is not None and account.ends_wall <= wall:
+            found.left_out[name] = key
+            return
+        found.accounts.append(name)
+        if account.account.login is Method.PASSWORD and not account.secret_hash:
+            found.without_password.append(name)
+    elif path[:2] in (("run", "pauses"), ("run", "cordons")):
+        record: Record | None
+        if path[1] == "pauses":
+            record = _pause(Pause.from_bytes(value), saved_wall, wall)
+        else:
+            record = _drain(Cordon.from_bytes(value), wall)
+        if record is None:
+            found.left_out[name] = key
+            return
+        found.in_force.append(name)
+        value = record.to_bytes()
+    elif key == keys.sync_control:
+        control = SyncControl.from_bytes(value)
+        if control.suspended(wall) or control.overridden(wall):
+            found.in_force.append(name)
+        # A yes is good for one try, and that may have been made since.
+        value = control.model_copy(update={"confirmed": "", "confirmed_by": ""}).to_bytes()
+    found.values[key] = value
+
+
+def _pause(pause: Pause, saved_wall: float, wall: float) -> Pause | None:
+    # Without an end, the coordinator would let its whole duration begin again.
+    until = pause.until_wall or saved_wall + pause.for_s
+    if pause.resumed_by or until <= wall:
+        return None
+    return pause.model_copy(update={"until_wall": until, "confirmed": ()})
+
+
+def _drain(cordon: Cordon, wall: float) -> Cordon | None:
+    """Drop the drain of a shutdown. That of an update stays, since the update may be half done."""
+    if cordon.boot_id or 0 < cordon.until_wall <= wall:
+        return None
+    return cordon.model_copy(update={"last_boot": "", "procedure": ""})
