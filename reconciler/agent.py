@@ -45,6 +45,7 @@ from reconciler.adapters.ticks import until_tick
 from reconciler.binding import LeftoverDriver, bind
 from reconciler.config import DEFAULT_CONFIG, AgentConfig, load_config
 from reconciler.config_sync.archive import ConfigArchive
+from reconciler.config_sync.encryption import read_files_keys
 from reconciler.decide.keys import Keys
 from reconciler.decide.local.circumstances import circumstances
 from reconciler.decide.local.elsewhere import elsewhere
@@ -312,7 +313,9 @@ class Agent:
             ),
             records=StoreMirrorRecords(self.state),
             consents=StoreConsents(self.state),
-            archive=lambda name: ConfigArchive(self.store, self.keys, name),
+            archive=lambda name: ConfigArchive(
+                self.store, self.keys, name, lambda: read_files_keys(self.config.cluster_key_file)
+            ),
             jobs=StoreJobRecords(self.state),
             other_groups_units=lambda: {
                 other.spec.system_unit: other.spec.group

@@ -60,7 +60,7 @@ def keys_by_the_code() -> set[str]:
 
 
 def test_the_table_of_keys_is_the_code() -> None:
-    row = r"^\| `((?:spec|run|config|status|events|tokens|access)/[^`]*)` \|"
+    row = r"^\| `((?:/clusterctl|spec|run|config|status|events|tokens|access)/[^`]*)` \|"
     rows = re.findall(row, text_of("docs/concepts.md"), re.MULTILINE)
     assert set(rows) == keys_by_the_code()
     assert len(rows) == len(set(rows))

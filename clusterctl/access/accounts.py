@@ -20,7 +20,7 @@ from clusterctl.objects import Ref
 from clusterctl.operations import require
 from clusterctl.render.table import clean
 from clusterctl.views.group import iso
-from reconciler.ports.store import Delete, Put
+from reconciler.ports.store import Delete, Denied, Put
 from specs.document import Model
 from specs.errors import nearest
 from specs.scalars import Name
@@ -93,6 +93,12 @@ class StoredAccount(Kept):
         return Caller(name, one.role, one.groups, one.login)
 
 
+class StoredPassword(Kept):
+    """A user's hash, where no agent can read it. `nonce` is that of the account."""
+
+    secret_hash: str
+
+
 def invalid(error: ValidationError) -> Failure:
     """Name the first wrong field, but not its value, which may be a password."""
     first = error.errors()[0]
@@ -129,15 +135,49 @@ async def caller_of_token(vault: Vault, token: str, *, or_old: bool) -> Caller:
     raise NotLoggedIn("the token is wrong, revoked or expired", "clusterctl token list")
 
 
-async def is_password_of(user: StoredAccount | None, password: str) -> bool:
-    """Check a password. For an unknown user that takes as long, so that names stay secret."""
+async def hash_of(vault: Vault, name: str, user: StoredAccount | None) -> str:
+    """Return the hash of a user's password; "" if there is none."""
+    if user is not None and user.secret_hash:
+        return user.secret_hash
+    try:
+        found = await vault.get(vault.connection.keys.password(name), StoredPassword, or_old=True)
+    except Denied:
+        if not await vault.is_protected():
+            return ""
+        text = "this server has no administrator's key to check passwords; log in on another one"
+        raise NotLoggedIn(text) from None
+    return found.secret_hash if found and user and found.nonce == user.nonce else ""
+
+
+async def hide_passwords(vault: Vault) -> None:
+    """Move all hashes out of the accounts, which agents can read. Sessions go on."""
+    for key, user in (await vault.all(vault.key("users"), StoredAccount)).items():
+        if user.secret_hash:
+
+            def without(old: StoredAccount | None, user: StoredAccount = user) -> StoredAccount:
+                if old != user:
+                    text = f"user {user.account.name} was changed meanwhile"
+                    raise Failure(text, ExitCode.CONFLICT, "try again")
+                return user.model_copy(update={"secret_hash": ""})
+
+            apart = _password(vault, user.account.name, user.nonce, user.secret_hash)
+            await vault.change(key, StoredAccount, without, [apart])
+
+
+def _password(vault: Vault, name: str, nonce: str, hashed: str) -> Put:
+    record = StoredPassword(nonce=nonce, secret_hash=hashed)
+    return Put(vault.connection.keys.password(name), record.to_bytes())
+
+
+async def matches(hashed: str, password: str) -> bool:
+    """Check a password. Without a hash that takes as long, so that names stay secret."""
 
     def check() -> bool:
-        if user is None or not user.secret_hash:
+        if not hashed:
             HASHER.hash(password)
             return False
         try:
-            return HASHER.verify(user.secret_hash, password)
+            return HASHER.verify(hashed, password)
         except (VerificationError, InvalidHashError):
             return False
 
@@ -165,7 +205,11 @@ class Accounts:
         wants_hash = new.password is not None or account.login is Method.PASSWORD
         hashed = await _hashed(account, new.password or "") if wants_hash else ""
         record = self._vault.stamped(StoredAccount(account=account, secret_hash=hashed))
-        await self._add("user", account, record)
+        along = []
+        if hashed and await self._vault.is_protected():
+            along.append(_password(self._vault, new.name, record.nonce, hashed))
+            record = record.model_copy(update={"secret_hash": ""})
+        await self._add("user", account, record, *along)
         return account
 
     async def create_token(self, new: NewToken) -> str:
@@ -193,7 +237,11 @@ class Accounts:
         detail = _rights(account)
         if change.password is not None:
             hashed = await _hashed(account, change.password)
-            update |= {"secret_hash": hashed, "nonce": secrets.token_hex(8)}
+            nonce = secrets.token_hex(8)
+            update |= {"secret_hash": hashed, "nonce": nonce}
+            if await self._vault.is_protected():
+                update["secret_hash"] = ""
+                along.append(_password(self._vault, name, nonce, hashed))
             along.append(Delete(sessions_of(self._vault, name), prefix=True))
             detail += " password=new"
 
@@ -215,6 +263,7 @@ class Accounts:
         if kind == "user":
             along.append(Delete(self._vault.key("drafts", digest(name)), prefix=True))
             along.append(Delete(sessions_of(self._vault, name), prefix=True))
+            along.append(Delete(self._vault.connection.keys.password(name)))
         key = self._vault.key(f"{kind}s", name)
         await self._vault.change(key, StoredAccount, lambda _: None, along)
         return account
@@ -255,7 +304,9 @@ class Accounts:
             for group in sorted(group for group in added if f"Group/{group}" not in objects):
                 await require(self._vault.connection, Ref("Group", group))
 
-    async def _add(self, kind: str, account: Account, record: StoredAccount | Put) -> None:
+    async def _add(
+        self, kind: str, account: Account, record: StoredAccount | Put, *along: Put
+    ) -> None:
         look = f"clusterctl {kind} list"
         if len(await self.all(f"{kind}s")) >= MOST_ACCOUNTS:
             raise Failure(f"the limit of {MOST_ACCOUNTS} is reached", ExitCode.REFUSED, look)
@@ -267,7 +318,7 @@ class Accounts:
 
         entry = await self._auditor.entry("add", f"{kind}/{account.name}", _rights(account))
         key = self._vault.key(f"{kind}s", account.name)
-        await self._vault.change(key, StoredAccount, created, [entry])
+        await self._vault.change(key, StoredAccount, created, [entry, *along])
 
     async def get(self, kind: str, name: str) -> Account:
         known = {account.name: account for account in await self.all(f"{kind}s")}

@@ -12,7 +12,8 @@ from clusterctl.access.accounts import (
     NAME,
     StoredAccount,
     find_user,
-    is_password_of,
+    hash_of,
+    matches,
 )
 from clusterctl.access.limits import RateLimit
 from clusterctl.access.roles import Method, NotLoggedIn
@@ -57,12 +58,12 @@ class Passwords:
         user = await find_user(self._vault, name, or_old=True)
         if login.pam is not None and (user is None or user.account.login is Method.PAM):
             if user is None and not login.roles:  # or the port would test the password of root
-                await is_password_of(None, password)
+                await matches("", password)
                 return None
             groups = await _ask_pam(login.pam, name, password)
             session = session_for(name, Method.PAM, user, groups or (), login)
             return session if groups is not None and (user or session.member_of) else None
-        is_right = await is_password_of(user, password)
+        is_right = await matches(await hash_of(self._vault, name, user), password)
         return session_for(name, Method.PASSWORD, user, (), login) if is_right else None
 
 

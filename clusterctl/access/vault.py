@@ -63,6 +63,11 @@ class Vault:
     def key(self, area: str, *names: str) -> str:
         return self.connection.keys.access(area, "/".join(names))
 
+    async def is_protected(self) -> bool:
+        """Return whether all servers look for password hashes apart from the accounts."""
+        key = self.connection.keys.protection
+        return await self._store.get(key, timeout_s=self._timeout_s) is not None
+
     def note_silence(self, is_silent: bool) -> None:
         """Note whether the store has a quorum, so that readers need not wait for a time-out."""
         self._silent_until = self.connection.clock.now() + SILENCE_S if is_silent else 0.0

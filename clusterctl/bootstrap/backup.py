@@ -106,12 +106,14 @@ def is_operational(keys: Keys, item: KeyValue) -> bool:
         *(("access", area) for area in ("users", "tokens", "audit")),
         *(("run", area) for area in ("pauses", "cordons", "sync")),
     )
-    return not item.lease and keys.parse(item.key)[:2] in areas
+    is_password = item.key.startswith(keys.password(""))
+    return is_password or (not item.lease and keys.parse(item.key)[:2] in areas)
 
 
 async def collect(store: Store, keys: Keys) -> tuple[int, tuple[KeyValue, ...]]:
     """Return (revision, all keys that belong in a backup). Raises `StoreError`."""
-    listing = await store.list(keys.root, timeout_s=120.0, page_keys=PAGE_KEYS)
+    both = keys.root.removesuffix("/")  # password hashes lie beside the root
+    listing = await store.list(both, timeout_s=120.0, page_keys=PAGE_KEYS)
     return listing.revision, tuple(
         item for item in listing.items if belongs(keys, item.key) or is_operational(keys, item)
     )
@@ -134,7 +136,8 @@ async def save(
         (item for item in items if is_operational(keys, item)), key=lambda one: one.create_revision
     )
     if not passwords:
-        operational = [_without_password(keys, item) for item in operational]
+        kept = (item for item in operational if not item.key.startswith(keys.password("")))
+        operational = [_without_password(keys, item) for item in kept]
     files = {
         "store.jsonl": store_lines(item for item in items if belongs(keys, item.key)),
         OPERATIONS: store_lines(operational),

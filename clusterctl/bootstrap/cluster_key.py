@@ -12,6 +12,7 @@ import secrets
 from collections.abc import Mapping, Sequence
 
 from clusterctl.bootstrap.layout import BootstrapError, Layout, read_file, write_file
+from reconciler.config_sync.encryption import read_files_keys
 from reconciler.pulse.packet import key_id
 
 FETCH = "clusterctl cluster refresh"
@@ -38,8 +39,10 @@ def names(keys: Sequence[str]) -> list[str]:
     return [key_id(bytes.fromhex(key)).hex() for key in keys]
 
 
-def write_keys(layout: Layout, keys: Sequence[str]) -> None:
-    write_file(layout.cluster_key, json.dumps({"keys": list(keys)}) + "\n")
+def write_keys(layout: Layout, keys: Sequence[str], for_files: Sequence[str] = ()) -> None:
+    """Replace the keys of the heartbeats. No key for synchronised files is ever dropped."""
+    files = list(dict.fromkeys((*read_files_keys(layout.cluster_key), *for_files)))
+    write_file(layout.cluster_key, json.dumps({"keys": list(keys), "files": files}) + "\n")
 
 
 def behind(wanted: Sequence[str], published: Mapping[str, Sequence[str]]) -> list[str]:

@@ -14,6 +14,7 @@ from clusterctl.bootstrap import certificates, etcd_member
 from clusterctl.bootstrap.facts import Facts, by_network, read_facts, require_local
 from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
 from clusterctl.connection import open_etcd
+from clusterctl.protection import protect_new_cluster
 from clusterctl.settings import Settings, Tls
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd.admin import EtcdAdmin
@@ -103,6 +104,15 @@ async def secure_first_server(
         ) from error
     finally:
         await admin.close()
+
+
+async def protect(layout: Layout, facts: Facts, identity: Identity) -> None:
+    """Let a new cluster begin as `store protect` leaves an upgraded one."""
+    store = open_store(layout, facts.cluster, (etcd_member.client_url(identity.addresses[0]),))
+    try:
+        await protect_new_cluster(store, Keys(facts.cluster), layout.cluster_key)
+    finally:
+        await store.close()
 
 
 def open_admin(layout: Layout, endpoints: Sequence[str], name: str = "admin") -> EtcdAdmin:

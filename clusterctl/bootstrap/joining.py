@@ -24,6 +24,7 @@ from clusterctl.bootstrap.tokens import JoinToken
 from reconciler import json_lines
 from reconciler.adapters.etcd.admin import EtcdAdmin, EtcdMember
 from reconciler.config import dump_config, load_config
+from reconciler.config_sync.encryption import files_keys
 from reconciler.ports.store import StoreError
 
 ASK_TIMEOUT_S = 30.0
@@ -160,7 +161,7 @@ async def fetch_cluster_key(layout: Layout) -> bool:
         raise BootstrapError("the enrolment service sent no cluster key") from error
     if layout.cluster_key.exists() and keys == cluster_key.read_keys(layout):
         return False
-    cluster_key.write_keys(layout, keys)
+    cluster_key.write_keys(layout, keys, files_keys(answer["cluster_key"]))
     return True
 
 

@@ -43,6 +43,9 @@ def revive(
     """Return what a restore at `wall` makes of the records. `without` names what it must omit."""
     found = Revival()
     for key, value in saved.items():
+        if key.startswith(keys.password("")):  # it counts only beside its account
+            found.values[key] = value
+            continue
         path = keys.parse(key)
         name = _name(path)
         if path[:2] == ("access", "audit"):
@@ -55,6 +58,8 @@ def revive(
                 _revive_one(found, keys, key, value, saved_wall, wall)
             except ValidationError:
                 found.left_out[name] = key
+    apart = {f"user/{key.removeprefix(keys.password(''))}" for key in saved}
+    found.without_password = [name for name in found.without_password if name not in apart]
     return found
 
 

@@ -116,6 +116,7 @@ def init(
     if output == "text":
         _say_waiting(layout.configuration, installed)
     _run(first_server.secure_first_server(layout, facts, identity, wait_s))
+    _run(first_server.protect(layout, facts, identity))
     if installed:
         units.start([units.AGENT, units.ENROLMENT, units.DRAIN])
     _report(

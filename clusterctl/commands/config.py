@@ -13,6 +13,7 @@ from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.global_options import SECONDS, ClusterCommand, output_option
 from clusterctl.operations import who
+from clusterctl.protection import open_archive
 from clusterctl.render.config_diff import diff_lines
 from clusterctl.render.table import clean, table
 from clusterctl.views.group import iso
@@ -186,7 +187,7 @@ def _with_archive(
 
     async def opened() -> ExitCode:
         async with connected(cli) as connection:
-            archive = ConfigArchive(connection.store, connection.keys, resource)
+            archive = open_archive(connection, resource)
             await archive.refresh()
             if archive.head.versions:
                 return await work(connection, archive)

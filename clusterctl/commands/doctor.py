@@ -11,6 +11,7 @@ from clusterctl.connection import CliContext, connected
 from clusterctl.doctor_checks import Check, CheckContext, Result, run_checks
 from clusterctl.exit_codes import ExitCode
 from clusterctl.global_options import ClusterCommand, output_option
+from clusterctl.protection import PROTECT, is_exposed
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, table
 
@@ -43,9 +44,12 @@ async def _run(cli: CliContext) -> tuple[Check, ...]:
         cluster, members = await asyncio.gather(
             read_cluster_state(connection, _KINDS, cli.types()), connection.store.members()
         )
-    if cluster.specs is None:
-        raise ValueError("specs were asked for")
-    return run_checks(
+        if cluster.specs is None:
+            raise ValueError("specs were asked for")
+        exposed = await is_exposed(connection, cluster.specs)
+    text = "synchronised files or password hashes lie unprotected in the store"
+    more = (Check("protection", "cluster", Result.WARN, text, PROTECT),) if exposed else ()
+    return more + run_checks(
         CheckContext(
             cluster.specs, cluster.records, members, cluster.revision, cluster.wall, cli.types()
         )

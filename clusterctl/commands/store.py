@@ -163,6 +163,25 @@ async def _repair(cli: CliContext, output: str, *, anyway: bool) -> ExitCode:
     return ExitCode.DONE
 
 
+@command.command(cls=ClusterCommand)
+@click.pass_obj
+def protect(cli: CliContext) -> ExitCode:
+    """Encrypt synchronised files, and hide password hashes from agents.
+
+    Run this once on a server, after upgrading all servers from 0.2.0 or older. Those versions
+    cannot be used afterwards. Nothing restarts.
+    """
+    from clusterctl import protection
+
+    async def work() -> None:
+        async with connected(cli) as connection:
+            await protection.protect(connection)
+
+    asyncio.run(work())
+    click.echo(cli.style.plain(cli.style.mark("done", "files and passwords are protected")))
+    return ExitCode.DONE
+
+
 def _mib(size: int) -> str:
     return f"{size / 1024**2:.1f} MiB"
 

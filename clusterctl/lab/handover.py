@@ -9,8 +9,8 @@ from clusterctl.bootstrap.first_server import context_text
 from clusterctl.bootstrap.layout import CLIENT_PORT
 from clusterctl.lab import plan
 
-APPLY_TIMEOUT_S = 60.0
-PKI = ("ca.crt", "admin.crt", "admin.key")
+APPLY_TIMEOUT_S = 300.0
+SECRETS = ("pki/ca.crt", "pki/admin.crt", "pki/admin.key", "cluster.key")
 
 
 def hand_over(lab: plan.Plan, report: Callable[[str], None]) -> None:
@@ -22,15 +22,18 @@ def hand_over(lab: plan.Plan, report: Callable[[str], None]) -> None:
     for node in lab.servers:
         (specs / f"{node.name}.yaml").write_text(server_spec(node))
     # as any user would: with the context file, over the network
-    done = subprocess.run(
-        [lab.python, "-m", "clusterctl.app", "apply", str(specs)],
-        env={**os.environ, "CLUSTERCTL_CONTEXT": str(lab.directory / "context.yaml")},
-        cwd=lab.source,
-        capture_output=True,
-        text=True,
-        timeout=APPLY_TIMEOUT_S,
-        check=False,
-    )
+    try:
+        done = subprocess.run(
+            [lab.python, "-m", "clusterctl.app", "apply", str(specs)],
+            env={**os.environ, "CLUSTERCTL_CONTEXT": str(lab.directory / "context.yaml")},
+            cwd=lab.source,
+            capture_output=True,
+            text=True,
+            timeout=APPLY_TIMEOUT_S,
+            check=False,
+        )
+    except subprocess.TimeoutExpired:
+        raise plan.LabError(f"apply of {specs}: no answer in {APPLY_TIMEOUT_S:.0f} s") from None
     if done.returncode:
         raise plan.LabError(f"apply of {specs}: {(done.stderr or done.stdout).strip()[-2000:]}")
     report(f"applied {specs}")
@@ -41,9 +44,9 @@ def _write_context(lab: plan.Plan) -> None:
     first = lab.servers[0]
     pki = lab.directory / "secrets" / "pki"
     pki.mkdir(exist_ok=True, mode=0o700)
-    for name in PKI:
-        source = lab.node_directory(first.name) / "clusterctl" / "pki" / name
-        descriptor = os.open(pki / name, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+    for name in SECRETS:
+        source = lab.node_directory(first.name) / "clusterctl" / name
+        descriptor = os.open(pki.parent / name, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         with os.fdopen(descriptor, "wb") as file:
             file.write(source.read_bytes())
     endpoints = [f"https://{node.addresses['private']}:{CLIENT_PORT}" for node in lab.servers]

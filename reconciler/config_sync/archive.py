@@ -4,17 +4,20 @@ Contents and manifests are blobs, named by their digests. The head lists the ver
 of any size appears in one step. Every transaction compares the head, and a publisher's also the
 ownership of its group. A blob that no version needs is listed as `loose` until it is deleted, so an
 interrupted publication leaks nothing.
+
+An archive is either plain, as older agents need it, or encrypted as a whole; its head tells which.
 """
 
 import asyncio
 import secrets
 import zlib
-from collections.abc import AsyncIterator, Iterable, Iterator, Mapping, Sequence
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TypeVar
 
 from pydantic import BaseModel, ConfigDict, ValidationError
 
+from reconciler.config_sync.encryption import Cipher, Protection, key_id_in
 from reconciler.config_sync.manifest import FILE_BYTES, Manifest, differences, digest_of
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Ownership, Record, Release
@@ -81,8 +84,16 @@ class ConfigArchive:
     """One reader and writer, for one task at a time. Call `refresh` first: everything else works on
     the `head` that it has read. Methods raise `StoreError` or `ArchiveError`."""
 
-    def __init__(self, store: Store, keys: Keys, resource: str) -> None:
+    def __init__(
+        self,
+        store: Store,
+        keys: Keys,
+        resource: str,
+        files_keys: Callable[[], Iterable[str]] = tuple,
+    ) -> None:
         self._store, self._keys, self._resource = store, keys, resource
+        self._files_keys = files_keys
+        self._cipher: Cipher | None = None
         self._key = keys.config_head(resource)
         self._revision = 0
         self._digests: dict[str, frozenset[str]] = {}
@@ -90,8 +101,19 @@ class ConfigArchive:
         self.head = Head()
 
     async def refresh(self) -> None:
-        self._revision, head = await self._record(self._key, Head)
-        self.head = head or Head()
+        found = await self._store.get(self._key, timeout_s=CALL_S)
+        if found is None:
+            _, protection = await self._record(self._keys.protection, Protection)
+            self._cipher = self._cipher_of(protection.files_key if protection else "")
+            self._revision, self.head = 0, Head()
+            return
+        self._cipher = self._cipher_of(key_id_in(found.value))
+        value = self._cipher.decrypt(found.value, self._key) if self._cipher else found.value
+        self._revision, self.head = found.mod_revision, _parsed(value, Head, self._key)
+
+    @property
+    def is_plain(self) -> bool:
+        return self._cipher is None
 
     @property
     def published_at(self) -> float:
@@ -104,7 +126,7 @@ class ConfigArchive:
             listing = await self._store.list(prefix, timeout_s=CALL_S, page_keys=LISTED_BLOBS)
             names = (item.key.removeprefix(prefix).partition("/")[0] for item in listing.items)
         others = sorted(set(names) - {self._resource})
-        return [ConfigArchive(self._store, self._keys, name) for name in others]
+        return [ConfigArchive(self._store, self._keys, name, self._files_keys) for name in others]
 
     def changes(self) -> AsyncIterator[WatchBatch]:
         return self._store.watch(self._key)
@@ -112,7 +134,7 @@ class ConfigArchive:
     async def check_access(self) -> None:
         """Raise `Denied` unless this server may publish. The transaction can never succeed."""
         impossible = (Unchanged(self._key, 0), Unchanged(self._key, 1))
-        await self._store.commit(Transaction(impossible, (Delete(self._blob("none")),)))
+        await self._store.commit(Transaction(impossible, (Delete(self._blob("none", None)),)))
 
     async def manifest(self, version: Version) -> Manifest:
         name, found = self._last
@@ -150,7 +172,8 @@ class ConfigArchive:
         needed, contents = new.digests | {name}, {**contents, name: text}
         puts = await asyncio.to_thread(
             lambda: [
-                Put(self._blob(d), zlib.compress(contents[d])) for d in sorted(needed - stored)
+                self._put(d, zlib.compress(contents[d]), self._cipher)
+                for d in sorted(needed - stored)
             ]
         )
         version = (await self._next(new, name, who.server, wall)).model_copy(
@@ -169,7 +192,7 @@ class ConfigArchive:
     async def sweep(self) -> None:
         """Delete the blobs that no version needs."""
         while loose := self.head.loose:
-            batch = [Delete(self._blob(digest)) for digest in loose[:BATCH_KEYS]]
+            batch = [Delete(self._blob(digest, self._cipher)) for digest in loose[:BATCH_KEYS]]
             await self._commit((), batch, loose=loose[BATCH_KEYS:])
 
     async def choose(self, old: Version, person: str, wall: float) -> Version:
@@ -185,8 +208,42 @@ class ConfigArchive:
 
     async def forget(self) -> None:
         """Delete all versions."""
-        everything = (Delete(self._key), Delete(self._blob(""), prefix=True))
+        everything = (Delete(self._key), self._no_plain_blobs, self._no_encrypted_blobs)
         await self._store.commit(Transaction((), everything), timeout_s=CALL_S)
+
+    async def encrypt(self, key_id: str) -> None:
+        """Encrypt a plain archive. It stays whole and plain until the last transaction.
+
+        Every step rewrites the head, so of this and a publisher one is `Overtaken`.
+        """
+        if not self.is_plain or not self._revision:
+            return
+        cipher, prefix = self._cipher_of(key_id), self._no_plain_blobs.key
+        await self._commit((), (self._no_encrypted_blobs,))  # of an interrupted attempt
+        listing = await self._store.list(prefix, timeout_s=4 * CALL_S, page_keys=LISTED_BLOBS)
+        puts = (self._put(one.key.removeprefix(prefix), one.value, cipher) for one in listing.items)
+        for batch in _batches(puts):
+            await self._commit((), batch)
+        self._cipher = cipher
+        await self._commit((), (self._no_plain_blobs,))
+
+    @property
+    def _no_plain_blobs(self) -> Delete:
+        return Delete(self._keys.config_blob(self._resource, ""), prefix=True)
+
+    @property
+    def _no_encrypted_blobs(self) -> Delete:
+        return Delete(self._keys.config_encrypted(self._resource, ""), prefix=True)
+
+    def _cipher_of(self, key_id: str) -> Cipher | None:
+        try:
+            return Cipher(key_id, self._files_keys()) if key_id else None
+        except KeyError:
+            text = (
+                f"the files of {self._resource} are encrypted, and their key is not here: "
+                "copy /etc/clusterctl/cluster.key from a server of the cluster"
+            )
+            raise ArchiveError(text) from None
 
     async def _needed_by(self, version: Version) -> frozenset[str]:
         if version.manifest not in self._digests:
@@ -226,8 +283,13 @@ class ConfigArchive:
     ) -> None:
         head = self.head.model_copy(update={**changes, "nonce": secrets.token_hex(8)})
         compares = (*guards, Unchanged(self._key, self._revision))
+        if self.is_plain and not self._revision:  # `store protect` would miss a new plain archive
+            compares += (Unchanged(self._keys.protection, 0),)
+        value = (
+            self._cipher.encrypt(head.to_bytes(), self._key) if self._cipher else head.to_bytes()
+        )
         # Not hedged: several copies of large values would delay the writes of a failover.
-        transaction = Transaction(compares, (*blobs, Put(self._key, head.to_bytes())))
+        transaction = Transaction(compares, (*blobs, Put(self._key, value)))
         result = await self._store.commit(transaction, timeout_s=CALL_S)
         if not result.succeeded:
             raise Overtaken(f"somebody else changed {self._resource} at the same time")
@@ -238,17 +300,31 @@ class ConfigArchive:
         return (found.mod_revision, _parsed(found.value, model, key)) if found else (0, None)
 
     async def _content(self, digest: str) -> bytes:
-        found = await self._store.get(self._blob(digest), timeout_s=CALL_S)
+        cipher = self._cipher
+        found = await self._store.get(self._blob(digest, cipher), timeout_s=CALL_S)
+        if found is None and cipher is None:  # it may have been encrypted since `refresh`
+            head = await self._store.get(self._key, timeout_s=CALL_S)
+            if head and (cipher := self._cipher_of(key_id_in(head.value))):
+                found = await self._store.get(self._blob(digest, cipher), timeout_s=CALL_S)
+        packed = found.value if found else b""
+        if cipher is not None:
+            packed = cipher.decrypt(packed, self._blob(digest, cipher))
         try:
-            content = zlib.decompressobj().decompress(found.value if found else b"", FILE_BYTES)
+            content = zlib.decompressobj().decompress(packed, FILE_BYTES)
         except zlib.error:
             content = b""
         if digest_of(content) != digest:
-            raise ArchiveError(f"{self._blob(digest)} is missing or damaged in the store")
+            raise ArchiveError(f"{self._blob(digest, cipher)} is missing or damaged in the store")
         return content
 
-    def _blob(self, digest: str) -> str:
-        return self._keys.config_blob(self._resource, digest)
+    def _blob(self, digest: str, cipher: Cipher | None) -> str:
+        if cipher is None:
+            return self._keys.config_blob(self._resource, digest)
+        return self._keys.config_encrypted(self._resource, cipher.name_of(digest))
+
+    def _put(self, digest: str, packed: bytes, cipher: Cipher | None) -> Put:
+        key = self._blob(digest, cipher)
+        return Put(key, cipher.encrypt(packed, key) if cipher else packed)
 
 
 def _parsed(value: bytes, model: type[_R], what: str) -> _R:

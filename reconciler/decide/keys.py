@@ -89,6 +89,10 @@ class Keys:
     def update_command(self) -> str:
         return f"{self.root}spec/update"
 
+    @property
+    def protection(self) -> str:
+        return f"{self.root}spec/protection"
+
     def job(self, resource: str) -> str:
         return f"{self.root}run/jobs/{resource}"
 
@@ -198,6 +202,13 @@ class Keys:
 
     def config_blob(self, resource: str, digest: str) -> str:
         return f"{self.root}config/{resource}/blobs/{digest}"
+
+    def config_encrypted(self, resource: str, name: str) -> str:
+        return f"{self.root}config/{resource}/encrypted/{name}"
+
+    # Password hashes lie beside the root, since every agent may read all that is below it
+    def password(self, user: str) -> str:
+        return f"/clusterctl/{self.cluster}.passwords/{user}"
 
     # access/: accounts, sessions and the audit; it sorts before all that is watched
     def access(self, area: str, name: str) -> str:

@@ -21,6 +21,7 @@ from reconciler.adapters.peers.configuration import (
 )
 from reconciler.adapters.peers.pulse_peers import PulseError, PulsePeers
 from reconciler.config import AgentConfig
+from reconciler.config_sync.encryption import id_of, read_files_keys
 from reconciler.decide.local.confirmation import confirm_within, may_freeze
 from reconciler.decide.records import Session
 from reconciler.decide.servers.expiry import longest_deadlines
@@ -88,6 +89,7 @@ class PulseSetup:
                 continue  # the pulse's own events report this; try again
             seen = (entry.st_mtime_ns, entry.st_ino)
             self._state.cluster_keys = names
+            self._state.files_keys = tuple(map(id_of, read_files_keys(path)))
             self._state.wake()
 
     def configure(self, specs: Specs) -> None:

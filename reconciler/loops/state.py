@@ -89,6 +89,7 @@ class AgentState:
         self.known_store = local_state.known_store()
         self.vocabulary_id = ""  # identifies the kinds, types and fields that this agent reads
         self.cluster_keys: tuple[str, ...] = ()  # ids of the keys that the pulse uses
+        self.files_keys: tuple[str, ...] = ()  # ids of the keys for synchronised files
         self.machine_actions = local_state.machine_actions()
         self.act_on_machine: ActOnMachine = _nobody_acts
         self.ended = asyncio.Event()  # the agent should end, and not be restarted

@@ -250,6 +250,7 @@ class StatusLoop:
             "final_actions": state.machine_actions,
             "store": "quorum" if state.own_session is not None else "unknown",
             "cluster_keys": state.cluster_keys,
+            "files_keys": state.files_keys,
             "store_id": state.cache.store_id,
             "store_generation": state.known_store.generation if state.known_store else 0,
         }

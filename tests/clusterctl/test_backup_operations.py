@@ -8,7 +8,14 @@ from typing import Any
 
 import pytest
 
-from clusterctl.access.accounts import Accounts, NewToken, NewUser, caller_of_token
+from clusterctl.access.accounts import (
+    Accounts,
+    NewToken,
+    NewUser,
+    caller_of_token,
+    find_user,
+    hash_of,
+)
 from clusterctl.access.audit import Auditor, read_audit
 from clusterctl.access.roles import Caller, Method, NotLoggedIn, Role
 from clusterctl.access.vault import Vault
@@ -44,9 +51,14 @@ async def restored(found: backup.Backup, *without: str, into: Connection | None 
     return Vault(new)
 
 
+@pytest.mark.parametrize("protected", [True, False])
 @pytest.mark.parametrize("passwords", [True, False])
-async def test_password_hashes_are_secrets(tmp_path: Path, *, passwords: bool) -> None:
+async def test_password_hashes_are_secrets(
+    tmp_path: Path, *, passwords: bool, protected: bool
+) -> None:
     old = connection()
+    if protected:
+        await old.store.commit(Transaction((), (Put(KEYS.protection, b"{}"),)))
     await Accounts(auditor(old)).add_user(NewUser(name="ann", password="a long password"))
     found = await saved(old, tmp_path, passwords=passwords)
     everything = b"".join([*found.values.values(), *found.operations.values()])
@@ -55,6 +67,8 @@ async def test_password_hashes_are_secrets(tmp_path: Path, *, passwords: bool) -
     revival = restoring.revival_of(found)
     assert revival.accounts == ["user/ann"]
     assert revival.without_password == ([] if passwords else ["user/ann"])
+    vault = await restored(found)
+    assert bool(await hash_of(vault, "ann", await find_user(vault, "ann"))) is passwords
 
 
 async def test_tokens_work_again_unless_short_lived_or_left_out(tmp_path: Path) -> None:

@@ -22,6 +22,7 @@ class Servers:
         self.folder.mkdir()
         self._drivers: list[BoundDriver] = []
         self._server, self.name = "", "one"
+        self.files_keys: list[str] = []
 
     def switch_to(self, server: str) -> None:
         """Show the files and state of this server. Until then, each start is on a new server."""
@@ -50,7 +51,7 @@ class Servers:
             "config-sync", self.name, paths=[{"path": str(self.folder), **path}], versions=3
         )
         driver = driver_of(spec, host)
-        driver.place = replace(driver.place, archive=lambda n: ConfigArchive(self.store, KEYS, n))
+        driver.place = replace(driver.place, archive=self.open)
         self._drivers.append(driver)
         return driver
 
@@ -67,8 +68,11 @@ class Servers:
         self.write(**files)
         await driver.deactivate(self.epoch)
 
+    def open(self, name: str) -> ConfigArchive:
+        return ConfigArchive(self.store, KEYS, name, lambda: self.files_keys)
+
     async def archive(self) -> ConfigArchive:
-        archive = ConfigArchive(self.store, KEYS, self.name)
+        archive = self.open(self.name)
         await archive.refresh()
         return archive
 

@@ -13,7 +13,8 @@ from clusterctl.bootstrap.etcd_member import admit_agent, secure
 from clusterctl.bootstrap.leaving import open_admin
 from clusterctl.cluster_state import follow
 from clusterctl.connection import Connection
-from reconciler.ports.store import Put, Transaction
+from reconciler.config_sync.encryption import id_of
+from reconciler.ports.store import Denied, Put, Transaction
 from tests.config_sync.servers import KEYS, Servers
 from tests.integration.etcd_cluster import OWN_RELEASE, EtcdCluster
 from tests.services.bed import lacks
@@ -45,6 +46,27 @@ async def test_an_older_server_is_allowed_and_restores_the_largest_set(tmp_path:
         shutil.rmtree(servers.folder)
         await servers.start()
         assert {path: path.read_bytes() for path in servers.folder.iterdir()} == files
+
+
+async def test_an_agent_reads_encrypted_files_but_no_password_hash(tmp_path: Path) -> None:
+    OWN_RELEASE.require()
+    async with AsyncExitStack() as stack:
+        cluster = EtcdCluster.start(tmp_path, 1)
+        stack.callback(cluster.stop)
+        await cluster.ready()
+        admin, store = open_admin(tuple(cluster.endpoints), cluster.admin), cluster.store()
+        servers = Servers(tmp_path, cluster.store(cluster.authority.issue("agent-n1")))
+        for part in (admin, store, servers.store, servers):
+            stack.push_async_callback(part.close)
+        await secure(admin, KEYS, "n1")
+        await servers.change(a="secret")
+        servers.files_keys = ["ab" * 32]
+        await (await servers.archive()).encrypt(id_of("ab" * 32))
+        assert await servers.published() == {"a": "secret"}
+        await store.commit(Transaction((), (Put(KEYS.password("ann"), b"hash"),)))
+        with pytest.raises(Denied):
+            await servers.store.get(KEYS.password("ann"))
+        assert KEYS.password("ann") in {item.key for item in (await collect(store, KEYS))[1]}
 
 
 async def test_more_files_than_one_answer_holds_stop_no_backup_or_watch(tmp_path: Path) -> None:

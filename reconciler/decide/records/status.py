@@ -84,6 +84,7 @@ class ServerStatus(Record):
     store_id: str = ""
     store_generation: int = 0
     cluster_keys: tuple[str, ...] = ()
+    files_keys: tuple[str, ...] = ()
     watchdog_s: float = 0.0
     final_actions: tuple["FinalActionTaken", ...] = ()
     at_wall: float = 0.0

@@ -1,0 +1,106 @@
+"""Encrypts synchronised files and hides password hashes from agents (`store protect`).
+
+Agents of 0.2.0 and older can use neither, so an upgraded cluster takes this step once, when all its
+servers are new. A new cluster begins with it.
+"""
+
+from collections.abc import Collection, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from clusterctl.bootstrap.layout import Layout
+from clusterctl.cluster_state import read_cluster_state
+from clusterctl.connection import Connection
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
+from clusterctl.views.stored import StoredRecords
+from reconciler.config_sync.archive import ArchiveError, ConfigArchive, Overtaken
+from reconciler.config_sync.encryption import Protection, id_of, key_id_in, read_files_keys
+from reconciler.decide.keys import Keys
+from reconciler.ports.store import Put, Store, Transaction, Unchanged
+from specs.spec_set import SpecSet
+
+PROTECT = "clusterctl store protect"
+TRIES = 10
+
+
+def own_files_keys(connection: Connection) -> list[str]:
+    """Return the keys in a cluster.key beside the caller's certificate, or above its folder."""
+    tls = connection.settings.tls
+    if tls is None:
+        return []
+    near = (folder / "cluster.key" for folder in Path(tls.key).absolute().parents[:2])
+    return read_files_keys(*near, Layout().cluster_key)
+
+
+def open_archive(connection: Connection, resource: str) -> ConfigArchive:
+    store, keys = connection.store, connection.keys
+    return ConfigArchive(store, keys, resource, lambda: own_files_keys(connection))
+
+
+async def protect_new_cluster(store: Store, keys: Keys, cluster_key: Path) -> None:
+    """Protect a cluster that has no specs yet. One with specs may have older agents."""
+    for key in read_files_keys(cluster_key)[:1]:
+        is_new = (Unchanged(keys.head, 0), Unchanged(keys.protection, 0))
+        put = Put(keys.protection, Protection(files_key=id_of(key)).to_bytes())
+        await store.commit(Transaction(is_new, (put,)))
+
+
+async def protect(connection: Connection) -> None:
+    """Take the step, or finish an interrupted one. Raises `Failure`."""
+    from clusterctl.access.accounts import hide_passwords
+    from clusterctl.access.vault import Vault
+
+    store, key = connection.store, connection.keys.protection
+    while (found := await store.get(key)) is None:
+        cluster = await read_cluster_state(connection)
+        servers = [ref.name for ref in cluster.refs("Server")]
+        common = _common_key(own_files_keys(connection), servers, cluster.records)
+        put = Put(key, Protection(files_key=common).to_bytes())
+        await store.commit(Transaction((Unchanged(key, 0),), (put,)))
+    await hide_passwords(Vault(connection))
+    try:
+        for archive in await open_archive(connection, "").others(None):
+            await _encrypt(archive, Protection.from_bytes(found.value).files_key)
+    except ArchiveError as error:
+        raise Failure(str(error), ExitCode.FAILED, PROTECT) from None
+
+
+async def is_exposed(connection: Connection, specs: SpecSet) -> bool:
+    """Return whether the store has plain files of these specs, or hashes that agents can read."""
+    from clusterctl.access.accounts import StoredAccount
+    from clusterctl.access.vault import Vault
+
+    for name, resource in specs.resources.items():
+        if resource.spec.type == "config-sync":
+            head = await connection.store.get(connection.keys.config_head(name))
+            if head is not None and not key_id_in(head.value):
+                return True
+    vault = Vault(connection)
+    users = await vault.all(vault.key("users"), StoredAccount)
+    return any(user.secret_hash for user in users.values())
+
+
+async def _encrypt(archive: ConfigArchive, key_id: str) -> None:
+    for _ in range(TRIES):
+        with suppress(Overtaken):
+            await archive.refresh()
+            return await archive.encrypt(key_id)
+    await archive.refresh()
+    return await archive.encrypt(key_id)
+
+
+def _common_key(own: Sequence[str], servers: Collection[str], records: StoredRecords) -> str:
+    """Return the id of the oldest key that this machine and every server's running agent has."""
+    ids = [id_of(key) for key in own]
+    if not ids:
+        text = "refused: this needs /etc/clusterctl/cluster.key; run it as root on a server"
+        raise Failure(text, ExitCode.REFUSED)
+    for name in sorted({*servers, *records.sessions}):
+        status, session = records.server_status.get(name), records.sessions.get(name)
+        is_current = status and session and status.incarnation == session.incarnation
+        ids = [one for one in ids if is_current and status and one in status.files_keys]
+        if not ids:
+            text = f"refused: the agent on {name} is down, too old, or has another cluster.key"
+            raise Failure(text, ExitCode.REFUSED, "clusterctl agent status")
+    return ids[0]

@@ -1,0 +1,90 @@
+"""Encrypts synchronised files for the store, with a key that only the servers have.
+
+The keys are derived from those of the heartbeats. cluster.key keeps the ones derived from retired
+keys under "files", so that a rotation makes no version and no backup unreadable.
+"""
+
+import hashlib
+import hmac
+import json
+import secrets
+from collections.abc import Iterable
+from pathlib import Path
+
+from reconciler.decide.records import Record
+
+_MARK = b"aes-gcm:"
+_ID_LENGTH, _NONCE_BYTES = 16, 12
+
+
+class Protection(Record):
+    """spec/protection: exists once all servers can read encrypted files, and password hashes that
+    lie apart from the accounts. `files_key` is the id of the key for the files."""
+
+    files_key: str
+
+
+def files_keys(cluster_key: str | bytes) -> list[str]:
+    """Return the keys for files in the text of a cluster.key, oldest first; none if damaged."""
+    try:
+        found = json.loads(cluster_key)
+        derived = [_derive(key, b"files").hex() for key in reversed(found["keys"])]
+        kept = [bytes.fromhex(key).hex() for key in found.get("files", ())]
+    except (ValueError, KeyError, TypeError):
+        return []
+    return list(dict.fromkeys((*kept, *derived)))
+
+
+def read_files_keys(*paths: Path) -> list[str]:
+    """Return the keys for files in those of these copies of cluster.key that can be read."""
+    found = []
+    for path in paths:
+        try:
+            found += files_keys(path.read_bytes())
+        except OSError:
+            continue
+    return found
+
+
+def id_of(key: str) -> str:
+    return _derive(key, b"id").hex()[:_ID_LENGTH]
+
+
+def key_id_in(value: bytes) -> str:
+    """Return the id of the key that encrypted a stored value; "" for a plain one."""
+    header = value[len(_MARK) : len(_MARK) + _ID_LENGTH]
+    return header.decode(errors="replace") if value.startswith(_MARK) else ""
+
+
+class Cipher:
+    """One key. A value is bound to its `place`, so it cannot be passed off as another."""
+
+    def __init__(self, key_id: str, keys: Iterable[str]) -> None:
+        """Raise `KeyError` if none of the keys has this id."""
+        from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # most agents never need it
+
+        self._key = {id_of(key): key for key in keys}[key_id]
+        self._header = _MARK + key_id.encode()
+        self._aes = AESGCM(_derive(self._key, b"contents"))
+
+    def name_of(self, digest: str) -> str:
+        """Return a blob's name. Its plain digest would confirm a guess of a short password."""
+        return _derive(self._key, b"name " + digest.encode()).hex()
+
+    def encrypt(self, value: bytes, place: str) -> bytes:
+        nonce = secrets.token_bytes(_NONCE_BYTES)
+        return self._header + nonce + self._aes.encrypt(nonce, value, place.encode())
+
+    def decrypt(self, value: bytes, place: str) -> bytes:
+        """Return the plain value; empty if it is damaged."""
+        from cryptography.exceptions import InvalidTag
+
+        body = value[len(self._header) :]
+        try:
+            return self._aes.decrypt(body[:_NONCE_BYTES], body[_NONCE_BYTES:], place.encode())
+        except (InvalidTag, ValueError):
+            return b""
+
+
+def _derive(key: str, purpose: bytes) -> bytes:
+    return hmac.digest(bytes.fromhex(key), b"clusterctl config-sync " + purpose, hashlib.sha256)

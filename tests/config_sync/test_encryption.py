@@ -1,0 +1,122 @@
+"""Encrypted archives, and the way to them from plain ones."""
+
+import json
+import zlib
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from clusterctl.bootstrap import cluster_key
+from clusterctl.bootstrap.layout import Layout
+from clusterctl.protection import protect_new_cluster
+from reconciler.config_sync import archive as archives
+from reconciler.config_sync.archive import Overtaken, Publisher
+from reconciler.config_sync.encryption import Protection, id_of, read_files_keys
+from reconciler.config_sync.manifest import Manifest, digest_of
+from reconciler.ports.driver import ResourceError
+from reconciler.ports.store import Put, Transaction, Unavailable
+from tests.config_sync.servers import KEYS, Servers
+
+KEY = "ab" * 32
+
+
+async def protect(servers: Servers) -> None:
+    servers.files_keys = [KEY]
+    put = Put(KEYS.protection, Protection(files_key=id_of(KEY)).to_bytes())
+    await servers.store.commit(Transaction((), (put,)))
+
+
+async def readable(servers: Servers) -> bytes:
+    """Return what somebody without the key finds in the store."""
+    found = b""
+    for item in (await servers.store.list(KEYS.config)).items:
+        found += item.key.encode() + item.value
+        with suppress(zlib.error):
+            found += zlib.decompress(item.value)
+    return found
+
+
+async def is_hidden(servers: Servers) -> bool:
+    found = await readable(servers)
+    return not any(s in found for s in (b"hunter2", b"secrets", digest_of(b"hunter2").encode()))
+
+
+async def test_a_protected_store_shows_no_content_name_or_digest(servers: Servers) -> None:
+    await protect(servers)
+    await servers.change(secrets="hunter2")
+    assert await is_hidden(servers)
+    (servers.folder / "secrets").unlink()
+    await servers.start()
+    assert servers.files() == {"secrets": "hunter2"}
+    await (await servers.archive()).forget()
+    assert await readable(servers) == b""
+
+
+async def test_without_the_key_nothing_starts_or_changes(servers: Servers) -> None:
+    await protect(servers)
+    await servers.change(secrets="hunter2")
+    before, servers.files_keys = await readable(servers), ["cd" * 32]
+    with pytest.raises(ResourceError, match=r"cluster\.key"):
+        await servers.start()
+    assert (await readable(servers), servers.files()) == (before, {"secrets": "hunter2"})
+
+
+@pytest.mark.parametrize("commits", range(5))
+async def test_an_interrupted_conversion_loses_no_version(
+    servers: Servers, commits: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await servers.change(secrets="hunter2")
+    await protect(servers)
+    commit, left = servers.store.commit, iter(range(commits))
+
+    async def failing(*args: Any, **more: Any) -> Any:
+        if next(left, None) is None:
+            raise Unavailable("cut")
+        return await commit(*args, **more)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(archives, "BATCH_KEYS", 1)
+        patch.setattr(servers.store, "commit", failing)
+        with pytest.raises(Unavailable):
+            await (await servers.archive()).encrypt(id_of(KEY))
+    await servers.change(more="1")
+    assert not await is_hidden(servers)
+    reader = await servers.archive()
+    await (await servers.archive()).encrypt(id_of(KEY))
+    assert await is_hidden(servers)
+    for archive in (reader, await servers.archive()):  # one has read the plain head
+        old = await archive.manifest(archive.head.versions[-2])
+        assert list((await archive.contents(old.digests)).values()) == [b"hunter2"]
+    assert await servers.published() == {"secrets": "hunter2", "more": "1"}
+
+
+async def test_no_plain_archive_begins_after_the_step(servers: Servers) -> None:
+    await servers.next_owner()
+    archive = await servers.archive()
+    await protect(servers)
+    with pytest.raises(Overtaken):
+        await archive.publish(Publisher("n1", "web", 1), Manifest(), {}, 0.0, 3)
+
+
+def test_rotations_keep_the_key_of_the_files(tmp_path: Path) -> None:
+    layout = Layout(tmp_path)
+    layout.prepare()
+    layout.cluster_key.write_text(json.dumps({"keys": ["01" * 32]}))
+    (first,) = read_files_keys(layout.cluster_key)
+    for keys in (["02", "01"], ["02"], ["03", "02"], ["03"]):
+        cluster_key.write_keys(layout, [key * 32 for key in keys])
+        assert read_files_keys(layout.cluster_key)[0] == first
+    assert "01" * 32 not in layout.cluster_key.read_text()
+
+
+@pytest.mark.parametrize("has_specs", [False, True])
+async def test_a_repeated_init_leaves_an_older_cluster_as_it_is(
+    servers: Servers, tmp_path: Path, has_specs: bool
+) -> None:
+    (tmp_path / "key").write_text(json.dumps({"keys": [KEY]}))
+    if has_specs:
+        await servers.store.commit(Transaction((), (Put(KEYS.head, b"{}"),)))
+    await protect_new_cluster(servers.store, KEYS, tmp_path / "key")
+    assert (await servers.store.get(KEYS.protection) is None) == has_specs
