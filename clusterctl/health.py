@@ -227,6 +227,8 @@ def _of_group(view: GroupView, in_specs: bool, records: StoredRecords) -> list[A
     look = view.next_command or f"clusterctl describe {subject}"
     if view.phase in (Phase.BLOCKED, Phase.FAILED):
         found.append(Attention(Severity.CRITICAL, subject, text, look, _held_by(view, records)))
+    elif (verdict := records.verdicts.get(view.name)) is not None and verdict.cut_off:
+        found.append(Attention(Severity.CRITICAL, subject, text, look))
     elif view.phase in (Phase.STARTING, Phase.STOPPING, Phase.RECOVERING):
         found.append(Attention(Severity.WARNING, subject, text))
     elif view.phase is Phase.OFFLINE and view.wanted != "offline" and not view.needs_person:

@@ -59,6 +59,7 @@ from reconciler.loops.decision_log import DecisionLog
 from reconciler.loops.facts import FactsLoop
 from reconciler.loops.followers import Follow
 from reconciler.loops.job_records import StoreJobRecords
+from reconciler.loops.links import LinkLoop
 from reconciler.loops.logs import LogsLoop
 from reconciler.loops.mirror_checkpoints import MirrorCheckpointLoop
 from reconciler.loops.mirror_records import StoreMirrorRecords
@@ -199,6 +200,7 @@ class Agent:
                 tasks.create_task(LogsLoop(self.state, reader).run())
                 tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
                 tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())
+                tasks.create_task(LinkLoop(self.state, self.host.network).run())
                 tasks.create_task(self.strays.run())
                 tasks.create_task(self.loops.run())
 

@@ -85,6 +85,18 @@ class Mirror(NamedTuple):
         return dict(self.devices).get(server, self.device)
 
 
+class Attachment(NamedTuple):
+    """An address whose group moves when clients cannot reach it.
+
+    `link` is a name for what carries it, equal on all servers: the `interface` if the spec has one,
+    else the address's subnet.
+    """
+
+    address: str
+    link: str
+    interface: str | None = None
+
+
 class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build on demand
     """Fields that every type of resource has; a type is a subclass with a literal `type`."""
 
@@ -211,6 +223,11 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         """Return the IP addresses that the resource makes reachable. Types with any override
         this."""
         return ()
+
+    def attachment(self) -> Attachment | None:
+        """Return the address whose reachability chooses the group's server. Types with one override
+        this."""
+        return None
 
     def used_addresses(self) -> tuple[str, ...]:
         """Return the addresses that nobody else may use. Types whose addresses may lie outside the

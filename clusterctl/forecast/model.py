@@ -31,6 +31,8 @@ from reconciler.decide.records import (
     MirrorRecord,
     Phase,
 )
+from reconciler.decide.records.links import Contact, LinkReport
+from reconciler.decide.servers.reach import loss_after_s
 from reconciler.decide.snapshot import LocalFence, LocalGroup, OwnSession, Snapshot, StoreMember
 from specs.cluster import Timing
 
@@ -137,8 +139,12 @@ class Model:
         revision, timing = self.store.revision, self.specs.timing
         self._finish_what_is_due()
         self._keep_sessions()
+        links_at = self.began + loss_after_s(timing)
+        if self.wiring.cuts and self.now >= links_at:
+            self._report_links()
         peers = self._hear()
         wake = [self.now + LOOK_AGAIN_S, self.began + timing.silence]
+        wake.append(links_at if self.wiring.cuts else LONG_AGO)
         wake.append(self.began + 2 * timing.heartbeat_interval)
         for server in self._agents():
             snapshot = self._snapshot(server, peers[server])
@@ -185,6 +191,21 @@ class Model:
                     store.put(store.keys.answer(server), answer, self.now)
             elif self.wiring.has_quorum and self.now >= self._proof_at[server] + ttl_s:
                 store.end_session(server, self.now)
+
+    def _report_links(self) -> None:
+        """Let each server report its cuts as links that are down, beside what was broken before."""
+        every = (one for found in self.specs.attachments.values() for one in found.values())
+        networks = {one.link: self.specs.network_of(one.address) for one in every}
+        for server in filter(self.wiring.reaches_store, self._agents() if networks else ()):
+            incarnation = self._sessions[server].incarnation
+            before = self.store.tables["links"].get(server)
+            if before is None or before.incarnation != incarnation:
+                steady = dict.fromkeys(networks, Contact.STEADY)
+                before = LinkReport(server=server, incarnation=incarnation, links=steady)
+            cut = (link for link, name in networks.items() if (server, name) in self.wiring.cuts)
+            links = dict.fromkeys(networks, Contact.STEADY) | before.links
+            links |= dict.fromkeys(cut, Contact.LOST)
+            self.store.report_links(before.model_copy(update={"links": links}))
 
     def _hear(self) -> dict[str, dict[str, PeerView]]:
         """Return what the pulse of each server knows of the others."""

@@ -8,6 +8,7 @@ from clusterctl.views.preview import LEFT_OUT
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Coordinator, GroupStatus, Record, Session
+from reconciler.decide.records.links import LinkReport
 from reconciler.decide.records.table import RUN, in_snapshot
 from reconciler.decide.snapshot import Specs, Stored
 
@@ -28,6 +29,7 @@ class ModelStore:
             "monitor_status": records.monitor_status,
             "mirror_status": records.mirror_status,
             "readiness": records.server_readiness,
+            "links": records.server_links,
             "unreadable": frozenset(records.unreadable),
             "absent_since": {},
         }
@@ -53,6 +55,9 @@ class ModelStore:
 
     def report(self, status: GroupStatus) -> None:
         self._change("group_status", (status.server, status.group), status)
+
+    def report_links(self, report: LinkReport) -> None:
+        self._change("links", report.server, report)
 
     def end_session(self, server: str, now: float) -> None:
         self.put(self.keys.session(server), None, now)

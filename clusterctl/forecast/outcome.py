@@ -64,8 +64,8 @@ class GroupOutcome:
 
 @dataclass(frozen=True)
 class Outcome:
-    """`story` has seconds since the faults, and what happened. `weak_points` maps each server and
-    network to the groups that its loss would then stop; None if that is not known."""
+    """`story` has seconds since the faults, and what happened. `weak_points` maps each server,
+    network and client cable to the groups that its loss would then stop; None if unknown."""
 
     groups: Sequence[GroupOutcome]
     story: Sequence[tuple[float, str]]
@@ -209,9 +209,23 @@ def _weak_points(model: Model) -> Iterator[tuple[str, list[str]]]:
         if cuts - model.wiring.cuts:
             further[f"network/{network.name}"] = Faults(cuts=cuts)
     serving = model.serving() & _written(model)
+    for server, name in sorted(_client_cables(model, serving) - model.wiring.cuts):
+        further[f"cable/{server}/{name}"] = Faults(cuts=frozenset({(server, name)}))
     for name, faults in further.items():
         if serving and (lost := serving - model.after(faults, timed=False).serving()):
             yield name, sorted(lost)
+
+
+def _client_cables(model: Model, groups: set[str]) -> set[tuple[str, str]]:
+    """Return each (server, network) over which clients reach one of these groups."""
+    running = model.running()
+    return {
+        (server, network)
+        for group in groups
+        for address in addresses_of(model.specs, group)
+        if (network := network_of(model.specs, address))
+        for server in running[group]
+    }
 
 
 def _effects_of_files(now: Model, applied: Model) -> Iterator[str]:

@@ -16,6 +16,7 @@ from specs.notifier import Day, NotifierSpec, Route
 
 ENDS: Mapping[str, tuple[str, ...]] = {
     "group_online": ("group_*", "frozen_group_ended", "failover_asked"),
+    "address_cut_off_ended": ("address_cut_off",),
     "job_succeeded": ("job_failed", "job_missed"),
     "sync_applied": ("sync_stalled",),
     "group_thawed": ("group_frozen",),

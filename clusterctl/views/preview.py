@@ -340,6 +340,7 @@ def coordinators_view(records: StoredRecords, specs: Specs, wall: float) -> Snap
         monitor_status=records.monitor_status,
         mirror_status=records.mirror_status,
         readiness=records.server_readiness,
+        links=records.server_links,
         **tables,
     )
 

@@ -34,6 +34,7 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.records.jobs import JobRecord
+from reconciler.decide.records.links import LinkReport
 from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.notices import Delivery, ListenerStatus, PostedFailure
@@ -90,6 +91,7 @@ class StoredRecords:
     server_facts: Mapping[str, ServerFacts] = field(default_factory=dict)
     server_vocabulary: Mapping[str, PublishedVocabulary] = field(default_factory=dict)
     server_readiness: Mapping[str, ServerReadiness] = field(default_factory=dict)
+    server_links: Mapping[str, LinkReport] = field(default_factory=dict)
     server_strays: Mapping[str, StrayReport] = field(default_factory=dict)
     group_status: Mapping[tuple[str, str], GroupStatus] = field(default_factory=dict)
     listener_status: Mapping[tuple[str, str], ListenerStatus] = field(default_factory=dict)

@@ -47,6 +47,7 @@ from reconciler.decide.ownership.case import (
     unreadable_case,
     with_late_reset,
 )
+from reconciler.decide.ownership.cut_off import cut_off_event, with_cut_addresses
 from reconciler.decide.ownership.paused import unless_paused
 from reconciler.decide.ownership.placement import Owners
 from reconciler.decide.ownership.plan import plan_deleted, plan_group
@@ -323,7 +324,7 @@ def _group(
         return GroupPlan(ownership=forgotten, keep_verdict=True), case
     if case.operation and waits_for_target(snapshot, snapshot.operations[case.operation.id]):
         return GroupPlan(keep_verdict=True), case  # nor may a drain send it elsewhere meanwhile
-    return unless_paused(case, plan_group(case)), case
+    return with_cut_addresses(case, unless_paused(case, plan_group(case))), case
 
 
 def _without_specs(known: Snapshot, keys: Keys) -> list[Write]:
@@ -373,8 +374,9 @@ def _writes_of(snapshot: Snapshot, keys: Keys, plan: GroupPlan, case: GroupCase)
 def _verdict_write(
     keys: Keys, name: str, verdict: Verdict | None, stored: Stored[Verdict] | None
 ) -> Write | None:
+    cut_off = cut_off_event(name, stored.record if stored else None, verdict)
     if verdict is None:
-        return Write(keys.verdict(name), None, stored.mod_revision) if stored else None
+        return Write(keys.verdict(name), None, stored.mod_revision, cut_off) if stored else None
     verdict = verdict.model_copy(update={"nonce": ""})
     if stored is not None and stored.record.model_copy(update={"nonce": ""}) == verdict:
         return None
@@ -386,7 +388,7 @@ def _verdict_write(
         "group_judged", group=name, phase=verdict.phase.value, reasons=list(verdict.reasons)
     )
     expected = stored.mod_revision if stored else 0
-    event = _loss_warning(verdict, stored) or (reason if changed else None)
+    event = cut_off or _loss_warning(verdict, stored) or (reason if changed else None)
     return Write(keys.verdict(name), verdict, expected, event)
 
 

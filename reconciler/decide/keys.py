@@ -168,6 +168,9 @@ class Keys:
     def server_readiness(self, server: str) -> str:
         return f"{self.root}status/{server}/readiness"
 
+    def server_links(self, server: str) -> str:
+        return f"{self.root}status/{server}/links"
+
     def server_strays(self, server: str) -> str:
         return f"{self.root}status/{server}/strays"
 

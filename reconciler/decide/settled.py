@@ -19,6 +19,7 @@ from reconciler.decide.ownership.relations import planning_order
 from reconciler.decide.records import GroupStatus
 from reconciler.decide.servers.health import illness_of
 from reconciler.decide.servers.pause import pause_of_group
+from reconciler.decide.servers.reach import losses
 from reconciler.decide.snapshot import Snapshot, Specs, Stored
 
 TRUST_S = 5.0
@@ -46,7 +47,7 @@ class Settled:
         """Forget what has changed, and return the groups that must be planned, in order."""
         statuses, groups = self._statuses.take(snapshot.group_status), snapshot.specs.groups
         both = (*statuses.values(), *map(snapshot.group_status.get, statuses))
-        common = (snapshot.unreadable, snapshot.store_life)
+        common = (snapshot.unreadable, snapshot.store_life, losses(snapshot))
         is_same = snapshot.specs is self._specs and common == self._common
         if not is_same or snapshot.now >= self._until or any(one and one.stuck for one in both):
             self._specs, self._common, self._until = snapshot.specs, common, snapshot.now + TRUST_S

@@ -6,6 +6,7 @@ for people and for windows of hours.
 """
 
 import hashlib
+import ipaddress
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -38,6 +39,7 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.records.agent_metadata import Attributes
 from reconciler.decide.records.jobs import JobRecord
+from reconciler.decide.records.links import LinkReport
 from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.notices import Delivery, PostedFailure
@@ -50,7 +52,7 @@ from specs.listener import Listener
 from specs.monitor import Monitor
 from specs.notifier import Notifier
 from specs.relations import Relations, relations_of
-from specs.resource import Resource
+from specs.resource import Attachment, Resource
 from specs.server import Server
 from specs.server_group import ServerGroup
 
@@ -97,7 +99,7 @@ class Specs:
 
     def build_indexes(self) -> None:
         """Compute now what the first decision would, which takes long with thousands of groups."""
-        _ = self.relations, self._resources, self.health_monitors
+        _ = self.relations, self._resources, self.health_monitors, self.attachments
 
     def resources_of(self, group: str) -> Mapping[str, Resource]:
         """Return the group's resources by name, in the order of their names."""
@@ -122,6 +124,34 @@ class Specs:
     @cached_property
     def health_monitors(self) -> tuple[Monitor, ...]:
         return tuple(one for _, one in sorted(self.monitors.items()) if one.spec.judges_server)
+
+    @cached_property
+    def attachments(self) -> Mapping[str, Mapping[str, Attachment]]:
+        """The addresses that follow reachability, by group and resource."""
+        found: dict[str, dict[str, Attachment]] = {}
+        for name, resource in sorted(self.resources.items()):
+            if (attachment := resource.spec.attachment()) is not None:
+                found.setdefault(resource.spec.group, {})[name] = attachment
+        return found
+
+    @cached_property
+    def _networks(self) -> dict[str, str]:
+        return {}
+
+    def network_of(self, address: str) -> str:
+        """Return the narrowest network of the Cluster that has this IP address; "" if none has."""
+        if address not in self._networks:
+            plain, declared = ipaddress.ip_address(address), self.cluster.spec.networks
+            subnets = ((ipaddress.ip_network(one.cidr), one.name) for one in declared)
+            fitting = ((subnet.prefixlen, name) for subnet, name in subnets if plain in subnet)
+            self._networks[address] = max(fitting, default=(0, ""))[1]
+        return self._networks[address]
+
+    def heartbeat_network(self, attachment: Attachment) -> str:
+        """Return the address's network if heartbeats travel on it, else ""."""
+        name = self.network_of(attachment.address)
+        beats = any(one.name == name and one.heartbeat for one in self.cluster.spec.networks)
+        return name if beats else ""
 
     @cached_property
     def relations(self) -> Relations:
@@ -311,6 +341,7 @@ class Snapshot:
     mirror_status: Mapping[tuple[str, str], MirrorStatus] = field(default_factory=dict)
     awaits_disks: bool = False  # False in forecasts, where no report on a new mirror will arrive
     readiness: Mapping[str, ServerReadiness] = field(default_factory=dict)
+    links: Mapping[str, LinkReport] = field(default_factory=dict)
     strays: Mapping[str, StrayReport] = field(default_factory=dict)
     machine_actions: tuple[PastAction, ...] = ()
     system_uuid: str = ""

@@ -12,6 +12,7 @@ from typing import Any
 from reconciler.decide.hearing import PeersView
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import MonitorStatus
+from reconciler.decide.records.links import LinkReport
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.readiness import ServerReadiness
 from reconciler.decide.records.strays import StrayReport
@@ -100,6 +101,7 @@ class AgentState:
         self.mirror_sides_known = False  # whether `mirror_sides` is complete
         self.readiness: ServerReadiness | None = None
         self.check_system_disk: Callable[[], Awaitable[tuple[str, ...]]] | None = None
+        self.links: LinkReport | None = None
         self.strays: StrayReport | None = None
         self.finds_instance: Callable[[str], Awaitable[bool]] | None = None
         self.local_fences: dict[str, LocalFence] = {}
@@ -234,6 +236,7 @@ class AgentState:
             "monitor_status": mirror.monitor_status,
             "mirror_status": mirror.mirror_status,
             "readiness": mirror.readiness,
+            "links": mirror.links,
             "strays": mirror.strays,
             "local_groups": self.local_groups,
             "dropped_epochs": self.dropped,

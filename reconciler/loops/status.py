@@ -194,6 +194,8 @@ class StatusLoop:
             records[keys.mirror_status(state.me, name)] = side
         if state.strays is not None and state.cache.status_synced.is_set():
             records[keys.server_strays(state.me)] = state.strays
+        if state.links is not None:
+            records[keys.server_links(state.me)] = state.links
         if state.readiness is not None:
             records[keys.server_readiness(state.me)] = state.readiness
         snapshot = state.snapshot()

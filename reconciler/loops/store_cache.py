@@ -12,6 +12,7 @@ from pydantic import ValidationError
 
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import GroupStatus, MonitorStatus, Record, ServerFacts
+from reconciler.decide.records.links import LinkReport
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.readiness import ServerReadiness
 from reconciler.decide.records.strays import StrayReport
@@ -46,6 +47,7 @@ class StoreCache:
         self.monitor_status: dict[tuple[str, str], MonitorStatus] = {}
         self.mirror_status: dict[tuple[str, str], MirrorStatus] = {}
         self.readiness: dict[str, ServerReadiness] = {}
+        self.links: dict[str, LinkReport] = {}
         self.strays: dict[str, StrayReport] = {}
         self._of_servers: dict[str, dict[tuple[str, str], Any]] = {
             "groups": self.group_status,
@@ -178,6 +180,8 @@ class StoreCache:
             return
         if len(path) == 3 and path[2] == "readiness":
             self._put_report(key, item, ServerReadiness, self.readiness, path[1])
+        if len(path) == 3 and path[2] == "links":
+            self._put_report(key, item, LinkReport, self.links, path[1])
         if len(path) == 3 and path[2] == "strays":
             self._put_report(key, item, StrayReport, self.strays, path[1])
         if len(path) == 4 and path[2] in ON_SERVERS:

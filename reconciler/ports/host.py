@@ -68,6 +68,10 @@ class Network(Protocol):
         """Return all addresses of the interfaces, without changing anything."""
         ...
 
+    async def carriers(self) -> Mapping[str, bool]:
+        """Return for each interface whether it is up and has a carrier."""
+        ...
+
     async def interface_for(self, address: str) -> str | None:
         """Return the interface whose own (not floating) subnet contains the address, or None."""
         ...

@@ -2,9 +2,10 @@
 
 import asyncio
 import ipaddress
-from collections.abc import Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import suppress
-from typing import Annotated, ClassVar, Literal
+from functools import partial
+from typing import Annotated, ClassVar, Literal, TypeVar
 
 from pydantic import Field, field_validator
 
@@ -16,8 +17,11 @@ from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.strays import Stray
 from reconciler.resources._strays import find_address, remove_address
 from specs.declaration import live_field, resource_field
+from specs.resource import Attachment
 from specs.scalars import Duration, parse_address, parse_interface_address
 from specs.yaml_text import Path
+
+_T = TypeVar("_T")
 
 FIRST_ANNOUNCEMENTS_S = (0.05, 0.2)
 """Pauses before the second and the third announcement. The activation sends the first one."""
@@ -42,7 +46,10 @@ class FloatingIp(ResourceType):
 
     An address that somebody configured by hand is never taken over or removed. While the server's
     network is restarted, the address is missing, and comes back with the network. If that takes
-    more than five seconds, the group moves to another server.
+    longer than five seconds and the stall tolerance, the group moves to another server.
+
+    The group also moves, without a monitor, if the address's link is down or its server is cut off
+    on that network for longer than the stall tolerance, and another server is not.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -79,6 +86,11 @@ class FloatingIp(ResourceType):
     )
     probe_window: Annotated[Duration, Field(ge=0.005, le=5)] = live_field(
         "Time that another user of the address has to answer before the start.", default=0.03
+    )
+    move_if_cut_off: bool = live_field(
+        "Move the group when the address's link is down, or its server is cut off on that network. "
+        "With false, neither affects the group's placement or status.",
+        default=True,
     )
 
     @field_validator("address")
@@ -118,6 +130,12 @@ class FloatingIp(ResourceType):
     def addresses(self) -> tuple[str, ...]:
         return (self.plain,)
 
+    def attachment(self) -> Attachment | None:
+        if not self.move_if_cut_off:
+            return None
+        subnet = str(ipaddress.ip_interface(self.address).network)
+        return Attachment(self.plain, self.interface or subnet, self.interface)
+
     async def observe(self, place: Place) -> Observation:
         held = await place.host.network.addresses()
         ours = self._ours(held, place)
@@ -136,7 +154,8 @@ class FloatingIp(ResourceType):
 
     async def prepare(self, place: Place) -> None:
         interface, _ = await self._target(place)
-        mac = await place.host.network.probe(self.plain, interface, self.probe_window)
+        probe = partial(place.host.network.probe, self.plain, interface, self.probe_window)
+        mac = await _despite_link_loss(place, interface, probe)
         if mac is not None:
             raise ResourceError(
                 f"{self.plain} is in use on {interface} by the machine with MAC {mac}", retry=False
@@ -159,8 +178,12 @@ class FloatingIp(ResourceType):
             if (stale.address, stale.prefix, stale.interface) != (self.plain, prefix, interface):
                 permit.check()
                 await network.remove_address(stale)
-        await network.add_address(f"{self.plain}/{prefix}", interface, place.name, permit)
-        await network.announce(self.plain, interface)
+
+        async def add() -> None:
+            await network.add_address(f"{self.plain}/{prefix}", interface, place.name, permit)
+            await network.announce(self.plain, interface)
+
+        await _despite_link_loss(place, interface, add)
 
     async def deactivate(self, place: Place, epoch: int) -> None:
         for held in self._ours(await place.host.network.addresses(), place):
@@ -227,29 +250,21 @@ class FloatingIp(ResourceType):
     async def _target(self, place: Place) -> tuple[str, int]:
         """Return interface and prefix length, from the spec or from this server's own subnets."""
         network = place.host.network
-        interface = self.interface or await self._with_subnet(place)
+        with_subnet = partial(network.interface_for, self.plain)
+        interface = self.interface or await _awaited(place, with_subnet)
         if interface is None:
             raise ResourceError(
                 f"no interface of {place.server} has a subnet that holds {self.plain}", retry=False
             )
         if "/" in self.address:
             return interface, ipaddress.ip_interface(self.address).network.prefixlen
-        prefix = await network.prefix_for(self.plain, interface)
+        prefix = await _awaited(place, partial(network.prefix_for, self.plain, interface))
         if prefix is None:
             raise ResourceError(
                 f"{interface} has no subnet that holds {self.plain}: write its prefix length",
                 retry=False,
             )
         return interface, prefix
-
-    async def _with_subnet(self, place: Place) -> str | None:
-        """Return the interface with the address's subnet, after waiting up to SUBNET_PATIENCE_S."""
-        deadline = place.clock.now() + SUBNET_PATIENCE_S
-        while (found := await place.host.network.interface_for(self.plain)) is None:
-            if place.clock.now() >= deadline:
-                break
-            await place.clock.sleep(SHORTEST_PAUSE_S)
-        return found
 
     def _is_right(self, held: HeldAddress) -> bool:
         """Return whether the address matches everything that the spec sets."""
@@ -273,6 +288,34 @@ class FloatingIp(ResourceType):
     ) -> list[HeldAddress]:
         ours = self._ours(held, place)
         return [one for one in held if one.address == self.plain and one not in ours]
+
+
+def _deadline(place: Place) -> float:
+    """Return until when a start waits for the network. A cut-off group has been moved by then."""
+    return place.clock.now() + max(SUBNET_PATIENCE_S, place.circumstances().stall_tolerance + 1)
+
+
+async def _awaited(place: Place, find: Callable[[], Awaitable[_T | None]]) -> _T | None:
+    """Return what depends on the server's own address, which is gone while its network restarts."""
+    if (found := await find()) is None:
+        deadline = _deadline(place)
+        while (found := await find()) is None and place.clock.now() < deadline:
+            await place.clock.sleep(SHORTEST_PAUSE_S)
+    return found
+
+
+async def _despite_link_loss(place: Place, interface: str, step: Callable[[], Awaitable[_T]]) -> _T:
+    """Repeat a step that fails while the link is down, so that a short loss fails no start."""
+    deadline = None
+    while True:
+        try:
+            return await step()
+        except HostError:
+            is_first, deadline = deadline is None, deadline or _deadline(place)
+            has_carrier = (await place.host.network.carriers()).get(interface, True)
+            if place.clock.now() >= deadline or (has_carrier and is_first):
+                raise
+        await place.clock.sleep(SHORTEST_PAUSE_S)
 
 
 def _where(held: list[HeldAddress]) -> str:

@@ -89,6 +89,7 @@ class Scene(Given):
             group_status=dict(self.group_status),
             monitor_status=dict(self.monitor_status),
             mirror_status=dict(self.mirror_status),
+            links=dict(self.links),
             readiness=dict(self.readiness),
             store_members=self.members,
             local_groups=dict(self.local_groups),

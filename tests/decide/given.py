@@ -31,6 +31,7 @@ from reconciler.decide.records import (
     StoreLife,
     Verdict,
 )
+from reconciler.decide.records.links import LinkReport
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.readiness import Lack, LackCode, ServerReadiness
 from reconciler.decide.records.table import RUN, in_snapshot
@@ -70,6 +71,7 @@ class Given:
         self.monitors: dict[str, Monitor] = {}
         self.monitor_status: dict[tuple[str, str], MonitorStatus] = {}
         self.mirror_status: dict[tuple[str, str], MirrorStatus] = {}
+        self.links: dict[str, LinkReport] = {}
         self.readiness: dict[str, ServerReadiness] = {}
         self.tables: dict[str, dict[str, Stored[Any]]] = {area: {} for area in AREAS.values()}
         self.coordinator: Stored[Coordinator] | None = None

@@ -43,7 +43,9 @@ def simulate(cluster: FakeCluster, specs: str, faults: str) -> dict:
         ("", "--cut alpha/all", "moves gamma"),
         ("", "--cut server/alpha", "moves gamma"),
         ("", "--cut back", "stays alpha"),
-        ("", "--cut alpha/front", "unreachable alpha"),
+        ("", "--cut alpha/front", "moves gamma"),
+        ("", "--cut front", "unreachable alpha"),
+        ("failover: {mode: manual}", "--cut alpha/front", "unreachable alpha"),
         ("", "--kill alpha --cut back", "down"),
         ("", "--kill alpha --no-fence alpha", "down"),
         ("", "--kill beta --kill gamma", "down"),
@@ -70,6 +72,16 @@ def test_single_points_of_failure_are_those_after_the_faults(cluster: FakeCluste
     }.items():
         found = simulate(cluster, specs, faults)["singlePointsOfFailure"]
         assert {one["object"]: one["stops"] for one in found} == expected
+
+
+def test_a_client_cable_is_listed_if_the_group_would_not_move(cluster: FakeCluster) -> None:
+    found = simulate(cluster, site("failover: {mode: manual}"), "")["singlePointsOfFailure"]
+    assert {"object": "cable/alpha/front", "stops": ["shop"]} in found
+
+
+def test_a_pulled_cable_costs_the_stall_tolerance(cluster: FakeCluster) -> None:
+    (shop,) = simulate(cluster, site(), "--cut alpha/front")["groups"]
+    assert 4 <= shop["outageSeconds"] < 5
 
 
 @pytest.mark.long

@@ -71,6 +71,7 @@ class MemoryNetwork:
         self.held = [HeldAddress(str(parsed.ip), parsed.network.prefixlen, interface)]
         self.wire, self.mac = wire, mac
         self.hangs = self.cut = False
+        self.has_carrier = True
         self.changes, self.returns = Changes(), Changes()
         wire.networks[mac] = self
 
@@ -80,6 +81,9 @@ class MemoryNetwork:
     async def addresses(self) -> tuple[HeldAddress, ...]:
         await self._answer()
         return tuple(self.held)
+
+    async def carriers(self) -> dict[str, bool]:
+        return {one.interface: self.has_carrier for one in self.held}
 
     async def interface_for(self, address: str) -> str | None:
         found = self._subnet(address)

@@ -1,5 +1,7 @@
 """On which interface a floating address goes when the server's own addresses are missing."""
 
+from contextlib import nullcontext
+
 import pytest
 
 from reconciler.ports.driver import ResourceError
@@ -42,3 +44,25 @@ async def test_a_server_without_the_network_gives_up_soon(monkeypatch: pytest.Mo
     host.network.held.clear()
     with pytest.raises(ResourceError, match="no interface of n1 has a subnet"):
         await driver_of(IP, host).activate(permit())
+
+
+@pytest.mark.parametrize("has_carrier", [False, True])
+async def test_only_a_link_that_is_down_is_waited_for(
+    monkeypatch: pytest.MonkeyPatch, has_carrier: bool
+) -> None:
+    host = MemoryHost(Wire())
+    network, announce = host.network, host.network.announce
+    network.cut, network.has_carrier = True, has_carrier
+
+    async def fails_once(address: str, interface: str) -> None:
+        try:
+            await announce(address, interface)
+        finally:
+            network.cut = False
+
+    monkeypatch.setattr(network, "announce", fails_once)
+    driver = driver_of(IP, host)
+    with pytest.raises(ResourceError) if has_carrier else nullcontext():
+        await driver.activate(permit())
+    assert bool(network.wire.announcements) != has_carrier
+    await driver.close()

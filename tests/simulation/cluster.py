@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+from collections.abc import Callable, Coroutine
 from contextvars import Context
 from typing import Any
 
@@ -65,6 +66,7 @@ class SimCluster:
         self.applied = 0
         self._operations = 0
         self.unstored: set[str] = set()
+        self.more_loops: list[Callable[[AgentState], Coroutine[None, None, None]]] = []
         self.checks_readiness = False  # a story may want it; it changes what each seed does
         # Its pauses come from the system's randomness otherwise.
         repository._JITTER = loop.rng  # type: ignore[assignment]
@@ -288,6 +290,8 @@ class SimCluster:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(pulse_setup.run())
                 tasks.create_task(loops.run())
+                for more in self.more_loops:
+                    tasks.create_task(more(state))
         except BaseExceptionGroup as group:
             self.violation = self.violation or _first(group)
             world.note("agent_failed", server=server, error=repr(_first(group)))

@@ -59,6 +59,7 @@ class Link:
     index: int
     name: str
     mac: bytes
+    has_carrier: bool
 
 
 class RouteSocket:
@@ -165,7 +166,7 @@ class LinkStates:
                 self._carries.pop((family, index), None)
                 continue
             values = _attributes(payload[_LINK.size :])
-            carries = flags & (_RUNNING | _LOWER_UP) == _RUNNING | _LOWER_UP
+            carries = _has_carrier(flags)
             if family == socket.AF_BRIDGE:
                 state = _attributes(values.get(_IFLA_PROTINFO, b"")).get(_IFLA_BRPORT_STATE, b"\0")
                 carries = carries and state[0] == _FORWARDING
@@ -234,7 +235,11 @@ def _parse_address(payload: bytes) -> KernelAddress | None:
 
 
 def _parse_link(payload: bytes) -> Link:
-    _, _, index, _, _ = _LINK.unpack_from(payload)
+    _, _, index, flags, _ = _LINK.unpack_from(payload)
     values = _attributes(payload[_LINK.size :])
     name = values.get(_IFLA_IFNAME, b"").rstrip(b"\0").decode(errors="replace")
-    return Link(index, name, values.get(_IFLA_ADDRESS, b""))
+    return Link(index, name, values.get(_IFLA_ADDRESS, b""), _has_carrier(flags))
+
+
+def _has_carrier(flags: int) -> bool:
+    return flags & (_RUNNING | _LOWER_UP) == _RUNNING | _LOWER_UP

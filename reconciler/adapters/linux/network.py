@@ -10,7 +10,7 @@ import ipaddress
 import select
 import socket
 import struct
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
@@ -86,6 +86,10 @@ class LinuxNetwork:
         if self._followed[0] != (changes := self._changes):
             self._followed = changes, await self.addresses()
         return self._followed[1]
+
+    async def carriers(self) -> Mapping[str, bool]:
+        links = await self._in_thread(self._links)
+        return {link.name: link.has_carrier for link in links.values()}
 
     async def interface_for(self, address: str) -> str | None:
         found = await self._subnet(address, None)

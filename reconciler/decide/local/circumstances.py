@@ -28,7 +28,7 @@ class Circumstances:
 
     `receives` is the epoch at which this server gets the group while it runs (0: it does not).
     `migrated` means that it has come that way: what was copied here is to be resumed. `deleted`
-    means that the specs no longer have the resource."""
+    means that the specs no longer have the resource. `stall_tolerance` is the Cluster's."""
 
     cluster: str = ""
     event: str = START
@@ -42,6 +42,7 @@ class Circumstances:
     migrated: bool = False
     deleted: bool = False
     paused: bool = False
+    stall_tolerance: float = 0.0
 
 
 def circumstances(snapshot: Snapshot | None, group: str, resource: str = "") -> Circumstances:
@@ -67,6 +68,7 @@ def circumstances(snapshot: Snapshot | None, group: str, resource: str = "") -> 
         migrated=resumes(snapshot, record),
         deleted=bool(resource) and resource not in snapshot.specs.resources,
         paused=pause_of_group(snapshot, group) is not None,
+        stall_tolerance=snapshot.specs.timing.stall_tolerance,
     )
 
 

@@ -2,8 +2,9 @@
 
 Hard rules first: listed in the group, in session, not suspected, not being fenced, with all data of
 its mirrored disks, not ruled out by a group that this one must be with or apart from, not shared
-against a required exclusion, and for `stable` no recent failure there. What is left is ordered by
-readiness, healthy monitors, the old owner's server group, preferences between groups, exclusion,
+against a required exclusion, and for `stable` no recent failure there. A running group does not go
+where it would lose an address. What is left is ordered by reachable addresses, readiness, healthy
+monitors, the old owner's server group, preferences between groups, exclusion,
 for `dynamic` fewest groups, the list.
 """
 
@@ -15,6 +16,7 @@ from functools import cached_property
 from reconciler.decide.memo import memoized
 from reconciler.decide.mirrors.eligibility import missing_copies
 from reconciler.decide.mirrors.hybrid import held_back
+from reconciler.decide.ownership.addresses import cut_off, restores, why_cut_off, would_lose
 from reconciler.decide.ownership.readiness import lacking
 from reconciler.decide.ownership.relations import (
     Places,
@@ -154,9 +156,10 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
     listed = snapshot.specs.servers_of(group)
     uncopied = missing_copies(snapshot, group, listed)
     unready = lacking(snapshot, group)
-    # A drain was begun because the followers can come along, so their needs count as well.
-    is_drained = cordon_of(snapshot, placing.previous or "") is not None
-    followers = snapshot.specs.relations.followers.get(group, ()) if is_drained else ()
+    # These moves were begun because the followers can come along, so their needs count as well.
+    is_cut_off = bool(cut_off(snapshot, group, placing.previous))
+    takes_along = is_cut_off or cordon_of(snapshot, placing.previous or "") is not None
+    followers = snapshot.specs.relations.followers.get(group, ()) if takes_along else ()
     unready_to_follow = {server for other in followers for server in lacking(snapshot, other)}
     for place, server in enumerate(listed):
         away = home is not None and server_group_of(snapshot, spec, server) != home
@@ -171,6 +174,8 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
         asked = placing.by_operator
         obstacle = obstacle or held_back(snapshot, group, server, planned.of, by_operator=asked)
         obstacle = obstacle or ruled_out(snapshot, group, server, places)
+        obstacle = obstacle or would_lose(snapshot, group, server)
+        lost = cut_off(snapshot, group, server)
         against = drawbacks(snapshot, group, server, places)
         obstacle = obstacle or _obstacle(snapshot, group, placing, server, planned, faulty)
         if obstacle is None and away and not placing.by_operator:
@@ -180,7 +185,9 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
         rank = (
             int(obstacle is not None),
             last if placing.again else 0.0,
-            int(is_drained and left_behind(snapshot, group, server, places) is not None),
+            int(is_cut_off and not restores(snapshot, group, placing.previous, server)),
+            len(lost),
+            int(takes_along and left_behind(snapshot, group, server, places) is not None),
             int(server in unready),
             int(server in unready_to_follow),
             int(illness is not None),
@@ -197,6 +204,7 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
             for text in (
                 f"preference {place + 1}",
                 f"runs {load} other group{'' if load == 1 else 's'}" if dynamic else "",
+                f"but {why_cut_off(snapshot, server, lost[0])}" if lost else "",
                 f"but not ready: {unready[server]}" if server in unready else "",
                 f"but {faulty}" if faulty else "",
                 f"but unhealthy ({illness})" if illness and not faulty else "",

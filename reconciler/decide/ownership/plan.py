@@ -10,6 +10,7 @@ from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.mirrors.hybrid import misplaced
 from reconciler.decide.ownership import departures
+from reconciler.decide.ownership.addresses import is_unsteady
 from reconciler.decide.ownership.case import (
     GroupCase,
     GroupPlan,
@@ -18,6 +19,7 @@ from reconciler.decide.ownership.case import (
     verdict_of,
     waiting,
 )
+from reconciler.decide.ownership.cut_off import escape
 from reconciler.decide.ownership.evacuation import evacuation
 from reconciler.decide.ownership.grant import first_start, park, start_unowned, take_over
 from reconciler.decide.ownership.migration import target_of
@@ -346,6 +348,8 @@ def _owned_by_healthy(case: GroupCase, record: Ownership) -> GroupPlan:
         return _hand_over(case, record, cause, must=True)
     if (beside := _to_its_group(case, record)) is not None:
         return beside
+    if (unreachable := escape(case)) is not None:
+        return _hand_over(case, record, unreachable)
     if (whole := _may_run_all(case, record)) is not None:
         return _hand_over(
             case, record, Cause(f"{whole} has joined and may be able to run the whole group")
@@ -366,6 +370,9 @@ def _owned_by_healthy(case: GroupCase, record: Ownership) -> GroupPlan:
         return GroupPlan(verdict=quiet(case))
     if listed.index(best.server) > listed.index(owner):
         return GroupPlan(verdict=quiet(case))
+    if is_unsteady(snapshot, case.name, best.server):
+        text = f"the failback to {best.server} waits until its network is stable"
+        return GroupPlan(verdict=verdict_of(case, Phase.ONLINE, (text, *why_withheld(record))))
     if _is_updating(snapshot):
         text = f"the failback to {best.server} waits until the update has ended"
         return GroupPlan(verdict=verdict_of(case, Phase.ONLINE, (text, *why_withheld(record))))

@@ -153,7 +153,8 @@ class Verdict(Record):
     `next_try_wall` is when the group is tried again automatically (0: not planned). `stranded`
     means that its server is drained, and no other one can run it. `is_hint` means that
     `next_command` only shows or hastens something, and the group may recover without it.
-    `waits_since_wall` is when the group began to wait for other groups (0: it does not).
+    `waits_since_wall` is when the group began to wait for other groups (0: it does not). `cut_off`
+    tells why clients cannot reach one of its addresses.
     """
 
     group: str
@@ -166,6 +167,7 @@ class Verdict(Record):
     stranded: bool = False
     is_hint: bool = False
     waits_since_wall: float = 0.0
+    cut_off: str = ""
 
     @model_validator(mode="before")
     @classmethod

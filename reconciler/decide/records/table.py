@@ -11,6 +11,7 @@ from reconciler.decide.records.base import Record
 from reconciler.decide.records.fences import Drill, FenceIntent, FenceRecord, Identity
 from reconciler.decide.records.groups import MirrorRecord, Ownership, Release, Verdict
 from reconciler.decide.records.jobs import JobRecord
+from reconciler.decide.records.links import LinkReport
 from reconciler.decide.records.maintenance import Pause, Procedure, WayBack
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.notices import Delivery, PostedFailure
@@ -67,6 +68,7 @@ OF_SERVERS: Mapping[str, type[Record]] = {
     "server": ServerStatus,
     "facts": ServerFacts,
     "readiness": ServerReadiness,
+    "links": LinkReport,
     "strays": StrayReport,
     "vocabulary": PublishedVocabulary,
 }

@@ -30,6 +30,17 @@ EVENTS: tuple[EventType, ...] = (
         "group epoch reason duration_ms",
         "Every resource of the group was seen stopped on this server.",
     ),
+    error(
+        "address_cut_off",
+        "group reason",
+        "Clients cannot reach a floating address on its server. The group moves if it can.",
+        "Check the cable and the switch port. `clusterctl status` shows why a group stays.",
+    ),
+    info(
+        "address_cut_off_ended",
+        "group",
+        "The network is back, or the group has left the server that was cut off.",
+    ),
     warning(
         "group_owners_lost",
         "group server count",

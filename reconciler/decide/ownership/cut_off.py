@@ -1,0 +1,107 @@
+"""Moves a group away from a server on which clients cannot reach its floating address.
+
+Invariants: the move is a planned one, with a release; a group is stopped only for a server that is
+known to be better and able to run it; a group that stays says so, whatever else its verdict says.
+"""
+
+from dataclasses import replace
+
+from reconciler.decide.actions import Reason
+from reconciler.decide.mirrors.eligibility import side_of
+from reconciler.decide.ownership import addresses
+from reconciler.decide.ownership.case import GroupCase, GroupPlan, verdict_of
+from reconciler.decide.ownership.departures import followers_on, splits
+from reconciler.decide.ownership.placement import candidates, choose
+from reconciler.decide.ownership.readiness import lacking
+from reconciler.decide.ownership.retry import recent_failures
+from reconciler.decide.ownership.waits import runs
+from reconciler.decide.records import Candidate, Cause, Ownership, Phase, Verdict
+from reconciler.decide.servers.pause import pause_of_group
+from reconciler.decide.servers.reach import losses
+
+
+def escape(case: GroupCase) -> Cause | None:
+    """Return why the group leaves its owner; None if it need not, or cannot."""
+    snapshot, owner = case.snapshot, case.owner or ""
+    lost = addresses.cut_off(snapshot, case.name, owner)
+    if not lost or not addresses.moves_by_itself(snapshot, case.name):
+        return None
+    best = choose(_candidates(case))
+    if best is None or not _is_better(case, best.server):
+        return None
+    return Cause(addresses.why_cut_off(snapshot, owner, lost[0]))
+
+
+def _candidates(case: GroupCase) -> tuple[Candidate, ...]:
+    """Return the servers in the order in which the grant after a release would choose them."""
+    return candidates(case.snapshot, case.name, replace(case.placing(case.owner), failover=True))
+
+
+def _is_better(case: GroupCase, server: str) -> bool:
+    snapshot, owner = case.snapshot, case.owner or ""
+    failures = recent_failures(case.failures, case.spec.failover.window, snapshot.wall)
+    party = (case.name, *followers_on(snapshot, case.name, owner))
+    return (
+        addresses.restores(snapshot, case.name, owner, server)
+        and server not in lacking(snapshot, case.name)
+        and all(failure.server != server for failure in failures)
+        and splits(snapshot, case.name, server) is None
+        and all(_mirrors_follow(case, group, server) for group in party)
+    )
+
+
+def _mirrors_follow(case: GroupCase, group: str, server: str) -> bool:
+    """Return whether the last writes can reach the server.
+
+    The fault may have cut the replication too, before the mirror's record says so. An asynchronous
+    mirror would then leave acknowledged writes behind.
+    """
+    snapshot, owner = case.snapshot, case.owner or ""
+    lost = addresses.cut_off(snapshot, case.name, owner)
+    broken = {snapshot.specs.network_of(one.address) for one in lost}
+    for name, resource in snapshot.specs.resources_of(group).items():
+        if side_of(snapshot, resource, server) == side_of(snapshot, resource, owner):
+            continue
+        status, mirror = snapshot.mirror_status.get((owner, name)), resource.spec.mirror()
+        if status is not None and not (status.connected and status.stage == "both"):
+            return False
+        if mirror is not None and mirror.networks and broken.issuperset(mirror.networks):
+            return False
+    return True
+
+
+def with_cut_addresses(case: GroupCase, plan: GroupPlan) -> GroupPlan:
+    """Add to the verdict which of the group's own addresses clients cannot reach."""
+    snapshot, owner = case.snapshot, case.owner or ""
+    if not losses(snapshot) or plan.keep_verdict or not runs(snapshot, case.name):
+        return plan
+    own = addresses.own_addresses(snapshot, case.name)
+    lost = [one for one in own if addresses.reach(snapshot, owner, one).is_cut_off]
+    if not lost:
+        return plan
+    texts = tuple(addresses.why_cut_off(snapshot, owner, one) for one in lost)
+    record = plan.ownership.record if plan.ownership else case.record
+    is_leaving = plan.leaves or (isinstance(record, Ownership) and record.releasing)
+    verdict = plan.verdict or verdict_of(case, Phase.ONLINE, ())
+    changes: dict[str, object] = {"cut_off": texts[0]}
+    if not is_leaving and not verdict.reasons:
+        texts = (*texts, _why_it_stays(case))
+        changes["candidates"] = _candidates(case)
+    changes["reasons"] = tuple(dict.fromkeys((*texts, *verdict.reasons)))
+    return replace(plan, verdict=verdict.model_copy(update=changes))
+
+
+def _why_it_stays(case: GroupCase) -> str:
+    if pause_of_group(case.snapshot, case.name) is not None:
+        return "the group is not moved during the pause"
+    if not addresses.moves_by_itself(case.snapshot, case.name):
+        return "the group stays, because its failover is manual"
+    return "the group stays until a server that clients reach can take it"
+
+
+def cut_off_event(group: str, old: Verdict | None, new: Verdict | None) -> Reason | None:
+    """Return the event for a verdict that begins or ends to say that an address is cut off."""
+    before, now = (old.cut_off if old else ""), (new.cut_off if new else "")
+    if now and not before:
+        return Reason.of("address_cut_off", group=group, reason=now)
+    return Reason.of("address_cut_off_ended", group=group) if before and not now else None

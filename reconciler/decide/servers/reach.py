@@ -1,0 +1,102 @@
+"""Tells whether clients can reach a floating address on a server, from the servers' `LinkReport`s.
+
+A server is cut off if its link is down, or if it has lost all its peers on the address's network.
+A single lost peer blames neither of the two, unless other servers are in contact there.
+"""
+
+from collections.abc import Mapping
+from enum import Enum, auto
+
+from reconciler.decide.memo import memoized
+from reconciler.decide.records.links import Contact, LinkReport
+from reconciler.decide.servers.membership import session_of
+from reconciler.decide.snapshot import Snapshot
+from specs.cluster import Timing
+
+_REPORT_S = 0.5
+"""Lets the reports of one fault arrive before any of them counts, also without a tolerance."""
+_WORST_FIRST = (Contact.LOST, Contact.MISSING, Contact.BACK, Contact.USABLE, Contact.STEADY)
+_WORKING = {Contact.USABLE, Contact.STEADY}
+
+
+class Reach(Enum):
+    UNKNOWN = auto()  # no report, as from an older agent
+    LINK_DOWN = auto()
+    ISOLATED = auto()
+    DOUBTFUL = auto()
+    USABLE = auto()
+    STEADY = auto()
+
+    @property
+    def is_cut_off(self) -> bool:
+        return self in (Reach.LINK_DOWN, Reach.ISOLATED)
+
+    @property
+    def works(self) -> bool:
+        return self in (Reach.USABLE, Reach.STEADY)
+
+
+def loss_after_s(timing: Timing) -> float:
+    """Return for how long a link or a heartbeat path must be out to count as lost."""
+    return max(timing.stall_tolerance, timing.silence + _REPORT_S)
+
+
+@memoized
+def _reports(snapshot: Snapshot) -> dict[str, LinkReport]:
+    return {
+        server: report
+        for server, report in snapshot.links.items()
+        if (session := session_of(snapshot, server)) is not None
+        and session.record.incarnation == report.incarnation
+    }
+
+
+@memoized
+def losses(snapshot: Snapshot) -> dict[str, LinkReport]:
+    """Return the current reports with a loss. Without any, no server is cut off."""
+    return {server: report for server, report in _reports(snapshot).items() if report.has_loss}
+
+
+@memoized
+def reach_of(snapshot: Snapshot, server: str, link: str, network: str) -> Reach:
+    """Judge one link of a server. `network` is "" if no heartbeats travel over it."""
+    own = _carrier(snapshot, server, link)
+    if own is Contact.LOST:
+        return Reach.LINK_DOWN
+    everybody = _contacts(snapshot, link, network)
+    contacts = list(everybody.get(server, {}).values())
+    if set(contacts) == {Contact.LOST} and (
+        len(contacts) > 1 or any(_WORKING & set(peers.values()) for peers in everybody.values())
+    ):
+        return Reach.ISOLATED
+    if own is None:
+        return Reach.UNKNOWN
+    best = max(contacts, key=_WORST_FIRST.index, default=Contact.STEADY)
+    worst = min(own, best, key=_WORST_FIRST.index)
+    return {Contact.STEADY: Reach.STEADY, Contact.USABLE: Reach.USABLE}.get(worst, Reach.DOUBTFUL)
+
+
+def _carrier(snapshot: Snapshot, server: str, link: str) -> Contact | None:
+    report = _reports(snapshot).get(server)
+    return report.links.get(link) if report is not None else None
+
+
+@memoized
+def _contacts(snapshot: Snapshot, link: str, network: str) -> Mapping[str, Mapping[str, Contact]]:
+    """Return, for each pair of servers in session, the worse of what the two say about each other.
+
+    A server whose own link is down is left out, because losing it says nothing about the others.
+    """
+    present = {
+        server
+        for server in snapshot.specs.servers
+        if session_of(snapshot, server) and _carrier(snapshot, server, link) is not Contact.LOST
+    }
+    found: dict[str, dict[str, Contact]] = {}
+    for server, report in _reports(snapshot).items():
+        for peer, contact in report.peers.get(network, {}).items():
+            if server in present and peer in present:
+                other = found.setdefault(server, {}).get(peer, contact)
+                worse = min(contact, other, key=_WORST_FIRST.index)
+                found[server][peer] = found.setdefault(peer, {})[server] = worse
+    return found

@@ -1,0 +1,225 @@
+"""When a group leaves a server that clients cannot reach, and when it stays."""
+
+from typing import Any
+
+import pytest
+
+from clusterctl.notices.routing import item_of
+from reconciler.decide.decide import decide
+from reconciler.decide.records import EventRecord, OperationKind, OperationPhase
+from reconciler.decide.records.links import Contact, LinkReport
+from reconciler.decide.settled import Settled
+from reconciler.events import Severity
+from reconciler.resources.floating_ip import FloatingIp
+from specs.document import Metadata
+from specs.resource import Resource
+from tests.decide.build import KEYS, Scene, agent, granted, result, verdict
+from tests.maintenance.test_rules import paused
+
+LINKS = {"front": "10.0.2.0/24", "v6": "fd00:2::/64"}
+
+
+def address(scene: Scene, text: str, group: str = "web", **more: Any) -> Scene:
+    name = f"ip{len(scene.resources)}"
+    spec = FloatingIp.model_validate({"group": group, "address": text, **more})
+    scene.resources[name] = Resource(metadata=Metadata(name=name), spec=spec)
+    return scene
+
+
+def site(servers: str = "n1 n2 n3", *, heartbeat: bool = True, **group: Any) -> Scene:
+    """n1 runs web with an address on `front`, and all links work."""
+    scene = Scene(servers=servers.split()).group("web", **group).own("n1")
+    networks = [{"name": n, "cidr": cidr, "heartbeat": heartbeat} for n, cidr in LINKS.items()]
+    scene.cluster["networks"] = [{"name": "private", "cidr": "10.0.0.0/24"}, *networks]
+    for name in scene.servers:
+        peers = {other: Contact.STEADY for other in scene.servers if other != name}
+        scene.links[name] = LinkReport(
+            server=name,
+            incarnation=agent(name),
+            links=dict.fromkeys(LINKS.values(), Contact.STEADY),
+            peers={network: dict(peers) for network in LINKS},
+        )
+    return address(scene, "10.0.2.100/24")
+
+
+def cut(scene: Scene, *servers: str, on: str = "front", to: Contact = Contact.LOST) -> Scene:
+    """Nobody hears these servers on the network, but their links have a carrier."""
+    for name, report in scene.links.items():
+        peers = report.peers[on]
+        peers |= {peer: to for peer in peers if name in servers or peer in servers}
+    return scene
+
+
+def pull(scene: Scene, *servers: str, on: str = "front", to: Contact = Contact.LOST) -> Scene:
+    for name in servers:
+        scene.links[name].links[LINKS[on]] = to
+    return cut(scene, *servers, on=on, to=to)
+
+
+def moves_to(scene: Scene, group: str = "web") -> str | None:
+    """Return the server that gets the group after a release; None if none is asked for."""
+    asked = granted(decision := scene.decide(), group)
+    if asked is None:
+        return None
+    assert asked.releasing
+    new = granted(scene.store(decision).release(asked.owner or "", group=group).decide(), group)
+    assert new is not None
+    return new.owner
+
+
+def alarm(scene: Scene, group: str = "web") -> str:
+    found = verdict(scene.decide(), group)
+    return found.cut_off if found else ""
+
+
+@pytest.mark.parametrize(
+    ("servers", "pulled", "unheard", "target", "is_critical"),
+    [
+        ("n1 n2 n3", "", "", None, False),
+        ("n1 n2 n3", "n1", "", "n2", True),
+        ("n1 n2 n3", "", "n1", "n2", True),
+        ("n1 n2 n3", "", "n2", None, False),
+        ("n1 n2 n3", "n1 n2", "", "n3", True),
+        ("n1 n2 n3", "n2 n3", "", None, False),
+        ("n1 n2 n3", "n1 n2 n3", "", None, True),
+        ("n1 n2 n3", "", "n1 n2 n3", None, True),
+        ("n1 n2 n3", "n1", "n2", None, True),  # n2 or n3 is fine, but which?
+        ("n1 n2 n3 n4", "", "n1 n2", "n3", True),
+        ("n1 n2", "n1", "", "n2", True),
+        ("n1 n2", "", "n1", None, False),
+    ],
+)
+def test_who_is_cut_off(
+    servers: str, pulled: str, unheard: str, target: str | None, is_critical: bool
+) -> None:
+    scene = cut(pull(site(servers), *pulled.split()), *unheard.split())
+    assert bool(alarm(scene)) == is_critical
+    assert moves_to(scene) == target
+
+
+def test_a_short_loss_changes_nothing_even_beside_a_lost_peer() -> None:
+    scene = cut(pull(site("n1 n2 n3 n4"), "n1", to=Contact.MISSING), "n4")
+    assert not scene.decide().writes
+
+
+def test_a_server_that_nobody_hears_is_cut_off_although_it_hears_them() -> None:
+    scene = site()
+    for name in ("n2", "n3"):
+        scene.links[name].peers["front"]["n1"] = Contact.LOST
+    assert moves_to(scene) == "n2"
+
+
+def test_without_heartbeats_on_the_network_only_the_link_counts() -> None:
+    assert moves_to(cut(site(heartbeat=False), "n1")) is None
+    assert moves_to(pull(site(heartbeat=False), "n1")) == "n2"
+
+
+def test_the_field_turns_it_off() -> None:
+    scene = pull(site(), "n1")
+    scene.resources.clear()
+    assert not address(scene, "10.0.2.100/24", moveIfCutOff=False).decide().writes
+
+
+def test_an_older_agent_is_left_but_is_no_target() -> None:
+    scene = cut(site(), "n1")
+    del scene.links["n1"], scene.links["n2"]
+    assert moves_to(scene) == "n3"
+
+
+def test_a_report_of_an_earlier_session_does_not_count() -> None:
+    scene = pull(site("n1 n2"), "n1")
+    scene.links["n1"] = scene.links["n1"].model_copy(update={"incarnation": "earlier"})
+    assert not scene.decide().writes
+
+
+@pytest.mark.parametrize(
+    ("contact", "target"), [(Contact.MISSING, None), (Contact.BACK, None), (Contact.USABLE, "n2")]
+)
+def test_the_target_must_have_worked_for_a_while(contact: Contact, target: str | None) -> None:
+    assert moves_to(pull(pull(site("n1 n2"), "n2", to=contact), "n1")) == target
+
+
+def test_what_forbids_the_move_keeps_the_alarm() -> None:
+    def pair(**group: Any) -> Scene:
+        return pull(site(servers="n1 n2", **group), "n1")
+
+    def mirrored(*holders: str, connected: bool) -> Scene:
+        return pair().mirrored().copies(*holders).side("n1", stage="both", connected=connected)
+
+    assert moves_to(mirrored("n1", "n2", connected=True)) == "n2"
+    for number, scene in enumerate(
+        (
+            paused(pair()),
+            pair(failover={"mode": "manual"}),
+            pair(failover={"mode": "ask"}),
+            pair(failover={"choice": "priority"}).failed("n2"),
+            pair().lacks("n2"),
+            pair().cordon("n2"),
+            pair().group("log", servers=["n1"], **{"with": [{"group": "web"}]}).own("n1", "log"),
+            mirrored("n1", connected=True),
+            mirrored("n1", "n2", connected=False),
+        )
+    ):
+        assert (moves_to(scene), bool(alarm(scene))) == (None, True), number
+
+
+def test_no_address_is_traded_for_another() -> None:
+    def both() -> Scene:
+        return pull(address(site("n1 n2"), "fd00:2::100/64"), "n1", on="v6")
+
+    assert moves_to(both()) == "n2"
+    assert moves_to(pull(both(), "n2")) is None
+    assert moves_to(pull(both(), "n2", to=Contact.MISSING)) is None
+    assert moves_to(pull(both(), "n1", "n2")) == "n2"
+
+
+def test_a_leader_moves_for_the_address_of_its_follower() -> None:
+    def bundle() -> Scene:
+        scene = pull(site(**{"with": [{"group": "db"}]}), "n1", "n2")
+        return scene.group("db").own("n1", "db")
+
+    assert moves_to(bundle(), "db") == "n3"
+    assert moves_to(paused(bundle(), "group/web"), "db") is None
+
+
+def test_a_failover_avoids_a_cut_off_server_unless_it_is_the_only_one() -> None:
+    for pulled, heir in ((["n2"], "n3"), (["n2", "n3"], "n2")):
+        new = granted(pull(site(), *pulled).cordon("n1").release("n1").decide())
+        assert new is not None
+        assert new.owner == heir
+
+
+def test_a_reachable_group_is_neither_drained_nor_moved_to_a_cut_off_server() -> None:
+    assert moves_to(pull(site("n1 n2"), "n2").cordon("n1")) is None
+    scene = pull(site(), "n2").operation(OperationKind.MOVE, "group/web", to="n2")
+    phase, text = result(scene.decide()) or (None, "")
+    assert phase is OperationPhase.FAILED
+    assert "the link of 10.0.2.100 is down on n2" in text
+
+
+@pytest.mark.parametrize("contact", list(Contact))
+def test_a_failback_waits_for_a_steady_link(contact: Contact) -> None:
+    scene = pull(site(failback="auto").own("n2"), "n1", to=contact).at(60)
+    assert moves_to(scene) == ("n1" if contact is Contact.STEADY else None)
+
+
+def test_a_settled_group_is_planned_again() -> None:
+    scene, settled = site(), Settled()
+    before = scene.snapshot()
+    assert not decide(before, settled).writes
+    after = pull(site(), "n1").snapshot()
+    object.__setattr__(after, "specs", before.specs)
+    assert granted(decide(after, settled)) is not None
+
+
+def test_one_error_event_begins_the_alarm_and_one_ends_it() -> None:
+    def events(scene: Scene) -> list[str]:
+        decision = scene.decide()
+        scene.store(decision)
+        return [w.reason.name for w in decision.writes if w.reason and w.key == KEYS.verdict("web")]
+
+    scene = pull(site(), "n1", "n2", "n3")
+    assert events(scene) + events(scene) == ["address_cut_off"]
+    assert events(pull(scene, "n1", to=Contact.BACK)) == ["address_cut_off_ended"]
+    event = EventRecord(id="", name="address_cut_off", server="n1", at_wall=0)
+    assert item_of(event).severity is Severity.ERROR
