@@ -88,7 +88,7 @@ class ServerRecord(Record):
     addresses: tuple[str, ...]
 
 
-class Admin(etcd_member.Access, Protocol):
+class Admin(etcd_member.Access, etcd_member.Membership, Protocol):
     """The part of `EtcdAdmin` that enrolment uses."""
 
     async def members(self) -> tuple[EtcdMember, ...]: ...
@@ -126,7 +126,7 @@ class Enrolment:
         """Return the answer to one request. A refusal is an answer with an `error`."""
         try:
             if ask.get("ask") == "ca":
-                return {"ca": self._authority.pem.decode()}
+                return {"ca": self._authority.pem.decode(), "ports": self._facts.ports}
             if ask.get("ask") == "renew":
                 return await self._renew(ask)
             if ask.get("ask") == "cluster-key":
@@ -174,7 +174,7 @@ class Enrolment:
             )
         log.info("server %s enrolled", request.server)
         return {
-            "facts": self._facts.model_dump(),
+            "facts": self._facts.to_json(),
             "cluster_key": self._read_cluster_key().decode(),
             "certificates": {name: pem.decode() for name, pem in signed.items()},
             "endpoints": endpoints,
@@ -305,7 +305,7 @@ class Enrolment:
 
         The members are None for a server that gets no store member.
         """
-        url = etcd_member.peer_url(request.addresses[0])
+        url = etcd_member.peer_url(request.addresses[0], self._facts)
         members = await self._admin.members()
         mine = next((each for each in members if url in each.peer_urls), None)
         if mine is not None and mine.name and not request.has_store_data:
@@ -325,10 +325,12 @@ class Enrolment:
             except MemberAway as error:
                 raise Busy(await self._who_is_away()) from error
         self.joining.set()
-        endpoints = [address for each in others for address in each.client_urls[:1]]
+        endpoints = list(etcd_member.endpoints_of(others, request.server, self._facts))
         if mine is None:
             return None, endpoints
-        return {each.name: each.peer_urls[0] for each in others if each.name}, endpoints
+        await etcd_member.use_all_networks(self._admin, for_joiner=True)
+        others = [each for each in await self._admin.members() if url not in each.peer_urls]
+        return etcd_member.initial_cluster(others), endpoints
 
     async def _who_is_away(self) -> str:
         """Explain why etcd adds no member now.
@@ -353,6 +355,7 @@ class Enrolment:
                     if learner.name:
                         await self._admin.promote(learner.member_id)
                         log.info("store member %s now has a vote", learner.name)
+                await etcd_member.use_all_networks(self._admin)
                 if not learners:
                     self.joining.clear()
             except NotCaughtUp:

@@ -1,22 +1,39 @@
 """Writes the configuration of this server's etcd member, and the access rules inside etcd.
 
-Called by init and join. A supervisor starts etcd itself with `etcd --config-file
+Called by init, join and the rolling step. A supervisor starts etcd itself with `etcd --config-file
 /etc/clusterctl/etcd.yaml`.
 """
 
+import ipaddress
 import json
+import re
+import subprocess
 from collections.abc import Mapping, Sequence
-from typing import Protocol
+from typing import Any, Protocol
+from urllib.parse import urlsplit
 
 from clusterctl.bootstrap.certificates import ADMIN_USER, agent_user
 from clusterctl.bootstrap.facts import Facts, require_free
-from clusterctl.bootstrap.layout import CLIENT_PORT, PEER_PORT, Layout
-from reconciler.adapters.etcd.admin import EtcdAdmin, Permission
+from clusterctl.bootstrap.layout import BootstrapError, Layout
+from reconciler.adapters.etcd import member_files
+from reconciler.adapters.etcd.admin import EtcdAdmin, EtcdMember, Permission
 from reconciler.decide.keys import Keys
+from reconciler.ports.store import QUOTA_BYTES
 
-QUOTA_BYTES = 2 * 1024**3
 COMPACTION_RETENTION = "30m"
-LOOPBACK = "127.0.0.1"
+LOOPBACK = member_files.LOOPBACK
+SNAPSHOT_COUNT = 5000
+"""etcd keeps this many writes in memory, and 5000 more for slow members. Its default is 100,000."""
+MEMBER_NAME = "localhost"
+"""A name in the certificate of every server since 0.1.0, and in none of a client."""
+ALLOWED_HOSTNAME_SINCE = (3, 5, 15)
+
+
+class Membership(Protocol):
+    """The part of `EtcdAdmin` that tells members where to reach each other."""
+
+    async def members(self) -> tuple[EtcdMember, ...]: ...
+    async def set_peer_urls(self, member_id: int, urls: Sequence[str]) -> None: ...
 
 
 class Access(Protocol):
@@ -31,21 +48,114 @@ def host(address: str) -> str:
     return f"[{address}]" if ":" in address else address
 
 
-def client_url(address: str) -> str:
-    return f"https://{host(address)}:{CLIENT_PORT}"
+def client_url(address: str, facts: Facts) -> str:
+    return f"https://{host(address)}:{facts.client_port}"
 
 
-def peer_url(address: str) -> str:
-    return f"https://{host(address)}:{PEER_PORT}"
+def peer_url(address: str, facts: Facts) -> str:
+    return f"https://{host(address)}:{facts.peer_port}"
 
 
-def require_free_ports(layout: Layout, addresses: Sequence[str]) -> None:
+def endpoints_of(members: Sequence[EtcdMember], server: str, facts: Facts) -> tuple[str, ...]:
+    """Return the client URLs for a server: its own member once, then the others by network."""
+    first = ipaddress.ip_network(next(iter(facts.networks.values())))
+
+    def is_elsewhere(url: str) -> bool:
+        try:
+            return ipaddress.ip_address(urlsplit(url).hostname or "") not in first
+        except ValueError:
+            return True
+
+    ranked = [
+        (member.name != server, rank, member.name, url)
+        for member in members
+        for rank, url in enumerate(sorted(member.client_urls, key=is_elsewhere))
+        if member.name != server or not rank
+    ]
+    return tuple(url for *_, url in sorted(ranked))
+
+
+def initial_cluster(members: Sequence[EtcdMember]) -> dict[str, str]:
+    """Return `initial` for `member_config`. etcd joins only if it lists every peer URL.
+
+    etcd wants `name=url` for each URL. Joiners of every release write that once for each entry.
+    """
+    return {each.name: f",{each.name}=".join(each.peer_urls) for each in members if each.name}
+
+
+async def use_all_networks(admin: Membership, *, for_joiner: bool = False) -> None:
+    """Register a peer URL for each address that a running member advertises to clients.
+
+    A member advertises an address only if its peer port listens there too. A joiner's etcd starts
+    only if its list of members is exact, so while one waits, only its enrolment changes them.
+    """
+    members = await admin.members()
+    if not for_joiner and not all(member.name for member in members):
+        return
+    for member in members:
+        if member.learner:
+            continue  # an update would make etcd list it as a voter, without giving it a vote
+        port = urlsplit(member.peer_urls[0]).port
+        addresses = member_files.addresses_in(",".join(member.client_urls))
+        wanted = {f"https://{host(address)}:{port}" for address in addresses}
+        if not wanted <= set(member.peer_urls):
+            await admin.set_peer_urls(member.member_id, sorted({*wanted, *member.peer_urls}))
+
+
+def require_free_ports(layout: Layout, addresses: Sequence[str], ports: Sequence[int]) -> None:
     """Raise `BootstrapError` if another program uses the ports of etcd.
 
     Once etcd has its configuration, our own member may be using them.
     """
     if not layout.etcd_config.exists():
-        require_free((*addresses, LOOPBACK), (CLIENT_PORT, PEER_PORT))
+        require_free((*addresses, LOOPBACK), ports)
+
+
+def read_config(layout: Layout) -> dict[str, Any]:
+    """Return the content of etcd.yaml. Raises `BootstrapError`."""
+    try:
+        config = dict(json.loads(layout.etcd_config.read_text()))
+        if config["peer-transport-security"] and config["listen-client-urls"]:
+            return config
+    except (OSError, ValueError, TypeError, KeyError):
+        pass
+    raise BootstrapError(f"{layout.etcd_config} is not the JSON that init or join wrote")
+
+
+def updated(config: Mapping[str, Any], facts: Facts) -> dict[str, Any]:
+    """Return a member's configuration with the settings that may change during its life."""
+    addresses = member_files.addresses_in(config["listen-client-urls"]) or (LOOPBACK,)
+    peer_tls = {**config["peer-transport-security"]}
+    result = {
+        **config,
+        "listen-peer-urls": ",".join(peer_url(each, facts) for each in addresses),
+        "advertise-client-urls": ",".join(client_url(each, facts) for each in addresses),
+        "peer-transport-security": peer_tls,
+        "heartbeat-interval": facts.etcd_heartbeat_ms,
+        "election-timeout": facts.etcd_election_ms,
+        "snapshot-count": SNAPSHOT_COUNT,
+    }
+    # Both are --peer-cert-allowed-hostname, and etcd refuses the two together. Older releases
+    # have no key for that flag in their file, but take it by its name in `embed.Config`.
+    if installed_version() >= ALLOWED_HOSTNAME_SINCE:
+        peer_tls["allowed-hostname"] = [MEMBER_NAME]
+        result.pop("PeerTLSInfo", None)
+    else:
+        peer_tls.pop("allowed-hostname", None)
+        result["PeerTLSInfo"] = {"AllowedHostname": MEMBER_NAME}
+    return result
+
+
+def installed_version() -> tuple[int, ...]:
+    """Return the version of the program `etcd`, or () if it is unknown."""
+    try:
+        done = subprocess.run(
+            ["etcd", "--version"], capture_output=True, text=True, timeout=30, check=False
+        )
+    except (OSError, subprocess.TimeoutExpired):
+        return ()
+    found = re.search(r"etcd Version: (\d+)\.(\d+)\.(\d+)", done.stdout)
+    return tuple(int(number) for number in found.groups()) if found else ()
 
 
 def member_config(
@@ -60,10 +170,10 @@ def member_config(
     """Return the text of etcd.yaml (JSON is valid YAML).
 
     `initial` maps member names to peer URLs of the cluster to join; None creates a new cluster,
-    identified by `token`. The first address carries the traffic between members; clients can use
-    all of them.
+    identified by `token`. The member is registered with its first address, and with the others
+    once it runs (`use_all_networks`).
     """
-    own = peer_url(addresses[0])
+    own = peer_url(addresses[0], facts)
     listed = {server: own} if initial is None else {**initial, server: own}
     tls = {
         "cert-file": str(layout.certificate("server")),
@@ -71,35 +181,25 @@ def member_config(
         "trusted-ca-file": str(layout.certificate("ca")),
         "client-cert-auth": True,
     }
-    clients = ",".join(client_url(each) for each in (*addresses, LOOPBACK))
-    return (
-        json.dumps(
-            {
-                "name": server,
-                "data-dir": str(layout.etcd_data),
-                "listen-peer-urls": own,
-                "initial-advertise-peer-urls": own,
-                "listen-client-urls": clients,
-                "advertise-client-urls": client_url(addresses[0]),
-                "initial-cluster": ",".join(f"{name}={url}" for name, url in listed.items()),
-                "initial-cluster-state": "new" if initial is None else "existing",
-                "initial-cluster-token": token or facts.cluster,
-                "client-transport-security": tls,
-                "peer-transport-security": tls,
-                "heartbeat-interval": facts.etcd_heartbeat_ms,
-                "election-timeout": facts.etcd_election_ms,
-                "pre-vote": True,
-                "auto-compaction-mode": "periodic",
-                "auto-compaction-retention": COMPACTION_RETENTION,
-                "quota-backend-bytes": QUOTA_BYTES,
-                # nobody uses it, and etcd before 3.4 gave its callers this member's own rights
-                "enable-grpc-gateway": False,
-                "logger": "zap",
-            },
-            indent=2,
-        )
-        + "\n"
-    )
+    config = {
+        "name": server,
+        "data-dir": str(layout.etcd_data),
+        "initial-advertise-peer-urls": own,
+        "listen-client-urls": ",".join(client_url(each, facts) for each in (*addresses, LOOPBACK)),
+        "initial-cluster": ",".join(f"{name}={url}" for name, url in listed.items()),
+        "initial-cluster-state": "new" if initial is None else "existing",
+        "initial-cluster-token": token or facts.cluster,
+        "client-transport-security": tls,
+        "peer-transport-security": tls,
+        "pre-vote": True,
+        "auto-compaction-mode": "periodic",
+        "auto-compaction-retention": COMPACTION_RETENTION,
+        "quota-backend-bytes": QUOTA_BYTES,
+        # nobody uses it, and etcd before 3.4 gave its callers this member's own rights
+        "enable-grpc-gateway": False,
+        "logger": "zap",
+    }
+    return json.dumps(updated(config, facts), indent=2) + "\n"
 
 
 async def secure(admin: EtcdAdmin, keys: Keys, server: str) -> None:

@@ -8,14 +8,15 @@ import json
 import socket
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import Any
 
-from pydantic import BaseModel, ConfigDict, ValidationError
+from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from clusterctl.bootstrap.layout import BootstrapError, read_file
+from clusterctl.bootstrap.layout import CLIENT_PORT, PEER_PORT, BootstrapError, read_file
 
 
 class Facts(BaseModel):
-    """Name, networks (name: CIDR; the first one carries the store) and etcd timings (ms)."""
+    """Name, networks (name: CIDR; every member is in the first), etcd's timers (ms) and ports."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
@@ -24,9 +25,20 @@ class Facts(BaseModel):
     profile: str = "default"
     etcd_heartbeat_ms: int
     etcd_election_ms: int
+    client_port: int = Field(default=CLIENT_PORT, ge=1, le=65535)
+    peer_port: int = Field(default=PEER_PORT, ge=1, le=65535)
+
+    @property
+    def ports(self) -> tuple[int, int]:
+        return self.client_port, self.peer_port
+
+    def to_json(self) -> dict[str, Any]:
+        """Leave the default ports out, because older servers refuse unknown fields."""
+        is_usual = self.ports == (CLIENT_PORT, PEER_PORT)
+        return self.model_dump(exclude={"client_port", "peer_port"} if is_usual else None)
 
     def to_text(self) -> str:
-        return json.dumps(self.model_dump(), indent=2) + "\n"
+        return json.dumps(self.to_json(), indent=2) + "\n"
 
 
 def read_facts(path: Path) -> Facts:

@@ -44,7 +44,7 @@ def write_first_server(layout: Layout, facts: Facts, server: str, given: Sequenc
                 f"to start afresh, first remove {layout.configuration} and {layout.state}"
             )
     require_local(given)
-    etcd_member.require_free_ports(layout, given)
+    etcd_member.require_free_ports(layout, given, facts.ports)
     placed = by_network(facts.networks, given)
     first = placed[next(iter(facts.networks))]
     identity = Identity(server, (first, *(each for each in given if each != first)))
@@ -56,7 +56,7 @@ def write_first_server(layout: Layout, facts: Facts, server: str, given: Sequenc
     if not (layout.etcd_data / "member").exists():
         text = etcd_member.member_config(layout, facts, server, identity.addresses, None)
         write_file(layout.etcd_config, text)
-    endpoints = (etcd_member.client_url(first),)
+    endpoints = (etcd_member.client_url(first, facts),)
     if not layout.agent_config.exists():
         write_access(layout, facts.cluster, server, endpoints)
     # last: its presence says that the files above are complete
@@ -92,10 +92,11 @@ async def secure_first_server(
 
     Raises `BootstrapError` if it does not.
     """
-    admin = open_admin(layout, (etcd_member.client_url(identity.addresses[0]),))
+    admin = open_admin(layout, (etcd_member.client_url(identity.addresses[0], facts),))
     try:
         await admin.wait_until_answers(wait_s)
         await etcd_member.secure(admin, Keys(facts.cluster), identity.server)
+        await etcd_member.use_all_networks(admin)
     except Unavailable as error:
         raise BootstrapError(
             f"etcd does not answer on {identity.addresses[0]} after {wait_s:.0f} s: start it with "

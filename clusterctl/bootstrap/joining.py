@@ -17,12 +17,19 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from clusterctl.bootstrap import certificates, cluster_key, etcd_member, renewal, restoring
-from clusterctl.bootstrap.facts import Facts, require_local
+from clusterctl.bootstrap.facts import Facts, read_facts, require_local
 from clusterctl.bootstrap.first_server import Identity, context_text, open_admin, write_access
-from clusterctl.bootstrap.layout import ENROLMENT_PORT, BootstrapError, Layout, write_file
+from clusterctl.bootstrap.layout import (
+    CLIENT_PORT,
+    ENROLMENT_PORT,
+    PEER_PORT,
+    BootstrapError,
+    Layout,
+    write_file,
+)
 from clusterctl.bootstrap.tokens import JoinToken
 from reconciler import json_lines
-from reconciler.adapters.etcd.admin import EtcdAdmin, EtcdMember
+from reconciler.adapters.etcd.admin import EtcdAdmin
 from reconciler.config import dump_config, load_config
 from reconciler.config_sync.encryption import files_keys
 from reconciler.ports.store import StoreError
@@ -48,13 +55,13 @@ async def join(
     if discard_store:
         restoring.set_aside(layout)
     require_local(addresses)
-    etcd_member.require_free_ports(layout, addresses)
     if layout.key("ca").exists():
         raise BootstrapError(
             "this server started a cluster itself (it has a CA key), so it cannot join one"
         )
     keys = {name: certificates.stored_key(layout, name) for name in ("server", "agent", "admin")}
-    ca = await _fetch_ca(token)
+    ca, ports = await _fetch_ca(token)
+    etcd_member.require_free_ports(layout, addresses, ports)
     answer = await _enrol(
         token,
         ca,
@@ -90,7 +97,7 @@ def _write(layout: Layout, ca: bytes, identity: Identity, answer: Mapping[str, A
     initial = answer["initial_cluster"]
     endpoints = tuple(answer["endpoints"])
     if initial is not None:
-        endpoints = (etcd_member.client_url(identity.addresses[0]), *endpoints)
+        endpoints = (etcd_member.client_url(identity.addresses[0], facts), *endpoints)
         if not (layout.etcd_data / "member").exists():
             text = etcd_member.member_config(
                 layout, facts, identity.server, identity.addresses, initial
@@ -129,9 +136,8 @@ async def refresh(layout: Layout) -> tuple[tuple[str, ...], bool]:
         members = await admin.members()
     finally:
         await admin.close()
-    voting = sorted((each for each in members if each.name and not each.learner), key=_by_name)
-    ordered = sorted(voting, key=lambda each: each.name != config.server)
-    endpoints = tuple(each.client_urls[0] for each in ordered if each.client_urls)
+    voting = [each for each in members if each.name and not each.learner]
+    endpoints = etcd_member.endpoints_of(voting, config.server, read_facts(layout.cluster_facts))
     changed = bool(endpoints) and endpoints != config.endpoints
     if changed:
         write_file(
@@ -176,12 +182,11 @@ def _open_reader(layout: Layout, endpoints: Sequence[str]) -> EtcdAdmin:
     return open_admin(layout, endpoints, name)
 
 
-def _by_name(member: EtcdMember) -> str:
-    return member.name
+async def _fetch_ca(token: JoinToken) -> tuple[bytes, list[int]]:
+    """Fetch the cluster's CA, and the store's ports, which are only checked for being free.
 
-
-async def _fetch_ca(token: JoinToken) -> bytes:
-    """Fetch the cluster's CA. It is trusted only because its fingerprint is in the token."""
+    The CA is trusted only because its fingerprint is in the token.
+    """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
     context.verify_mode = ssl.CERT_NONE  # nothing but the CA is read, and that is verified below
@@ -189,7 +194,8 @@ async def _fetch_ca(token: JoinToken) -> bytes:
     try:
         ca = str(answer["ca"]).encode()
         digest = certificates.fingerprint(ca)
-    except (KeyError, ValueError) as error:
+        ports = [int(port) & 0xFFFF for port in answer.get("ports", (CLIENT_PORT, PEER_PORT))[:2]]
+    except (KeyError, ValueError, TypeError) as error:
         raise BootstrapError(
             f"{token.endpoints[0]} is not an enrolment service of this version"
         ) from error
@@ -198,7 +204,7 @@ async def _fetch_ca(token: JoinToken) -> bytes:
             f"{token.endpoints[0]} is not the cluster that made the token (its CA differs); "
             "somebody may be intercepting the connection, so nothing was sent"
         )
-    return ca
+    return ca, ports
 
 
 async def _enrol(token: JoinToken, ca: bytes, request: dict[str, Any]) -> dict[str, Any]:

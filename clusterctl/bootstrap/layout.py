@@ -45,6 +45,10 @@ class Layout:
         return self.configuration / "etcd.yaml"
 
     @property
+    def etcd_before_restart(self) -> Path:
+        return self.configuration / "etcd-before-restart.yaml"
+
+    @property
     def cluster_key(self) -> Path:
         return self.configuration / "cluster.key"
 

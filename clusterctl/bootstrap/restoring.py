@@ -23,6 +23,7 @@ from clusterctl.bootstrap.facts import Facts, read_facts, require_free
 from clusterctl.bootstrap.first_server import Identity, open_admin, open_store
 from clusterctl.bootstrap.layout import CLIENT_PORT, PEER_PORT, BootstrapError, Layout, write_file
 from clusterctl.bootstrap.revival import Revival, revive
+from reconciler.adapters.etcd.member_files import member_facts
 from reconciler.config import load_config
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import StoreLife
@@ -51,7 +52,7 @@ class Plan:
 
     @property
     def endpoint(self) -> str:
-        return etcd_member.client_url(self.identity.addresses[0])
+        return etcd_member.client_url(self.identity.addresses[0], self.facts)
 
     @property
     def marker(self) -> Path:
@@ -145,7 +146,7 @@ def _addresses(layout: Layout) -> tuple[str, ...]:
     """Return the addresses that etcd listened on, the one for its peers first."""
     try:
         config = json.loads(layout.etcd_config.read_text())
-        urls = [config["listen-peer-urls"], *config["listen-client-urls"].split(",")]
+        urls = f"{config['listen-peer-urls']},{config['listen-client-urls']}".split(",")
     except (OSError, ValueError, KeyError, AttributeError):
         return ()
     hosts = [urlsplit(url).hostname or "" for url in urls]
@@ -182,7 +183,7 @@ def make_room(todo: Plan) -> None:
     if todo.is_under_way():
         return
     layout = todo.layout
-    require_free((*todo.identity.addresses, etcd_member.LOOPBACK), (CLIENT_PORT, PEER_PORT))
+    require_free((*todo.identity.addresses, etcd_member.LOOPBACK), todo.facts.ports)
     if (layout.etcd_data / "member").exists():
         stamp = datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
         layout.etcd_data.rename(layout.state / f"etcd.before-restore-{stamp}")
@@ -194,6 +195,7 @@ def make_room(todo: Plan) -> None:
         layout, todo.facts, todo.identity.server, todo.identity.addresses, None, token=token
     )
     write_file(todo.marker, json.dumps({"backup": todo.digest}) + "\n")
+    layout.etcd_before_restart.unlink(missing_ok=True)  # it describes the former member
     # last: a supervisor may start etcd as soon as this is there
     write_file(layout.etcd_config, text)
 
@@ -271,12 +273,15 @@ def set_aside(layout: Layout) -> Path | None:
     if not (layout.etcd_data / "member").exists():
         return None
     addresses = _addresses(layout)
-    require_free((*addresses, etcd_member.LOOPBACK), (CLIENT_PORT, PEER_PORT))
+    member = member_facts(layout.configuration)
+    ports = member.ports if member else (CLIENT_PORT, PEER_PORT)
+    require_free((*addresses, etcd_member.LOOPBACK), ports)
     stamp = datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
     target = layout.state / f"etcd.before-join-{stamp}"
     # the configuration first: without it no supervisor starts etcd on the empty directory
     write_file(layout.etcd_data / "etcd.yaml", layout.etcd_config.read_bytes())
     layout.etcd_config.unlink()
+    layout.etcd_before_restart.unlink(missing_ok=True)
     layout.etcd_data.rename(target)
     layout.etcd_data.mkdir(mode=0o700)
     return target

@@ -20,6 +20,7 @@ from clusterctl.maintenance.options import (
     step_timeout_option,
     wait_option,
 )
+from clusterctl.store_ports import store_ports_option
 
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -70,6 +71,7 @@ def _explained(function: Callable[P, R]) -> Callable[P, R]:
     show_default=True,
     help="Timing profile.",
 )
+@store_ports_option
 @click.option("--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for etcd.")
 @output_option("text", "json")
 @_explained
@@ -80,6 +82,7 @@ def init(
     private: str,
     public: str | None,
     profile: str,
+    store_ports: tuple[int, int],
     wait_s: float,
     output: str,
 ) -> None:
@@ -105,6 +108,8 @@ def init(
         profile=profile,
         etcd_heartbeat_ms=timing.etcd_heartbeat_ms,
         etcd_election_ms=timing.etcd_election_ms,
+        client_port=store_ports[0],
+        peer_port=store_ports[1],
     )
     layout = Layout()
     installed = units.are_installed()
@@ -298,15 +303,20 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
 
 
 @command.command(cls=ClusterCommand)
+@click.option(
+    "--allow-outage",
+    is_flag=True,
+    help="Restart the member even if the store has fewer than 3 and stops meanwhile.",
+)
 @output_option("text", "json")
 @_explained
-def refresh(output: str) -> None:
-    """Write the store's present members into this server's agent.yaml and context.yaml.
+def refresh(allow_outage: bool, output: str) -> None:
+    """Update this server's list of store members, its keys, and the settings of its etcd.
 
-    Run this on every server after a server joined or left, and restart the agent if the output says
-    so. This also fetches the keys of the heartbeats, which the agent uses without a restart.
+    Run this on every server after an upgrade or a change of the timing profile. etcd is restarted
+    only if its settings changed, one member at a time, and only if the store keeps its quorum.
     """
-    from clusterctl.bootstrap import joining
+    from clusterctl.bootstrap import joining, member_restart
     from clusterctl.bootstrap.layout import BootstrapError, Layout
 
     layout = Layout()
@@ -318,10 +328,16 @@ def refresh(output: str) -> None:
     except BootstrapError as error:
         click.echo(f"the keys of the heartbeats could not be fetched: {error}", err=True)
     text += "; the keys of the heartbeats are new" if new_key else ""
+    member = _run(member_restart.roll(layout, allow_outage=allow_outage))
+    if member.state == "postponed":
+        click.echo(f"etcd needs a restart, which was postponed: {member.detail}", err=True)
+    elif member.state == "restarted":
+        text = f"{text if changed or new_key else 'unchanged'}\netcd was restarted"
+        text += f" with new settings: {member.detail}" if member.detail else ""
     _report(
         output,
-        {"endpoints": list(endpoints), "changed": changed, "newKey": new_key},
-        f"{len(endpoints)} members of the store: {', '.join(endpoints)}; {text}",
+        {"endpoints": list(endpoints), "changed": changed, "newKey": new_key, "etcd": member.state},
+        f"endpoints of the store: {', '.join(endpoints)}; {text}",
     )
 
 
@@ -368,10 +384,11 @@ async def _reported_keys(cli: CliContext) -> dict[str, tuple[str, ...]]:
 def _wait_for_vote(layout: Any, identity: Any, wait_s: float, *, installed: bool) -> None:
     from clusterctl.bootstrap import joining
     from clusterctl.bootstrap.etcd_member import peer_url
+    from clusterctl.bootstrap.facts import read_facts
     from reconciler.config import load_config
 
     endpoints = load_config(layout.agent_config).endpoints[1:]
-    url = peer_url(identity.addresses[0])
+    url = peer_url(identity.addresses[0], read_facts(layout.cluster_facts))
     if not _run(joining.wait_for_vote(layout, endpoints, url, wait_s)):
         look = "see why with `journalctl -u clusterctl-etcd`"
         start = "start etcd with `etcd --config-file /etc/clusterctl/etcd.yaml`"

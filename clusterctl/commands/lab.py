@@ -8,6 +8,7 @@ import os
 import signal
 import sys
 from collections.abc import Callable
+from dataclasses import replace
 from functools import wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
@@ -17,6 +18,7 @@ import click
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.global_options import ClusterCommand, output_option
+from clusterctl.store_ports import store_ports_option
 
 if TYPE_CHECKING:
     from clusterctl.lab.plan import Plan
@@ -98,6 +100,7 @@ def _report(output: str, data: dict[str, Any], text: str) -> None:
     show_default=True,
     help="Timing profile.",
 )
+@store_ports_option
 @click.option(
     "--state-size",
     "state_mib",
@@ -116,6 +119,7 @@ def lab_up(
     bare: bool,
     systemd: bool,
     profile: str,
+    store_ports: tuple[int, int],
     state_mib: int | None,
     directory: Path | None,
     output: str,
@@ -128,6 +132,7 @@ def lab_up(
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, _end)
     lab = up.make_plan(chosen, name, servers, state_mib or 0, profile, systemd=systemd)
+    lab = replace(lab, store_ports=store_ports)
     built = False
     try:
         up.bring_up(lab, say)

@@ -15,7 +15,7 @@ PROGRAMS = ("agent", "pulse", "etcd", "enrolment", "runner", "probe")
 TRAFFIC = {
     "all": ("",),
     "heartbeat": ("udp dport 7400 ",),
-    "store": ("tcp dport { 2379, 2380 } ", "tcp sport { 2379, 2380 } "),
+    "store": ("tcp dport {{ {ports} }} ", "tcp sport {{ {ports} }} "),
 }
 
 
@@ -83,8 +83,9 @@ def _rules(lab: plan.Plan, table: str, each: Cut) -> list[str]:
     loss = f"numgen random mod 100 < {each.loss} " if each.loss < 100 else ""
     words = (each.server, each.network, each.other or "", each.traffic, each.direction, each.loss)
     verdict = f'{loss}drop comment "{"/".join(map(str, words))}"'
+    ports = ", ".join(map(str, lab.store_ports))
     return [
-        f"add rule bridge {table} {way} {match}{verdict}"
+        f"add rule bridge {table} {way} {match.format(ports=ports)}{verdict}"
         for way in ways
         for match in TRAFFIC[each.traffic]
     ]

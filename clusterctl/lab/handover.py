@@ -6,7 +6,6 @@ from collections.abc import Callable
 from pathlib import Path
 
 from clusterctl.bootstrap.first_server import context_text
-from clusterctl.bootstrap.layout import CLIENT_PORT
 from clusterctl.lab import plan
 
 APPLY_TIMEOUT_S = 300.0
@@ -49,7 +48,11 @@ def _write_context(lab: plan.Plan) -> None:
         descriptor = os.open(pki.parent / name, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         with os.fdopen(descriptor, "wb") as file:
             file.write(source.read_bytes())
-    endpoints = [f"https://{node.addresses['private']}:{CLIENT_PORT}" for node in lab.servers]
+    endpoints = [
+        f"https://{node.addresses[network]}:{lab.store_ports[0]}"
+        for network in ("private", "public")
+        for node in lab.servers
+    ]
     text = context_text(lab.name, endpoints, Path("secrets/pki"))
     (lab.directory / "context.yaml").write_text(text)
 

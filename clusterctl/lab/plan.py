@@ -21,6 +21,7 @@ INTERFACES = {"private": "eth0", "public": "eth1", "management": "eth2"}
 CLIENT = "client"
 BMC_USER = "admin"
 BMC_PORT = 623
+STORE_PORTS = (2379, 2380)
 SERVER_LIMIT = 32
 INDEX_LIMIT = 60
 _FIRST_HOST = 11
@@ -69,6 +70,7 @@ class Plan:
     profile: str = "default"
     systemd: bool = False
     image: str = ""
+    store_ports: tuple[int, ...] = STORE_PORTS
 
     @property
     def lab_id(self) -> str:
@@ -147,6 +149,7 @@ def load(directory: Path) -> Plan:
         nodes=tuple(Node(**node) for node in data["nodes"]),
         state_mib=data.get("state_mib", 0),
         profile=data.get("profile", "default"),
+        store_ports=tuple(data.get("store_ports", STORE_PORTS)),
         systemd=data.get("systemd", False),
         image=data.get("image", ""),
     )

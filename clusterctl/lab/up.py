@@ -190,6 +190,7 @@ def install(lab: plan.Plan, report: Report) -> None:
     init = [
         *(*program, "init", lab.name, "--server", first.name, *_addresses(first)),
         *("--private", private, "--public", public, "--profile", lab.profile, "-o", "json"),
+        *_store_ports(lab),
     ]
     _together(lab, "cluster init", [(first, init, "")])
     report(f"cluster {lab.name} begins on {first.name}")
@@ -241,6 +242,13 @@ def _together(
     if failures:
         raise plan.LabError("; ".join(failures))
     return outputs
+
+
+def _store_ports(lab: plan.Plan) -> list[str]:
+    """Name only unusual ports, because a lab may run a release without this option."""
+    if lab.store_ports == plan.STORE_PORTS:
+        return []
+    return ["--store-ports", ",".join(map(str, lab.store_ports))]
 
 
 def _addresses(node: plan.Node) -> list[str]:

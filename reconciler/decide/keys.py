@@ -70,6 +70,10 @@ class Keys:
     def store_life(self) -> str:
         return f"{self.root}run/store"
 
+    @property
+    def member_restart(self) -> str:
+        return f"{self.root}run/member-restart"
+
     def hold(self, server: str) -> str:
         return f"{self.root}run/holds/{server}"
 

@@ -318,13 +318,16 @@ class FenceLoop:
             for name, server in (specs.servers if specs else {}).items()
             for address in server.spec.addresses.values()
         }
-        found = []
+        found: dict[str, StoreMember] = {}
         for member in members:
             server = names.get(member.server, member.server)
-            host = urlsplit(member.endpoint).hostname or ""
+            hosts = [urlsplit(url).hostname or "" for url in member.urls or (member.endpoint,)]
+            is_at_server = any(names.get(host, host) == server for host in hosts)
             at = member.answered_at if member.reachable else None
-            found.append(StoreMember(server, at, member.is_leader, names.get(host, host) == server))
-        return tuple(found)
+            # A nameless member may appear once for each network, but it has one vote.
+            if server not in found or found[server].answered_at is None:
+                found[server] = StoreMember(server, at, member.is_leader, is_at_server)
+        return tuple(found.values())
 
     async def _move_leader(self, server: str) -> None:
         try:

@@ -151,6 +151,8 @@ class MemberHealth:
     """One voting member of the store, as seen from here.
 
     `alarm` says why the store accepts no writes although it answers and renews leases, or is "".
+    `endpoint` is the one of its `urls` that answered. `size` is the bytes of its database file,
+    and `used` how many of them hold data; both are 0 if unknown.
     """
 
     server: str
@@ -159,8 +161,13 @@ class MemberHealth:
     is_leader: bool
     answered_at: float
     alarm: str = ""
+    urls: tuple[str, ...] = ()
+    size: int = 0
+    used: int = 0
 
 
+QUOTA_BYTES = 2 * 1024**3
+"""The size of a database file at which the store stops taking writes."""
 NO_SPACE = "its space is used up, so the store takes no writes"
 DAMAGED = "its data is damaged, so the store takes no writes"
 

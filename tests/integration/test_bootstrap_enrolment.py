@@ -52,6 +52,12 @@ class FakeAdmin:
         self.known.append(member)
         return member
 
+    async def set_peer_urls(self, member_id: int, urls: Sequence[str]) -> None:
+        self.known = [
+            replace(each, peer_urls=tuple(urls)) if each.member_id == member_id else each
+            for each in self.known
+        ]
+
     async def promote(self, member_id: int) -> None:
         self.known = [
             replace(each, learner=False) if each.member_id == member_id else each

@@ -87,7 +87,7 @@ def test_init_and_join_killed_half_way_are_repeated_with_the_same_command(
     assert code == 0, error
     code, output, error = _finish(_start(bare, "n1", "refresh", "-o", "json"))
     assert code == 0, error
-    assert len(json.loads(output)["endpoints"]) == 2
+    assert len(json.loads(output)["endpoints"]) == 3  # its own, and n2 on both networks
     asyncio.run(_hold_roles(bare))
 
 

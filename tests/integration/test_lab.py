@@ -65,7 +65,7 @@ def test_all_three_etcd_members_have_a_vote_and_every_agent_knows_them(lab: LabU
         code, out, error = lab.run(server, "clusterctl", "cluster", "refresh", "-o", "json")
         assert code == 0, error
         answer = json.loads(out)
-        assert len(answer["endpoints"]) == 3
+        assert len(answer["endpoints"]) == 5  # its own, and the others on both networks
         assert (
             answer["endpoints"][0] == f"https://{lab.plan.node(server).addresses['private']}:2379"
         )

@@ -16,6 +16,8 @@ import grpc.aio
 from reconciler.ports.store import Denied, Indeterminate, StoreError, Unavailable
 
 CALL_TIMEOUT_S = 5.0
+# The timeout of a connection attempt: an endpoint on a dead network must leave time for the next.
+_OPTIONS = (("grpc.min_reconnect_backoff_ms", 3000),)
 _DONE = ("already", "user name not found", "role name not found")
 
 
@@ -61,7 +63,7 @@ class EtcdAdmin:
     def _channel(self, endpoint: str) -> Any:
         if endpoint not in self._channels:
             target = endpoint.removeprefix("https://")
-            self._channels[endpoint] = grpc.aio.secure_channel(target, self._credentials)
+            self._channels[endpoint] = grpc.aio.secure_channel(target, self._credentials, _OPTIONS)
         return self._channels[endpoint]
 
     async def close(self) -> None:
@@ -91,17 +93,24 @@ class EtcdAdmin:
         await self._call(
             lambda channel: pb.ClusterStub(channel).MemberPromote,
             pb.MemberPromoteRequest(ID=member_id),
-            endpoints=(await self._leader(),),
+            endpoints=await self._leader(),
         )
 
-    async def _leader(self) -> str:
+    async def _leader(self) -> list[str]:
         status = await self._call(
             lambda channel: pb.MaintenanceStub(channel).Status, pb.StatusRequest()
         )
         for member in await self.members():
             if member.member_id == status.leader and member.client_urls:
-                return member.client_urls[0]
+                return sorted(member.client_urls, key=lambda url: url not in self._endpoints)
         raise Unavailable("the store has no leader now")
+
+    async def set_peer_urls(self, member_id: int, urls: Sequence[str]) -> None:
+        """Tell the other members where to reach this one. Open connections stay."""
+        await self._call(
+            lambda channel: pb.ClusterStub(channel).MemberUpdate,
+            pb.MemberUpdateRequest(ID=member_id, peerURLs=urls),
+        )
 
     async def remove(self, member_id: int) -> None:
         await self._call(

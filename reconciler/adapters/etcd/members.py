@@ -1,8 +1,8 @@
 """Finds out which members vote, which of them answer, and which one leads. Used by `EtcdStore`."""
 
 import asyncio
-from collections.abc import Sequence
-from itertools import chain
+from collections.abc import Awaitable, Callable, Sequence
+from dataclasses import replace
 from urllib.parse import urlsplit
 
 from reconciler.adapters.etcd.calls import Calls
@@ -30,6 +30,7 @@ class Members:
         self._watermark = watermark
         self._clock = clock
         self._known: tuple[Member, ...] = ()
+        self._ids: dict[str, int] = {}  # by URL
         self._learn_at = 0.0
 
     async def health(self, timeout_s: float) -> tuple[MemberHealth, ...]:
@@ -44,7 +45,8 @@ class Members:
 
     async def _learn(self, timeout_s: float) -> None:
         async def send(wire: Wire, budget_s: float) -> tuple[Member, ...]:
-            return await wire.voting_members(budget_s)
+            # Without a leader the list may be old, which is better than counting endpoints.
+            return await wire.voting_members(budget_s, needs_leader=bool(self._known))
 
         try:
             self._known = await self._calls.in_turn("list members", send, timeout_s)
@@ -52,41 +54,77 @@ class Members:
             return  # ask the last known members for their health
         self._learn_at = asyncio.get_running_loop().time() + _LEARN_AGAIN_S
 
-    def _addresses(self) -> Sequence[tuple[str, str]]:
-        """Return (server, URL) of each voting member, with the configured URL if there is one."""
-        configured = [endpoint.url for endpoint in self._endpoints.configured()]
-        if not self._known:
-            return [(urlsplit(url).hostname or url, url) for url in configured]
-        by_name = sorted(self._known, key=lambda member: member.name)
-        return [(member.name, url) for member in by_name if (url := self.url_of(member))]
+    def _addresses(self) -> Sequence[tuple[str, Sequence[str]]]:
+        """Return the server and the URLs of each voting member."""
+        if self._known:
+            by_name = sorted(self._known, key=lambda member: member.name)
+            return [
+                (member.name, self._urls_of(member)) for member in by_name if member.client_urls
+            ]
+        members: dict[int | str, list[str]] = {}
+        for endpoint in self._endpoints.configured():
+            members.setdefault(self._ids.get(endpoint.url, endpoint.url), []).append(endpoint.url)
+        return [(urlsplit(urls[0]).hostname or urls[0], urls) for urls in members.values()]
 
-    def url_of(self, member: Member) -> str | None:
-        """Return where to ask a member: a configured URL if possible. None before it first ran."""
-        known = (e.url for e in self._endpoints.configured() if e.url in member.client_urls)
-        return next(chain(known, member.client_urls), None)
+    def _urls_of(self, member: Member) -> list[str]:
+        """Return where to ask a member, on each of its networks: configured URLs if possible."""
+        known = [e.url for e in self._endpoints.configured() if e.url in member.client_urls]
+        return known or list(member.client_urls)
+
+    async def following(self, timeout_s: float) -> dict[str, bool]:
+        """See `EtcdStore.voters_following`. The list of members is read anew."""
+
+        async def follows(url: str) -> bool:
+            try:
+                wire = self._endpoints.endpoint(url).wire()
+                if header := await wire.follows(self._endpoints.known_key, timeout_s):
+                    self._watermark.same_cluster(header)
+            except AttemptFailed:
+                return False
+            return True
+
+        voters = await self._calls.in_turn("list members", Wire.voting_members, timeout_s)
+        found = await asyncio.gather(*(_first(follows, self._urls_of(each)) for each in voters))
+        return {each.name: url is not None for each, url in zip(voters, found, strict=True)}
 
     async def _ask_all(self, timeout_s: float) -> tuple[MemberHealth, ...]:
-        asked = [
-            self._ask(server, self._endpoints.endpoint(url), timeout_s)
-            for server, url in self._addresses()
-        ]
-        return tuple(await asyncio.gather(*asked))
+        asked = [self._ask(server, urls, timeout_s) for server, urls in self._addresses()]
+        found = await asyncio.gather(*asked)
+        # Without the list of members, only answers show which URLs belong to the same one.
+        members: dict[int | str, MemberHealth] = {}
+        for health in found:
+            members.setdefault(self._ids.get(health.endpoint, health.endpoint), health)
+        return tuple(found if self._known else members.values())
 
-    async def _ask(self, server: str, endpoint: Endpoint, timeout_s: float) -> MemberHealth:
-        answers, status = await asyncio.gather(
-            self._answers(endpoint, timeout_s), self._status(endpoint, timeout_s)
+    async def _ask(self, server: str, urls: Sequence[str], timeout_s: float) -> MemberHealth:
+        """Ask on all networks at once, so that a dead one neither hides nor delays the answer."""
+        said: dict[str, MemberStatus | None] = {}
+
+        async def answers(url: str) -> bool:
+            endpoint = self._endpoints.endpoint(url)
+            is_there, said[url] = await asyncio.gather(
+                self._answers(endpoint, timeout_s), self._status(endpoint, timeout_s)
+            )
+            return is_there
+
+        url = await _first(answers, urls)
+        health = MemberHealth(
+            server, url or urls[0], url is not None, False, self._clock.now(), urls=tuple(urls)
         )
-        if not answers or status is None:
-            return MemberHealth(server, endpoint.url, answers, False, self._clock.now())
+        if url is None or (status := said[url]) is None:
+            return health
         leads = status.leader_id != 0 and status.leader_id == status.header.member_id
         alarm = next((text for word, text in _ALARMS if any(word in e for e in status.errors)), "")
-        return MemberHealth(server, endpoint.url, True, leads, self._clock.now(), alarm)
+        return replace(
+            health, is_leader=leads, alarm=alarm, size=status.size, used=status.size_in_use
+        )
 
     async def _answers(self, endpoint: Endpoint, timeout_s: float) -> bool:
         try:
             header = await endpoint.wire().answers(self._endpoints.known_key, timeout_s)
             if header is not None:
                 self._watermark.same_cluster(header)
+                self._ids[endpoint.url] = header.member_id
         except AttemptFailed as failure:
             # Members are asked at each suspicion: the calls of the failover then avoid a dead one.
             if failure.is_member_away and endpoint in self._endpoints.configured()[1:]:
@@ -120,3 +158,20 @@ class Members:
                     raise store_error([failure], f"move the lead to {server}") from None
                 return
         raise Unavailable(f"move the lead to {server}: no leader or no such member")
+
+
+async def _first(works: Callable[[str], Awaitable[bool]], urls: Sequence[str]) -> str | None:
+    """Try all URLs at once, and return the first that works."""
+
+    async def tried(url: str) -> str | None:
+        return url if await works(url) else None
+
+    tasks = [asyncio.create_task(tried(url)) for url in urls]
+    try:
+        for done in asyncio.as_completed(tasks):
+            if url := await done:
+                return url
+        return None
+    finally:
+        for task in tasks:
+            task.cancel()

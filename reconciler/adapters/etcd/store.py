@@ -217,6 +217,10 @@ class EtcdStore:
     async def members(self, *, timeout_s: float = 1.0) -> tuple[MemberHealth, ...]:
         return await self._members.health(timeout_s)
 
+    async def voters_following(self, *, timeout_s: float = 2.0) -> dict[str, bool]:
+        """Return for each voting member whether it follows a leader with a majority now."""
+        return await self._members.following(timeout_s)
+
     async def move_leader(self, server: str, *, timeout_s: float = 2.0) -> None:
         """Make this server's member the leader, if it is not.
 

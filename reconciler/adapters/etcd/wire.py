@@ -231,8 +231,13 @@ class Wire:
             answer.dbSizeInUse,
         )
 
-    async def voting_members(self, timeout_s: float) -> tuple[Member, ...]:
-        answer = await _unary(self._cluster.MemberList, rpc.MemberListRequest(), timeout_s)
+    async def voting_members(
+        self, timeout_s: float, *, needs_leader: bool = True
+    ) -> tuple[Member, ...]:
+        metadata = _NEEDS_LEADER if needs_leader else ()
+        answer = await _unary(
+            self._cluster.MemberList, rpc.MemberListRequest(), timeout_s, metadata
+        )
         return tuple(
             Member(member.ID, member.name, tuple(member.clientURLs), tuple(member.peerURLs))
             for member in answer.members

@@ -1,0 +1,204 @@
+"""The rolling step: updates the configuration of this server's etcd member, and restarts it.
+
+Called by `cluster refresh`. Invariants: one member restarts at a time, and only while the others
+have a quorum without it. The former configuration is kept until the member works again, so an
+interrupted step can be repeated and a failed one is undone.
+"""
+
+import asyncio
+import json
+import secrets
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
+from typing import Literal
+
+from clusterctl.bootstrap import etcd_member, member_process
+from clusterctl.bootstrap.facts import Facts, read_facts
+from clusterctl.bootstrap.first_server import open_admin
+from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
+from clusterctl.cluster_state import parse_kinds
+from clusterctl.connection import discover_types
+from reconciler.adapters.clock import MonotonicClock
+from reconciler.adapters.etcd import EtcdStore, TlsFiles
+from reconciler.config import load_config
+from reconciler.decide.keys import Keys
+from reconciler.decide.records import FenceIntent
+from reconciler.ports.store import (
+    Indeterminate,
+    Put,
+    Store,
+    StoreError,
+    Transaction,
+    Unavailable,
+    Unchanged,
+)
+from reconciler.repository import SpecRepository
+
+BACK_S = 60.0
+TURN_TTL_S = 3 * BACK_S  # outlasts a restart that fails and the one that undoes it
+TURN_WAIT_S = 300.0
+ASK_S = 3.0
+POLL_S = 0.25
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """`detail` names the changed settings, or why the restart was postponed."""
+
+    state: Literal["none", "unchanged", "restarted", "postponed"]
+    detail: str = ""
+
+
+def request(layout: Layout) -> None:
+    """Make the next `roll` restart the member, for a file that etcd reads only at its start."""
+    if layout.etcd_config.exists() and not is_requested(layout):
+        write_file(layout.etcd_before_restart, layout.etcd_config.read_bytes())
+
+
+def is_requested(layout: Layout) -> bool:
+    return layout.etcd_before_restart.exists()
+
+
+async def roll(layout: Layout, *, force: bool = False, allow_outage: bool = False) -> Outcome:
+    """Bring this server's member up to date. Raises `BootstrapError` and `StoreError`.
+
+    `force` restarts it even if its configuration is unchanged. `allow_outage` is for a store of
+    one or two members, which has no quorum during a restart.
+    """
+    if not layout.etcd_config.exists():
+        return Outcome("none")
+    if force:
+        request(layout)
+    config, facts = load_config(layout.agent_config), read_facts(layout.cluster_facts)
+    is_admin = layout.certificate("admin").exists() and layout.key("admin").exists()
+    user = "admin" if is_admin else "agent"
+    tls = TlsFiles(layout.certificate("ca"), layout.certificate(user), layout.key(user))
+    store = EtcdStore.connect(config.endpoints, tls, MonotonicClock())
+    try:
+        outcome = await _Step(layout, facts, config.server, store).run(allow_outage=allow_outage)
+    finally:
+        await store.close()
+    if is_admin and outcome.state != "postponed":  # else the enrolment service does it
+        admin = open_admin(layout, config.endpoints)
+        try:
+            await etcd_member.use_all_networks(admin)
+        finally:
+            await admin.close()
+    return outcome
+
+
+@dataclass(frozen=True, slots=True)
+class _Step:
+    layout: Layout
+    facts: Facts
+    server: str
+    store: EtcdStore
+
+    @property
+    def keys(self) -> Keys:
+        return Keys(self.facts.cluster)
+
+    async def run(self, *, allow_outage: bool) -> Outcome:
+        layout = self.layout
+        present = etcd_member.read_config(layout)
+        wanted = etcd_member.updated(present, await self._timed_facts())
+        changed = sorted(key for key in {*present, *wanted} if present.get(key) != wanted.get(key))
+        if not changed and not is_requested(layout):
+            return Outcome("unchanged")
+        async with _turn(self.store, self.keys, self.server) as has_turn:
+            if not has_turn:
+                return Outcome("postponed", "another member is still restarting")
+            if reason := await self._obstacle(allow_outage=allow_outage):
+                return Outcome("postponed", reason)
+            request(layout)
+            write_file(layout.etcd_config, json.dumps(wanted, indent=2) + "\n")
+            if not await self._restart():
+                await self._undo()
+                raise BootstrapError(
+                    f"etcd did not come back within {BACK_S:.0f} s, and has its former "
+                    "configuration again; see `journalctl -u clusterctl-etcd`"
+                )
+            layout.etcd_before_restart.unlink(missing_ok=True)
+        return Outcome("restarted", ", ".join(changed))
+
+    async def _timed_facts(self) -> Facts:
+        """Return the facts with the timers of the Cluster, or of `init` until there is one."""
+        stored = await SpecRepository(self.store, self.keys, MonotonicClock().wall).read()
+        cluster = parse_kinds(stored, ("Cluster",), discover_types()).cluster
+        if cluster is None:
+            return self.facts
+        timing = cluster.spec.timing.resolved()
+        return self.facts.model_copy(
+            update={
+                "etcd_heartbeat_ms": timing.etcd_heartbeat_ms,
+                "etcd_election_ms": timing.etcd_election_ms,
+            }
+        )
+
+    async def _obstacle(self, *, allow_outage: bool) -> str:
+        """Return why the member must not restart now, or ""."""
+        slot = await self.store.get(self.keys.fence_slot)
+        if slot is not None and not FenceIntent.from_bytes(slot.value).closed:
+            return "a server is being fenced"
+        voters = await self.store.voters_following(timeout_s=ASK_S)
+        others = {name: follows for name, follows in voters.items() if name != self.server}
+        if 2 * sum(others.values()) > len(voters):
+            return ""
+        if away := sorted(name for name, follows in others.items() if not follows):
+            return f"the store would lose its quorum, since {', '.join(away)} does not answer"
+        if allow_outage:
+            return ""
+        return "a store of fewer than 3 members stops meanwhile; accept that with --allow-outage"
+
+    async def _restart(self) -> bool:
+        """Return whether a new process follows the store's leader in time."""
+        old = member_process.restart(self.layout)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(BACK_S):
+                while old & member_process.running(self.layout) or not await self._follows():  # noqa: ASYNC110 (another process)
+                    await asyncio.sleep(POLL_S)
+                return True
+        return False
+
+    async def _follows(self) -> bool:
+        try:
+            return (await self.store.voters_following(timeout_s=ASK_S)).get(self.server, False)
+        except StoreError:
+            return False
+
+    async def _undo(self) -> None:
+        """Go back to the former configuration. The restart stays due, for whoever requested it."""
+        write_file(self.layout.etcd_config, self.layout.etcd_before_restart.read_bytes())
+        await self._restart()
+
+
+@asynccontextmanager
+async def _turn(store: Store, keys: Keys, server: str) -> AsyncIterator[bool]:
+    """Wait until no other member restarts, and keep the others waiting. Yield whether that worked.
+
+    If this process is killed, the turn ends with its lease.
+    """
+    key, loop = keys.member_restart, asyncio.get_running_loop()
+    value = json.dumps({"server": server, "nonce": secrets.token_hex(8)}).encode()
+    deadline = loop.time() + TURN_WAIT_S
+    while loop.time() < deadline:
+        lease = None
+        try:
+            try:
+                has_turn = False
+                if await store.get(key) is None:
+                    lease = (await store.grant(TURN_TTL_S)).lease
+                    take = Transaction((Unchanged(key, 0),), (Put(key, value, lease),), guard=key)
+                    has_turn = (await store.commit(take)).succeeded
+            except (Unavailable, Indeterminate):
+                pass  # the restart of another member may cause an election
+            if has_turn:
+                yield True
+                return
+        finally:
+            if lease is not None:
+                with suppress(StoreError):
+                    await store.revoke(lease, timeout_s=ASK_S)
+        await asyncio.sleep(POLL_S)
+    yield False
