@@ -21,10 +21,11 @@ from clusterctl.views.maintenance import (
 from clusterctl.views.mirror import MirrorState
 from clusterctl.views.readiness import differences, reports, unready, warnings_of
 from clusterctl.views.server import server_view
+from clusterctl.views.store_member import outdated
 from clusterctl.views.stored import StoredRecords
 from clusterctl.views.strays import not_checking
 from reconciler.decide.records import ServerFacts
-from reconciler.ports.store import MemberHealth, way_out
+from reconciler.ports.store import QUOTA_BYTES, MemberHealth, way_out
 from specs.catalogue import TypeCatalogue
 from specs.cluster import Timing
 from specs.relations import relations_of
@@ -34,6 +35,7 @@ from specs.timing_rules import timing_sums
 OLD_TEST_S = 900.0  # three rounds of self-tests
 CLOCK_WARN_S, CLOCK_FAIL_S = 1.0, 30.0
 CERTIFICATE_DAYS = 30.0
+SIZE_WARN, SIZE_FAIL = 0.5, 0.9  # of the store's quota
 
 
 class Result(StrEnum):
@@ -135,6 +137,44 @@ def _space(context: CheckContext) -> Iterator[Check]:
         yield Check("store-writes", "cluster", Result.FAIL, alarm, way_out(alarm))
     else:
         yield Check("store-writes", "cluster", Result.PASS, "the store accepts writes")
+
+
+def _store_size(context: CheckContext) -> Iterator[Check]:
+    """Check the largest database file, since one full member stops the writes of all."""
+    size = max((member.size for member in context.members), default=0)
+    if not size:
+        return  # some releases of etcd tell it only to the administrator
+    text = f"the store takes {size // 2**20} of {QUOTA_BYTES // 2**20} MiB"
+    if size < QUOTA_BYTES * SIZE_WARN:
+        yield Check("store-size", "cluster", Result.PASS, text)
+    else:
+        result = Result.WARN if size < QUOTA_BYTES * SIZE_FAIL else Result.FAIL
+        yield Check("store-size", "cluster", result, text, "clusterctl store repair --anyway")
+
+
+def _store_members(context: CheckContext) -> Iterator[Check]:
+    """Name the members that need the rolling step, or that a network or a Listener can stop."""
+    voters = {member.server for member in context.members}
+    for name, facts in context.facts.items():
+        member, refresh = facts.store_member, f"on {name}: clusterctl cluster refresh"
+        if member is None:
+            if name in voters:
+                text = "its agent does not report etcd's settings: upgrade it first"
+                yield Check("store-member", name, Result.WARN, text, refresh)
+            continue
+        if reasons := outdated(member, context.timing):
+            yield Check("store-member", name, Result.WARN, f"etcd: {'; '.join(reasons)}", refresh)
+        else:
+            text = f"etcd is up to date; heartbeat {member.heartbeat_ms} ms"
+            text += f", election timeout {member.election_ms} ms"
+            yield Check("store-member", name, Result.PASS, text)
+        if len(member.addresses) < 2 <= len(context.specs.servers[name].spec.addresses):
+            text = "etcd has one address, so one switch can cut it off: join again with both"
+            yield Check("store-networks", name, Result.WARN, text)
+        for listener, found in sorted(context.specs.listeners.items()):
+            if found.spec.port in member.ports:
+                text = f"listener/{listener} would take port {found.spec.port} when etcd restarts"
+                yield Check("store-ports", name, Result.FAIL, text)
 
 
 def _coordinator(context: CheckContext) -> Iterator[Check]:
@@ -278,14 +318,15 @@ def _timing(context: CheckContext) -> Iterator[Check]:
             text = "no measurements reported yet"
             yield Check("timing-measured", name, Result.WARN, text)
             continue
-        yield _against_fsync(name, facts.fsync_ms, timing)
+        member = facts.store_member
+        election_ms = member.election_ms if member else timing.etcd_election_ms
+        yield _against_fsync(name, facts.fsync_ms, election_ms)
         yield _against_round_trip(name, facts.store_ms, timing)
 
 
-def _against_fsync(name: str, fsync_ms: float, timing: Timing) -> Check:
+def _against_fsync(name: str, fsync_ms: float, limit: int) -> Check:
     """Compare with etcd's election time-out, within which its leader must store. A tenth of it
     leaves room for a burst."""
-    limit = timing.etcd_election_ms
     text = f"slowest durable write {fsync_ms:g} ms; the store's election time-out is {limit} ms"
     if fsync_ms >= limit:
         return Check("fsync", name, Result.FAIL, f"{text}: use a faster disk or profile wan")
@@ -532,6 +573,8 @@ CHECKS: tuple[Callable[[CheckContext], Iterator[Check]], ...] = (
     _quorum,
     _witness,
     _space,
+    _store_size,
+    _store_members,
     _coordinator,
     _cordons,
     _pauses,

@@ -109,7 +109,9 @@ async def secure_first_server(
 
 async def protect(layout: Layout, facts: Facts, identity: Identity) -> None:
     """Let a new cluster begin as `store protect` leaves an upgraded one."""
-    store = open_store(layout, facts.cluster, (etcd_member.client_url(identity.addresses[0]),))
+    store = open_store(
+        layout, facts.cluster, (etcd_member.client_url(identity.addresses[0], facts),)
+    )
     try:
         await protect_new_cluster(store, Keys(facts.cluster), layout.cluster_key)
     finally:

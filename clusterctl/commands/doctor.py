@@ -15,7 +15,7 @@ from clusterctl.protection import PROTECT, is_exposed
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, table
 
-_KINDS = ("Cluster", "Server", "ServerGroup", "Group", "Resource")
+_KINDS = ("Cluster", "Server", "ServerGroup", "Group", "Resource", "Listener")
 _MARKS = {Result.PASS: "ok", Result.WARN: "warning", Result.FAIL: "critical"}
 _ORDER = (Result.FAIL, Result.WARN, Result.PASS)
 

@@ -13,7 +13,7 @@ from clusterctl.cluster_state import ClusterState
 from clusterctl.health import Health, cluster_health
 from reconciler.decide.records import MonitorState, Phase, Wanted
 from reconciler.events import CATALOGUE, Severity, severity_of
-from reconciler.ports.store import MemberHealth
+from reconciler.ports.store import QUOTA_BYTES, MemberHealth
 from reconciler.sidecar_messages import Gauges
 
 PREFIX = "clusterctl_"
@@ -29,6 +29,9 @@ METRICS: Mapping[str, tuple[str, str]] = {
     "events_total": ("server event severity", "Events since the agent started."),
     "store_readable": ("server", "Whether the server can read the store."),
     "store_member_up": ("member", "Whether a member of the store answers."),
+    "store_size_bytes": ("member", "Size of a member's database file."),
+    "store_used_bytes": ("member", "How much of that file holds data."),
+    "store_quota_bytes": ("member", "The size at which the store stops taking writes."),
     "status": ("", "The verdict of the status command: 0 ok, 1 degraded, 2 critical."),
     "spec_revision": ("", "The revision of the specs."),
     "server_online": ("server", "Whether a server is online."),
@@ -88,6 +91,10 @@ class Scrape:
         yield "store_readable", (self.me,), self.state is not None
         for member in self.members:
             yield "store_member_up", (member.server,), member.reachable
+            if member.size:
+                yield "store_size_bytes", (member.server,), member.size
+                yield "store_used_bytes", (member.server,), member.used
+                yield "store_quota_bytes", (member.server,), QUOTA_BYTES
         if self.gauges is not None:
             yield from _of_agent(self.me, self.gauges)
         if self.state is not None:

@@ -37,6 +37,13 @@ groups:
         annotations:
           summary: "The store's member on {{ $labels.member }} does not answer."
           next: "clusterctl doctor"
+      - alert: ClusterctlStoreFilling
+        expr: max by (cluster) (clusterctl_store_size_bytes / clusterctl_store_quota_bytes) > 0.5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The store is more than half full. When it is full, nothing can fail over."
+          next: "clusterctl store repair --anyway"
       - alert: ClusterctlAgentDown
         expr: up{job="clusterctl"} == 0 or clusterctl_agent_up == 0
         for: 2m

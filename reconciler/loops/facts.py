@@ -10,6 +10,7 @@ from specs.server import DEFAULT_WATCHDOG
 FIRST_S = 3.0
 AGAIN_S = 30.0
 EVERY_S = 300.0
+MEMBER_LOOK_S = 10.0
 STORE_TRIES = 5
 
 
@@ -28,6 +29,7 @@ class FactsLoop:
         await state.clock.sleep(state.jitter(FIRST_S))
         pause = AGAIN_S
         while True:
+            member = self._gauges.store_member()
             if state.specs is not None and state.own_session is not None:
                 try:
                     await self._publish(state.specs)
@@ -35,7 +37,10 @@ class FactsLoop:
                     pause = EVERY_S if whole else AGAIN_S
                 except (StoreError, OSError) as error:
                     state.events.emit("facts_not_published", error=str(error))
-            await state.clock.sleep(state.jitter(pause))
+            # After a rolling step, `doctor` must not go on asking for it for minutes.
+            end = state.clock.now() + state.jitter(pause)
+            while (left := end - state.clock.now()) > 0 and member == self._gauges.store_member():
+                await state.clock.sleep(min(left, MEMBER_LOOK_S))
 
     async def _publish(self, specs: Specs) -> None:
         state, gauges = self._state, self._gauges
@@ -60,6 +65,7 @@ class FactsLoop:
             watchdog_least_s=gauges.watchdog_least_s(
                 watchdog.device if watchdog else DEFAULT_WATCHDOG
             ),
+            store_member=gauges.store_member(),
             nvme_host=gauges.nvme_host(),
             at_wall=state.clock.wall(),
         )

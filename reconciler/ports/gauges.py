@@ -2,6 +2,7 @@
 
 from typing import Protocol
 
+from reconciler.decide.records.member_facts import MemberFacts
 from reconciler.decide.records.storage_facts import StorageFacts
 
 
@@ -22,6 +23,10 @@ class Gauges(Protocol):
 
     def watchdog_least_s(self, device: str) -> float:
         """Return the shortest time-out that this watchdog accepts, or 0 if unknown."""
+        ...
+
+    def store_member(self) -> MemberFacts | None:
+        """Return the settings of this server's store member, or None if unknown."""
         ...
 
     def nvme_host(self) -> str:

@@ -12,12 +12,21 @@ from reconciler.decide.records import (
     ServerStatus,
     Session,
 )
+from reconciler.decide.records.member_facts import MemberFacts
 from reconciler.decide.records.strays import StrayReport
 from reconciler.plugin import Registry
 from reconciler.ports.store import MemberHealth
 from tests.clusterctl.conftest import KEYS, SPECS, WALL, FakeCluster, TestPdu
 
 SERVERS = ("n1", "n2", "n3")
+MEMBER = MemberFacts(
+    heartbeat_ms=50,
+    election_ms=500,
+    addresses=("a", "b"),
+    peer_addresses=("a", "b"),
+    members_only=True,
+    bounds_memory=True,
+)
 
 
 def facts(server: str, **changed: Any) -> ServerFacts:
@@ -31,6 +40,7 @@ def facts(server: str, **changed: Any) -> ServerFacts:
         "interfaces": {"private": "eth0", "public": "eth1"},
         "clock_offsets": {s: 0.01 for s in SERVERS if s != server},
         "realtime": True,
+        "store_member": MEMBER,
     }
     return ServerFacts(**{**healthy, **changed})
 
@@ -72,6 +82,7 @@ def members(
     away: tuple[str, ...],
     names: tuple[str, ...] = SERVERS,
     alarm: str = "",
+    size: int = 0,
 ) -> None:
     async def answer(_self: object) -> tuple[MemberHealth, ...]:
         return tuple(
@@ -82,6 +93,7 @@ def members(
                 is_leader=False,
                 answered_at=0.0,
                 alarm=alarm,
+                size=size,
             )
             for name in names
         )
@@ -107,6 +119,45 @@ def test_a_store_that_takes_no_writes_is_not_green(
     assert "CRITICAL" in screen
     assert "store: its space is used up, so the store takes no writes" in screen
     assert healthy.run("status", "--check").code == 2
+
+
+@pytest.mark.parametrize(("mib", "result"), [(20, "PASS"), (1100, "WARN"), (1900, "FAIL")])
+def test_the_size_of_the_store_is_judged_before_it_is_full(
+    healthy: FakeCluster, monkeypatch: pytest.MonkeyPatch, mib: int, result: str
+) -> None:
+    members(monkeypatch, away=(), size=mib * 2**20)
+    assert found(healthy, "store-size", "cluster")["result"] == result
+
+
+@pytest.mark.parametrize(
+    "old",
+    [
+        {"election_ms": 2500},
+        {"peer_addresses": ("a",)},
+        {"members_only": False},
+        {"bounds_memory": False},
+        {"restart_due": True},
+        None,
+    ],
+)
+def test_members_that_need_the_rolling_step_are_named(
+    healthy: FakeCluster, old: dict[str, Any] | None
+) -> None:
+    member = old and MEMBER.model_copy(update=old)
+    healthy.put(KEYS.server_facts("n2"), facts("n2", store_member=member))
+    assert found(healthy, "store-member", "n1")["result"] == "PASS"
+    check = found(healthy, "store-member", "n2")
+    assert (check["result"], check["next"]) == ("WARN", "on n2: clusterctl cluster refresh")
+
+
+def test_a_member_is_judged_by_its_own_settings(healthy: FakeCluster) -> None:
+    member = MEMBER.model_copy(update={"election_ms": 200, "addresses": ("a",), "ports": (12379,)})
+    healthy.put(KEYS.server_facts("n2"), facts("n2", store_member=member, fsync_ms=300.0))
+    assert found(healthy, "fsync", "n2")["result"] == "FAIL"
+    assert found(healthy, "store-networks", "n2")["result"] == "WARN"
+    listener = "apiVersion: clusterctl/v1\nkind: Listener\nmetadata: {name: x}\nspec: {port: 12379}"
+    assert healthy.run("apply", "-f", healthy.file("x.yaml", listener)).code == 0
+    assert found(healthy, "store-ports", "n2")["result"] == "FAIL"
 
 
 def test_a_standby_that_does_not_check_for_strays_is_named(healthy: FakeCluster) -> None:

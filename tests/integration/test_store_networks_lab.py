@@ -22,8 +22,7 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabUnderTest]:
 def owner() -> str | None:
     """Return the server on which the group is online."""
     done = clusterctl("get", "group/web", "-o", "json", check=False)
-    print(done.stdout[-1500:], done.stderr)
-    status = json.loads(done.stdout)["status"] if done.returncode == 0 else {}
+    status = json.loads(done.stdout)[0]["status"] if done.returncode == 0 else {}
     return str(status["owner"]) if status.get("phase") == "online" else None
 
 

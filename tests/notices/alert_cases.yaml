@@ -16,6 +16,8 @@ tests:
       - {series: 'clusterctl_heartbeat_up{server="n1", peer="n2", path="b"}', values: 1x20}
       - {series: 'clusterctl_store_readable{server="n1"}', values: 0x20}
       - {series: 'clusterctl_store_readable{server="n2"}', values: 1x20}
+      - {series: 'clusterctl_store_size_bytes{member="n1"}', values: 60x20}
+      - {series: 'clusterctl_store_quota_bytes{member="n1"}', values: 100x20}
     promql_expr_test:
       - expr: &firing sum by (alertname, group, server) (ALERTS{alertstate="firing"})
         eval_time: 15m
@@ -24,6 +26,7 @@ tests:
           - {labels: '{alertname="ClusterctlGroupFlapping", group="restless"}', value: 1}
           - {labels: '{alertname="ClusterctlServerDown", server="dead"}', value: 1}
           - {labels: '{alertname="ClusterctlHeartbeatPathDown", server="n1"}', value: 1}
+          - {labels: '{alertname="ClusterctlStoreFilling"}', value: 1}
       - expr: *firing
         eval_time: 2h
         exp_samples:

@@ -9,9 +9,11 @@ from pathlib import Path
 
 from cryptography import x509
 
+from reconciler.adapters.etcd.member_files import member_facts
 from reconciler.adapters.linux.drbd_presence import drbd_version
 from reconciler.adapters.linux.storage import storage
 from reconciler.adapters.linux.watchdog import least_time_out
+from reconciler.decide.records.member_facts import MemberFacts
 from reconciler.decide.records.storage_facts import StorageFacts
 from reconciler.ports.host import HostError, Network
 
@@ -57,6 +59,9 @@ class LinuxGauges:
 
     def watchdog_least_s(self, device: str) -> float:
         return max(self._watchdog_least_s(), least_time_out(device))
+
+    def store_member(self) -> MemberFacts | None:
+        return member_facts(self._pki_directory.parent)
 
     def nvme_host(self) -> str:
         try:

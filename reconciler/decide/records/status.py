@@ -8,6 +8,7 @@ from pydantic import Field
 
 from reconciler.decide.records.base import Record
 from reconciler.decide.records.groups import Phase
+from reconciler.decide.records.member_facts import MemberFacts
 from reconciler.decide.records.storage_facts import StorageFacts
 
 
@@ -113,6 +114,7 @@ class ServerFacts(Record):
     realtime: bool | None = None
     certificates: dict[str, float] = Field(default_factory=dict)
     storage: StorageFacts | None = None
+    store_member: MemberFacts | None = None
     watchdog_least_s: float = 0.0
     nvme_host: str = ""
 

@@ -1,0 +1,21 @@
+"""Tells what `cluster refresh` would change for a member of the store. Pure; used by `doctor`."""
+
+from reconciler.decide.records.member_facts import MemberFacts
+from specs.cluster import Timing
+
+
+def outdated(member: MemberFacts, timing: Timing | None) -> list[str]:
+    """Return why the member needs the rolling step; nothing if it does not."""
+    reasons = []
+    timers = member.heartbeat_ms, member.election_ms
+    if timing is not None and timers != (timing.etcd_heartbeat_ms, timing.etcd_election_ms):
+        reasons.append(f"its timers are not those of profile {timing.profile}")
+    if not set(member.addresses) <= set(member.peer_addresses):
+        reasons.append("it uses only one network")
+    if not member.members_only:
+        reasons.append("its peer port accepts client certificates")
+    if not member.bounds_memory:
+        reasons.append("its memory is not bounded")
+    if member.restart_due:
+        reasons.append("it needs a restart")
+    return reasons
