@@ -11,6 +11,7 @@ from clusterctl.bootstrap.layout import Layout, write_file
 from reconciler.adapters.etcd.admin import EtcdMember
 from reconciler.config import load_config
 from reconciler.ports.store import Denied
+from tests.integration.test_bootstrap_enrolment import FACTS
 
 URLS = tuple(f"https://10.0.0.{number}:2379" for number in (1, 2, 3))
 
@@ -43,6 +44,7 @@ def second(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Layout:
     monkeypatch.setattr(joining, "open_admin", open_members)
     layout = Layout(tmp_path)
     layout.prepare()
+    write_file(layout.cluster_facts, FACTS.to_text())
     write_access(layout, "demo", "n2", (URLS[1], URLS[0]))
     for path in (layout.certificate("admin"), layout.key("admin")):
         write_file(path, "pem")
