@@ -34,14 +34,15 @@ async def hold(cluster: SimCluster, server: str, for_s: float) -> None:
     expect(found is not None and found.phase is OperationPhase.DONE, f"held: {found}")
 
 
-async def held_and_cut_off(cluster: SimCluster) -> None:
+async def held_and_cut_off(cluster: SimCluster, *, agent_is_away: bool = True) -> None:
     """The agent is away and the server is cut off, its BMC is dead: what runs there is kept, nobody
     else gets it; at the end of the hold it stops by itself."""
     await all_up(cluster)
     cluster.world.hosts["n1"].bmc = "dead"
     await hold(cluster, "n1", 60.0)
     began = cluster.loop.now
-    cluster.hang_agent("n1")
+    if agent_is_away:
+        cluster.hang_agent("n1")
     isolate(cluster, "n1")
     lost = lambda: not runs_on(cluster, "n1")  # noqa: E731
     await never(cluster, lost, "a held service ends", for_s=began + 50.0 - cluster.loop.now)
@@ -51,6 +52,10 @@ async def held_and_cut_off(cluster: SimCluster) -> None:
     cluster.world.hosts["n1"].bmc = "ok"
     cluster.unhang_agent("n1")
     await until(cluster, lambda: scenarios.converged(cluster), "all runs again")
+
+
+async def held_and_cut_off_with_its_agent(cluster: SimCluster) -> None:
+    await held_and_cut_off(cluster, agent_is_away=False)
 
 
 async def held_and_its_session_ends(cluster: SimCluster) -> None:
@@ -92,6 +97,7 @@ async def nothing_new_for_a_held_server(cluster: SimCluster) -> None:
 
 STORIES: tuple[Story, ...] = (
     held_and_cut_off,
+    held_and_cut_off_with_its_agent,
     held_and_its_session_ends,
     held_and_dead,
     nothing_new_for_a_held_server,

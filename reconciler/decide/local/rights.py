@@ -266,9 +266,9 @@ def _do_owned(
     if dropped or (record.releasing and not frozen):
         cause, to = record.because.or_else("released"), record.migrates_to
         return LocalWant(Want.RELEASE, epoch, cause, migrate_to=to)
-    # A hold keeps the pulse from ending what runs under `keep`; with a pause the agent waits, too.
+    # A hold keeps the pulse from ending what runs under `keep`, so the agent waits, too.
     is_held = record.on_store_loss != STOP and snapshot.now < snapshot.peers.stretched_until
-    if is_isolated(snapshot) and not (paused and is_held):
+    if is_isolated(snapshot) and not is_held:
         return LocalWant(Want.STOP, epoch, Cause("this server is isolated from the cluster"))
     if record.on_store_loss == STOP and is_unproven(snapshot) and not frozen:
         lost = Cause("the store is unreachable, and the group must not run without it")
