@@ -192,7 +192,9 @@ class GroupSpec(Model):
         default_text="none",
     )
     failback: Literal["manual", "auto"] = live_field(
-        "auto: go back to the most preferred healthy server.", default="manual"
+        "auto: go back to the first server, or into the first server group, when it can run the "
+        "group again.",
+        default="manual",
     )
     on_store_loss: Literal["keep", "stop"] = live_field(
         "What happens when the store is lost. keep: the group keeps running while its server "

@@ -150,6 +150,20 @@ def test_automatic_failback_waits_until_the_better_server_has_stayed_a_while() -
     assert (asked.owner, asked.releasing, asked.cause) == ("n2", True, "failback to n1")
 
 
+def test_no_failback_from_one_spare_to_another() -> None:
+    scene = Scene(me="n2").lead("n2").group("web", servers=["n1", "n2", "n3"], failback="auto")
+    assert granted(scene.own("n3").cordon("n1").decide()) is None
+
+
+@pytest.mark.parametrize(("home", "returns"), [(("n1", "n2"), True), (("n1",), False)])
+def test_failback_into_the_first_server_group(home: tuple[str, ...], returns: bool) -> None:
+    away = [name for name in ("n2", "n3") if name not in home]
+    scene = Scene().server_group("home", *home).server_group("away", *away).cordon("n1")
+    anywhere = {"acrossServerGroups": "any"}
+    scene.group("web", serverGroups=["home", "away"], failback="auto", failover=anywhere).own("n3")
+    assert (granted(scene.decide()) is not None) == returns
+
+
 def test_no_failback_by_default_nor_to_where_it_failed() -> None:
     scene = Scene().group("web", servers=["n1", "n2"]).own("n2")
     assert granted(scene.decide()) is None

@@ -23,7 +23,7 @@ from reconciler.decide.ownership.cut_off import escape
 from reconciler.decide.ownership.evacuation import evacuation
 from reconciler.decide.ownership.grant import first_start, park, start_unowned, take_over
 from reconciler.decide.ownership.migration import target_of
-from reconciler.decide.ownership.placement import candidates, choose
+from reconciler.decide.ownership.placement import candidates, choose, server_group_of
 from reconciler.decide.ownership.relations import incompatible, misplaced_beside
 from reconciler.decide.ownership.retry import next_try
 from reconciler.decide.ownership.waits import wait_to_leave, wait_to_restart
@@ -316,6 +316,16 @@ def _may_run_all(case: GroupCase, record: Ownership) -> str | None:
     return None
 
 
+def _leads_home(case: GroupCase, owner: str, server: str) -> bool:
+    """Return whether a move goes to the first server, or back into its server group. One from a
+    spare to another would be an outage for nothing."""
+    first = case.snapshot.specs.servers_of(case.name)[0]
+    home, here, there = (
+        server_group_of(case.snapshot, case.spec, one) for one in (first, owner, server)
+    )
+    return server == first or there == home != here
+
+
 def _is_updating(snapshot: Snapshot) -> bool:
     """Return whether an update is open. A failback would then take a group to an updated server
     without the update's checks, or back to one where it has just failed them."""
@@ -368,7 +378,7 @@ def _owned_by_healthy(case: GroupCase, record: Ownership) -> GroupPlan:
     best = choose(others)
     if best is None or best.server == owner:
         return GroupPlan(verdict=quiet(case))
-    if listed.index(best.server) > listed.index(owner):
+    if not _leads_home(case, owner, best.server):
         return GroupPlan(verdict=quiet(case))
     if is_unsteady(snapshot, case.name, best.server):
         text = f"the failback to {best.server} waits until its network is stable"
