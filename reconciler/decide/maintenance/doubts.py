@@ -9,6 +9,7 @@ from reconciler.decide.ownership.readiness import lacking
 from reconciler.decide.ownership.relations import online_on
 from reconciler.decide.records import MonitorState, Wanted
 from reconciler.decide.servers.drain import groups_on
+from reconciler.decide.servers.going_down import about_to_be_fenced
 from reconciler.decide.servers.membership import Standing, slot_open, standing
 from reconciler.decide.servers.pause import pause_of
 from reconciler.decide.snapshot import Snapshot
@@ -60,7 +61,7 @@ def about_groups(snapshot: Snapshot, groups: Iterable[str]) -> Iterator[str]:
 
 def about_quorum(snapshot: Snapshot, server: str) -> Iterator[str]:
     """Yield why the other servers could not go on without this one."""
-    if slot_open(snapshot):
+    if slot_open(snapshot) or any(about_to_be_fenced(snapshot)):
         yield "a server is being fenced"
     members, servers = snapshot.store_members, snapshot.specs.servers
     answering = sum(m.server != server and m.answered_at is not None for m in members)

@@ -21,6 +21,7 @@ from reconciler.decide.records import (
     Operation,
     OperationPhase,
 )
+from reconciler.decide.servers.going_down import reboot_in_the_way
 from reconciler.decide.servers.membership import (
     Standing,
     named_in_slot,
@@ -118,7 +119,7 @@ def refusal(snapshot: Snapshot, server: str) -> Advice | None:
         total = len(snapshot.specs.servers)
         text = f"without {server} only {here} of {total} servers would be online"
         return Advice(text, "clusterctl status")
-    return None
+    return reboot_in_the_way(snapshot, server)
 
 
 def _begin(case: _Case) -> tuple[Write | None, list[Write]]:

@@ -10,6 +10,7 @@ from reconciler.decide.fencing.plan import obstacle
 from reconciler.decide.keys import Keys
 from reconciler.decide.operations.steps import finish, running
 from reconciler.decide.records import FenceOutcome, FenceRecord, Operation, OperationPhase
+from reconciler.decide.servers.going_down import reboot_in_the_way
 from reconciler.decide.servers.membership import (
     agreed_silent,
     boots_of,
@@ -32,6 +33,8 @@ def fence_step(snapshot: Snapshot, keys: Keys, stored: Stored[Operation]) -> Wri
         reason = obstacle(snapshot, victim)
         if reason is not None and not reason.passes:
             return finish(snapshot, keys, stored, False, reason.text)
+        if (reboot := reboot_in_the_way(snapshot, victim)) is not None:
+            return finish(snapshot, keys, stored, False, reboot)
         return running(keys, stored)
     if fence is not None and is_tried(snapshot, victim, stored.mod_revision):
         text = f"{victim}: {fence.record.detail}"

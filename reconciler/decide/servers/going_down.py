@@ -1,0 +1,48 @@
+"""Keeps a fence that somebody asks for and a planned reboot from costing the quorum together.
+
+The member of a server that is about to go down still answers. Whichever is asked for second gives
+way. The fence of a failed server does not: the failover must use the quorum while it lasts.
+"""
+
+from collections.abc import Iterator
+
+from reconciler.decide.actions import Advice
+from reconciler.decide.records import OperationKind
+from reconciler.decide.records.maintenance import (
+    CLUSTER,
+    ProcedureKind,
+    ProcedureState,
+    ProcedureStep,
+)
+from reconciler.decide.servers.drain import in_procedure, is_leaving
+from reconciler.decide.snapshot import Snapshot
+
+
+def reboot_in_the_way(snapshot: Snapshot, victim: str) -> Advice | None:
+    """Explain why the store needs the victim while another server goes down; None if not."""
+    answering = {one.server for one in snapshot.store_members if one.answered_at is not None}
+    going = sorted(name for name in answering - {victim} if _goes_down(snapshot, name))
+    staying = answering - {victim, *going}
+    if not going or victim not in answering or len(staying) * 2 > len(snapshot.store_members):
+        return None
+    text = f"fencing {victim} would lose the store's quorum while {going[0]} reboots or shuts down"
+    return Advice(text, "clusterctl status")
+
+
+def about_to_be_fenced(snapshot: Snapshot) -> Iterator[str]:
+    """Yield the servers whose fence or drill somebody has asked for."""
+    for stored in snapshot.operations.values():
+        operation = stored.record
+        if operation.is_open and operation.kind in (OperationKind.FENCE, OperationKind.FENCE_DRILL):
+            yield operation.target.removeprefix("server/")
+
+
+def _goes_down(snapshot: Snapshot, server: str) -> bool:
+    if not in_procedure(snapshot, server):
+        return is_leaving(snapshot, server)
+    procedure = snapshot.procedures[CLUSTER].record
+    return (
+        is_leaving(snapshot, server)
+        and procedure.kind is not ProcedureKind.CLUSTER_SHUTDOWN  # the quorum is given up anyway
+        and (procedure.state, procedure.step) == (ProcedureState.RUNNING, ProcedureStep.POWER)
+    )
