@@ -25,7 +25,7 @@ class SecretSource(SecretReference):
                 raise SecretUnavailable(text)
             return secret
         try:
-            secret = self.file.read_text(encoding="utf-8").rstrip("\r\n")
+            secret = self.file.read_text(encoding="utf-8-sig").rstrip("\r\n")
         except (OSError, UnicodeDecodeError) as error:
             reason = error.strerror if isinstance(error, OSError) else "it is not text"
             text = f"cannot read the {self.what} file {self.file}: {reason}"

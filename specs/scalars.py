@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping
 from decimal import Decimal
 from types import MappingProxyType
 from typing import Annotated, Any, Literal
+from unicodedata import category
 
 from pydantic import (
     AfterValidator,
@@ -219,3 +220,8 @@ InterfaceAddress = Annotated[
     WithJsonSchema({"type": "string", "format": "address-with-prefix"}),
 ]
 Port = Annotated[int, Field(ge=1, le=65535)]
+
+
+def is_plain_line(text: str) -> bool:
+    """Return whether text has no control characters. Unlike `isprintable`, any space will do."""
+    return text.isprintable() or all(c.isprintable() or category(c) == "Zs" for c in text)

@@ -76,7 +76,7 @@ class Redactor:
     def _learn_file(self, path: Path) -> None:
         with suppress(OSError, ValueError):
             if path.is_absolute() and path.is_file() and 0 < path.stat().st_size <= FILE_BYTES:
-                for line in path.read_text(encoding="utf-8").splitlines():
+                for line in path.read_text(encoding="utf-8-sig").splitlines():
                     self._remember(line)
 
     def _remember(self, value: str) -> None:

@@ -11,7 +11,7 @@ from reconciler.ports.probes import Sample
 from reconciler.probe.result import Result
 from specs.declaration import monitor_field
 from specs.errors import suggestion
-from specs.scalars import Duration
+from specs.scalars import Duration, is_plain_line
 
 Reaction = Literal["recover", "failover", "wait", "warn", "ignore"]
 
@@ -44,7 +44,7 @@ def _result(text: str) -> str:
 
 
 def _line(text: str) -> str:
-    if not text.isprintable():
+    if not is_plain_line(text):
         raise ValueError("write one line, without control characters")
     return text
 

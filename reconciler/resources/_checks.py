@@ -10,10 +10,11 @@ from reconciler.decide.records.readiness import Lack, LackCode
 from reconciler.ports.driver import ResourceError
 from reconciler.ports.inventory import StartCheck
 from reconciler.secret_source import SecretSource, SecretUnavailable
+from specs.scalars import is_plain_line
 
 
 def _one_line(text: str) -> str:
-    if not text.isprintable():
+    if not is_plain_line(text):
         raise ValueError("must be one line without control characters")
     return text
 

@@ -5,6 +5,7 @@ import re
 from collections.abc import Mapping
 from contextlib import suppress
 from typing import Annotated, ClassVar, Literal, Self
+from unicodedata import category
 
 from pydantic import AfterValidator, BeforeValidator, Field, model_validator
 
@@ -44,7 +45,8 @@ def _literal(text: str) -> str:
 
 
 def _share_name(text: str) -> str:
-    if not re.fullmatch(r"\w+([ .-]\w+)*\$?", text) or len(text) > 80:
+    letters = "".join(char for char in text if not category(char).startswith("M"))  # no accents
+    if not re.fullmatch(r"\w+(( & |[ \u3000.&-])\w+)*\$?", letters) or len(text) > 80:
         raise ValueError("write up to 80 letters and digits, with single spaces, dots or hyphens")
     if text.lower() in ("global", "globals", "homes", "printers", "ipc$"):
         raise ValueError(f"{text!r} has a special meaning for Samba")

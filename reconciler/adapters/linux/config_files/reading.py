@@ -30,7 +30,7 @@ from reconciler.config_sync.manifest import (
 )
 from reconciler.config_sync.single_keys import read_keys
 from reconciler.ports.host import HostError
-from specs.scalars import format_size
+from specs.scalars import format_size, is_plain_line
 
 WRITER_PATIENCE_S = 10.0
 """Some programs never close their file. It counts as complete after this time without a write."""
@@ -174,7 +174,7 @@ class _Reader:
         if not stat.S_ISDIR(found.st_mode):
             self.stamps[path] = stamp_of(path, found)
         self._check_limits(selection, path, found)
-        if not name.isprintable() or path.count("/") > DEEPEST:
+        if not is_plain_line(name) or path.count("/") > DEEPEST:
             raise ValueError("its name is not printable text, or it lies too deep")
         if stat.S_ISLNK(found.st_mode):
             if path == selection.path:
