@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
@@ -216,18 +216,26 @@ def change_lines(changes: Sequence[ObjectChange]) -> list[tuple[str, str]]:
         mark = MARKS[change.kind]
         lines.append((mark, f"{mark} {change.ref.kind.lower()}/{change.ref.name}"))
         for field in change.fields:
+            old, new = (_without_secrets(field.path, one) for one in (field.old, field.new))
             effect = "" if field.impact == "none" else f"   (interrupts the {field.impact})"
             if _is_long(field.old) and _is_long(field.new):
                 lines.append(("~", f"    ~ {field.path}:{effect}"))
-                lines.extend(_text_lines(field.old, field.new))
+                lines.extend(_text_lines(old, new))
             elif field.old is None:
-                lines.append(("+", f"    + {field.path}: {shown(field.new)}{effect}"))
+                lines.append(("+", f"    + {field.path}: {shown(new)}{effect}"))
             elif field.new is None:
-                lines.append(("-", f"    - {field.path}: {shown(field.old)}{effect}"))
+                lines.append(("-", f"    - {field.path}: {shown(old)}{effect}"))
             else:
-                text = f"    ~ {field.path}: {shown(field.old)} → {shown(field.new)}{effect}"
+                text = f"    ~ {field.path}: {shown(old)} → {shown(new)}{effect}"
                 lines.append(("~", text))
     return lines
+
+
+def _without_secrets(path: str, value: Any) -> Any:
+    """Return a field's value for output, which pipelines keep in their logs."""
+    from clusterctl.report.redact import Redactor
+
+    return Redactor().clean(value, "", path.rpartition(".")[2])
 
 
 def _is_long(value: object) -> bool:
@@ -261,7 +269,12 @@ def changes_json(changes: Sequence[ObjectChange]) -> list[dict[str, object]]:
             "change": change.kind,
             "impact": change.impact,
             "fields": [
-                {"path": f.path, "old": f.old, "new": f.new, "impact": f.impact}
+                {
+                    "path": f.path,
+                    "old": _without_secrets(f.path, f.old),
+                    "new": _without_secrets(f.path, f.new),
+                    "impact": f.impact,
+                }
                 for f in change.fields
             ],
         }

@@ -162,6 +162,7 @@ CODES: dict[str, str] = {
     "W0629": "a server did not say whether something is missing there",
     "W0645": "a server can start the resource, but cannot control all of it",
     "W0646": "a user has different numeric IDs on servers that share files",
+    "W0652": "a stop timeout below the time that the last stop took",
     "W0640": "what a mirror does to the data that is on its disks",
     "W0641": "a mount that will hide existing files",
     "W0660": "data that should follow a group are on none of its disks",

@@ -87,6 +87,11 @@ class LoginSpec(Model):
     session: Annotated[Duration, Field(ge=60, le=30 * 86400)] = live_field(
         "Time from a login to the end of its session.", default=8 * 3600.0
     )
+    any_address: bool = live_field(
+        "Let a session be used from other addresses than that of its login, as behind several "
+        "proxies. Its cookie then also works for other web services of the same host.",
+        default=False,
+    )
     client_ca_file: Directory | None = live_field(
         "CA of client certificates, whose common name is the user. Use one of your own: the "
         "members of the store trust whatever the cluster's CA has signed.",

@@ -12,6 +12,7 @@ from argon2.exceptions import InvalidHashError, VerificationError
 from pydantic import Field, StringConstraints, ValidationError
 
 from clusterctl.access.audit import Auditor, Kind
+from clusterctl.access.known import known_key
 from clusterctl.access.roles import Caller, Method, NotFound, NotLoggedIn, Role
 from clusterctl.access.vault import Kept, Vault, digest
 from clusterctl.exit_codes import ExitCode
@@ -235,6 +236,8 @@ class Accounts:
         update: dict[str, object] = {"account": account}
         along: list[Put | Delete] = []
         detail = _rights(account)
+        if not StoredAccount(account=account).caller.covers(before.role, before.groups):
+            along.append(self._no_draft(account))
         if change.password is not None:
             hashed = await _hashed(account, change.password)
             nonce = secrets.token_hex(8)
@@ -260,8 +263,9 @@ class Accounts:
         """Remove a "user" or a "token". Their sessions and streams end."""
         account = await self.get(kind, name)
         along: list[Put | Delete] = [await self._auditor.entry("remove", f"{kind}/{name}")]
+        along.append(self._no_draft(account))
         if kind == "user":
-            along.append(Delete(self._vault.key("drafts", digest(name)), prefix=True))
+            along.append(Delete(known_key(self._vault, name)))
             along.append(Delete(sessions_of(self._vault, name), prefix=True))
             along.append(Delete(self._vault.connection.keys.password(name)))
         key = self._vault.key(f"{kind}s", name)
@@ -318,7 +322,14 @@ class Accounts:
 
         entry = await self._auditor.entry("add", f"{kind}/{account.name}", _rights(account))
         key = self._vault.key(f"{kind}s", account.name)
-        await self._vault.change(key, StoredAccount, created, [entry, *along])
+        await self._vault.change(
+            key, StoredAccount, created, [entry, self._no_draft(account), *along]
+        )
+
+    def _no_draft(self, account: Account) -> Delete:
+        """A draft holds texts of specs, and goes by name: it must not pass to lesser rights."""
+        name = StoredAccount(account=account).caller.name
+        return Delete(self._vault.key("drafts", digest(name)), prefix=True)
 
     async def get(self, kind: str, name: str) -> Account:
         known = {account.name: account for account in await self.all(f"{kind}s")}

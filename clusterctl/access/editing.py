@@ -28,6 +28,10 @@ _WIDER_FIELDS = {
 }
 """These reach other groups or the network, so they are for editors of the whole cluster."""
 
+_ONLY_RAISED = {"stopTimeout": "stop_timeout", "deactivationRetries": "deactivation_retries"}
+"""A stop that fails resets its server, with everybody's groups on it."""
+_SPARES_THE_SERVER = ("none", "stop-group")
+
 
 def check_changes(caller: Caller, proposal: Proposal) -> None:
     """Raise `Forbidden` for the first change that the caller may not make."""
@@ -39,7 +43,11 @@ def check_changes(caller: Caller, proposal: Proposal) -> None:
             raise Forbidden(f"only an admin may change {short(ref)}")
         for specs in (proposal.old, proposal.new):
             if ref in specs.objects:
-                caller.require(Role.EDITOR, group_of(specs, short(ref)))
+                group = group_of(specs, short(ref))
+                caller.require(Role.EDITOR, group)
+                if caller.groups and group in _with_server_actions(specs):
+                    text = f"a finalAction of group/{group} acts on the whole server"
+                    raise Forbidden(f"{text}, so this needs an editor of the whole cluster")
         if (new := proposal.new.objects.get(ref)) is not None:
             _check_fields(caller, ref, proposal.old.objects.get(ref), new)
 
@@ -62,8 +70,30 @@ def _check_fields(
         is_allowed = path in allowed or path.partition(".")[0] in allowed
         if not is_allowed and before.get(path, ...) != after.get(path, ...):
             raise Forbidden(f"{new.source}:{new.line}: only an admin may change spec.{path}")
+    _check_stop_limits(old, new)
     if dict(new.files) != dict(old.files if old else {}):
         raise Forbidden(f"only an admin may change the scripts of {short(ref)}")
+
+
+def _check_stop_limits(old: LoadedObject | None, new: LoadedObject) -> None:
+    spec = vars(new.model)["spec"]
+    for path, name in _ONLY_RAISED.items():
+        if (field := type(spec).model_fields.get(name)) is not None:
+            least = getattr(vars(old.model)["spec"], name) if old else field.default
+            now = getattr(spec, name)
+            # None stands for the limit of a unit or an agent, which is not known here.
+            if now != least and (None in (now, least) or now < least):
+                raise Forbidden(f"{new.source}:{new.line}: only an admin may lower spec.{path}")
+
+
+def _with_server_actions(specs: SpecSet) -> set[str | None]:
+    """Return the groups whose failure, which an editor can provoke, may end their server."""
+    actions: dict[str, str] = {
+        f"group/{name}": one.spec.final_action for name, one in specs.groups.items()
+    }
+    for name, monitor in specs.monitors.items():
+        actions[f"monitor/{name}"] = monitor.spec.recovery.final_action
+    return {group_of(specs, one) for one, does in actions.items() if does not in _SPARES_THE_SERVER}
 
 
 def _written(item: LoadedObject | None) -> Iterator[tuple[str, Any]]:

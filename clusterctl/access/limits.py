@@ -1,6 +1,7 @@
 """Limits how often somebody may do something. Each server counts for itself."""
 
 import math
+from contextlib import ExitStack
 
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
@@ -36,3 +37,13 @@ class RateLimit:
     def give_back(self, name: str) -> None:
         if name in self._free_at:
             self._free_at[name] -= self._every_s
+
+
+def take_all(limits: dict[RateLimit, str]) -> dict[RateLimit, str]:
+    """Count one use in all of these or in none, and return them. Raises `TooOften`."""
+    with ExitStack() as undo:
+        for limit, name in limits.items():
+            limit.take(name)
+            undo.callback(limit.give_back, name)
+        undo.pop_all()
+    return limits

@@ -15,7 +15,8 @@ from clusterctl.access.accounts import (
     hash_of,
     matches,
 )
-from clusterctl.access.limits import RateLimit
+from clusterctl.access.known import address_mark, browser_mark, marks_of
+from clusterctl.access.limits import RateLimit, TooOften, take_all
 from clusterctl.access.roles import Method, NotLoggedIn
 from clusterctl.access.sessions import Session, authority_of
 from clusterctl.access.vault import Vault
@@ -28,22 +29,23 @@ MOST_AT_ONCE = 8
 
 
 class Passwords:
-    """The checks of one server. One client alone cannot lock a user out for the others."""
+    """The checks of one server. Guessing locks nobody out where they have logged in before."""
 
     def __init__(self, vault: Vault) -> None:
         self._vault, clock = vault, vault.connection.clock
         self._by_both = RateLimit(clock, 5, 60.0)
         self._by_client = RateLimit(clock, 20, 10.0)
         self._by_user = RateLimit(clock, 30, 10.0)
+        self._by_browser = RateLimit(clock, 5, 60.0)
         self._turns = asyncio.Semaphore(MOST_AT_ONCE)
         self._queues = WeakValueDictionary[str, asyncio.Lock]()
 
-    async def check(self, name: str, password: str, client: str, login: LoginSpec) -> Session:
+    async def check(
+        self, name: str, password: str, client: str, login: LoginSpec, browser: str = ""
+    ) -> Session:
         """Return the session that the user would get. Raises `NotLoggedIn` or `TooOften`."""
         name = name if NAME.fullmatch(name) else ""
-        limits = {self._by_client: client, self._by_both: f"{name} {client}", self._by_user: name}
-        for limit, counted in limits.items():  # beforehand, or guesses could be sent all at once
-            limit.take(counted)
+        limits = await self._count(name, client, browser)  # first, or guesses could come at once
         async with self._queues.setdefault(client, asyncio.Lock()), self._turns:
             session = await self._session(name, password, login)
         if session is None:
@@ -51,6 +53,19 @@ class Passwords:
         for limit, counted in limits.items():
             limit.give_back(counted)
         return session
+
+    async def _count(self, name: str, client: str, browser: str) -> dict[RateLimit, str]:
+        """Count one try, and return where. Raises `TooOften`."""
+        of_address = {self._by_client: client, self._by_both: f"{name} {client}"}
+        try:
+            return take_all({**of_address, self._by_user: name})
+        except TooOften:
+            marks = await marks_of(self._vault, name)
+            if browser and browser_mark(browser) in marks:
+                return take_all({self._by_browser: f"{name} {browser}"})
+            if address_mark(client) in marks:
+                return take_all(of_address)
+            raise
 
     async def _session(self, name: str, password: str, login: LoginSpec) -> Session | None:
         if not name or not 0 < len(password) <= LONGEST_PASSWORD or "\0" in password:

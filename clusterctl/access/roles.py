@@ -61,6 +61,10 @@ class Caller:
         in_scope = not self.groups or group in (ANY_GROUP, *self.groups)
         return self.method is not Method.NONE and in_scope and _RANKS[self.role] >= _RANKS[role]
 
+    def covers(self, role: Role, groups: tuple[str, ...]) -> bool:
+        """Return whether the caller may do all that this role may do for these groups."""
+        return all(self.may(role, group) for group in groups or (None,))
+
     def require(self, role: Role, group: str | None = None) -> None:
         if not self.may(role, ANY_GROUP):
             raise Forbidden(f"this needs the role {role}, and {self.name} is {self.role}")

@@ -32,16 +32,22 @@ class Session(Kept):
 
     Rights are looked up at each request: in the account whose nonce is `account`, or else by
     `member_of`. Only a link brings its `role` along. `cookies` maps the digest of each cookie to
-    that of its ticket.
+    that of its ticket. It holds only for the `address` of its login, since browsers send a cookie
+    to every port of its host. Sessions of older versions have none.
     """
 
     name: str
     method: Method
     account: str = ""
     authority: str = ""
+    address: str = ""
     member_of: tuple[str, ...] = ()
     role: Role = Role.VIEWER
     cookies: dict[str, str] = {}  # noqa: RUF012 - pydantic copies it
+
+    def require_address(self, client: str) -> None:
+        if self.address not in ("", client):
+            raise NotLoggedIn("the session began at another address; log in again")
 
     def with_cookie(self, cookie: str) -> "Session":
         pairs = [*self.cookies.items(), (digest(cookie), digest(ticket_of(cookie)))]
@@ -86,7 +92,7 @@ class Sessions:
             await vault.trim(prefix, MOST_SESSIONS)
         return cookie
 
-    async def caller(self, cookie: str, login: LoginSpec, *, or_old: bool) -> Caller:
+    async def caller(self, cookie: str, client: str, login: LoginSpec, *, or_old: bool) -> Caller:
         """Return whose cookie this is. Raises `NotLoggedIn`."""
         key = self._key(cookie)
         session = self._here(key) if or_old else None
@@ -96,6 +102,7 @@ class Sessions:
             raise NotLoggedIn("this session could not be stored, so it only reads; log in again")
         if session is None or not (digest(cookie) in session.cookies or self._here(digest(cookie))):
             raise NotLoggedIn(_ENDED)
+        session.require_address(client)
         if digest(cookie) not in session.cookies and not self._vault.is_silent:
             # It was handed over without a quorum. The next server must know its ticket.
             with suppress(StoreError, TooOften):
@@ -119,13 +126,14 @@ class Sessions:
                 return Caller(session.name, rule.role, rule.groups, session.method)
         raise NotLoggedIn(f"{session.name} has no role in this cluster", "clusterctl user list")
 
-    async def hand_over(self, ticket: str) -> str:
+    async def hand_over(self, ticket: str, client: str) -> str:
         """Return a further cookie of the ticket's session, which ends when it would have."""
         key, cookie = self._key(ticket), f"{ticket.partition('.')[0]}.{secrets.token_hex(32)}"
 
         def extended(old: Session | None) -> Session:
             if old is None or digest(ticket) not in old.cookies.values():
                 raise NotLoggedIn(_ENDED)
+            old.require_address(client)
             return old.with_cookie(cookie)
 
         try:

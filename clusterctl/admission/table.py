@@ -9,6 +9,7 @@ from clusterctl.admission.removals import refuse_removals
 from clusterctl.admission.rule import ClusterCheck, Entrance, Rule, SpecCheck
 from clusterctl.admission.server_findings import check_findings
 from clusterctl.admission.stays_down import check_stays_down
+from clusterctl.admission.stop_timeouts import check_stop_timeouts
 from clusterctl.agent_rules import check_agents
 from clusterctl.device_rules import check_devices
 from clusterctl.engine_rules import check_engines
@@ -45,6 +46,7 @@ CLUSTER_RULES: tuple[Rule[ClusterCheck], ...] = (
     Rule("ocf-agents", lambda c: check_agents(c.connection, c.proposal, c.records)),
     Rule("readiness", lambda c: check_readiness(c.proposal, c.records, c.survey)),
     Rule("server-findings", check_findings),
+    Rule("stop-timeouts", check_stop_timeouts),
     Rule("versions", lambda c: refuse_beside_older_agents(c.proposal, c.records, c.types)),
     Rule("absent-agents", check_absent_agents),
     Rule("removals", refuse_removals),

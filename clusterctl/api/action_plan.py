@@ -38,14 +38,20 @@ def forecast(subject: Subject, operation: Operation) -> ActionPlan:
     model = ClusterModel(subject)
     ran = model.running()
     try:
-        anyway = model.after(Faults(), timed=False).running()
+        untouched = model.after(Faults(), timed=False)
         model.store.put(model.store.keys.operation(operation.id), operation, model.now)
         after = model.after(Faults())
+        anyway = later = untouched.running()
+        if not operation.target.startswith("server/"):
+            # Retries and failbacks of other groups may have come due while the operation ran.
+            later = untouched.after(Faults(), timed=False, until=after.now).running()
     except Failure as error:
         return ActionPlan(notes=(f"the effects are unknown: {error.message}",), is_known=False)
     runs, effects = after.running(), []
     for group in sorted(subject.specs.groups):
         if runs.get(group) in (anyway.get(group), ran.get(group)):
+            continue
+        if runs.get(group) == later.get(group) and operation.target != f"group/{group}":
             continue
         was, will = (next(iter(where.get(group, ())), None) for where in (ran, runs))
         is_known = was and will and (START, group) not in after.unmeasured

@@ -7,13 +7,14 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import Any, TypeVar, cast
 
+from clusterctl.access.outputs import event_without_output, records_without_output
 from clusterctl.access.roles import ANY_GROUP, Caller, Role
 from clusterctl.access.visibility import visible_events, visible_state
 from clusterctl.cluster_state import ClusterState, close, parse_kinds
 from clusterctl.connection import Connection
 from clusterctl.health import Health, cluster_health
 from clusterctl.objects import KINDS
-from clusterctl.render.events import WHOLE_OUTPUT, parse_event
+from clusterctl.render.events import parse_event
 from clusterctl.views.stored import StoredRecords, read_records
 from reconciler.decide.records import EventRecord
 from reconciler.ports.store import (
@@ -73,15 +74,9 @@ class View:
             events = tuple(visible_events(events, cluster.specs, caller.groups))
             cluster = visible_state(cluster, caller.groups)
         if not caller.may(Role.OPERATOR, ANY_GROUP):
-            events = tuple(map(_without_output, events))
+            events = tuple(map(event_without_output, events))
+            cluster = replace(cluster, records=records_without_output(cluster.records))
         return replace(self, cluster=cluster, events=events)
-
-
-def _without_output(event: EventRecord) -> EventRecord:
-    if WHOLE_OUTPUT not in event.fields:
-        return event
-    fields = {name: value for name, value in event.fields.items() if name != WHOLE_OUTPUT}
-    return event.model_copy(update={"fields": fields})
 
 
 class _Copy:

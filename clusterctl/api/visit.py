@@ -1,5 +1,7 @@
 """Gives a request's handler the caller, their rights, and the cluster as they may see it."""
 
+import re
+import secrets
 from collections.abc import AsyncGenerator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -13,6 +15,7 @@ from starlette.responses import Response
 from clusterctl.access.accounts import Accounts, caller_of_token, find_user
 from clusterctl.access.audit import Auditor
 from clusterctl.access.consoles import consoles_of
+from clusterctl.access.known import address_mark, browser_mark, remember
 from clusterctl.access.limits import TooOften
 from clusterctl.access.roles import (
     ANY_GROUP,
@@ -33,6 +36,7 @@ from specs.load import TypeCatalogue
 
 KEEP_ALIVE_S = 5.0
 RECHECK_S = 10.0
+KNOWN_S = 365 * 86400
 
 
 @dataclass
@@ -136,7 +140,8 @@ class Visit:
         if user is not None and user.account.login is Method.CERTIFICATE:
             self.caller = user.caller
         elif cookie := self.http.cookies.get(self.cookie_name()):
-            self.caller = await site.sessions.caller(cookie, self.listener.login, or_old=or_old)
+            login = self.listener.login
+            self.caller = await site.sessions.caller(cookie, self.client, login, or_old=or_old)
             self.cookie = cookie
         else:
             raise NotLoggedIn("log in, or send a token", "clusterctl token create NAME")
@@ -145,7 +150,9 @@ class Visit:
         # Strangers who guess must not keep somebody who is logged in from fencing.
         passwords = self.site.confirmations if self.cookie else self.site.passwords
         try:
-            return await passwords.check(name, password, self.client, self.listener.login)
+            return await passwords.check(
+                name, password, self.client, self.listener.login, self._browser
+            )
         except NotLoggedIn as error:
             # What is typed as an unknown name is often a password.
             is_known = await find_user(self.site.vault, name, or_old=True)
@@ -157,7 +164,23 @@ class Visit:
         sessions, login = self.site.sessions, self.listener.login
         self.caller = await sessions.rights(session, login)
         entry = await self.auditor.entry("login", kind="login")
-        self.cookie = await sessions.begin(session, login.session, entry)
+        bound = session.model_copy(update={"address": "" if login.any_address else self.client})
+        self.cookie = await sessions.begin(bound, login.session, entry)
+        if self.has_password:
+            await remember(self.site.vault, session.name, address_mark(self.client))
+
+    async def remember_browser(self, response: Response) -> Response:
+        """Give a browser that has just logged in the cookie by which it is known from now on."""
+        name, value = self.cookie_name("browser"), self._browser or secrets.token_hex(16)
+        await remember(self.site.vault, self.caller.name, browser_mark(value))
+        secure = self.http.scope["scheme"] == "https"
+        response.set_cookie(name, value, KNOWN_S, secure=secure, httponly=True)
+        return response
+
+    @property
+    def _browser(self) -> str:
+        found = self.http.cookies.get(self.cookie_name("browser"), "")
+        return found if re.fullmatch(r"[0-9a-f]{32}", found) else ""
 
     async def log_out(self) -> None:
         cookie, self.cookie = self.cookie, ""

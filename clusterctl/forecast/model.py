@@ -72,9 +72,9 @@ class Model:
             if report and (report.epoch, report.phase) == (stored.record.epoch, Phase.ONLINE):
                 yield where, LocalGroup(group, report.epoch, Phase.ONLINE)
 
-    def after(self, faults: Faults, *, timed: bool = True) -> Self:
+    def after(self, faults: Faults, *, timed: bool = True, until: float = 0.0) -> Self:
         """Return a copy that has met the faults and come to rest. Unless `timed`, starts, stops
-        and fences take no time, which needs fewer steps."""
+        and fences take no time, which needs fewer steps. It runs at least `until` that time."""
         other = copy.copy(self)
         for name, value in vars(self).items():
             if isinstance(value, dict | set | ModelStore):
@@ -82,7 +82,7 @@ class Model:
         other.history = self.history if timed else {}
         other.story, other.outages, other.unmeasured = [], {}, set()
         other.wiring, other.began = self.wiring.with_faults(faults), self.now
-        other.come_to_rest(self.serving().union(self.stranded() if timed else ()))
+        other.come_to_rest(self.serving().union(self.stranded() if timed else ()), until)
         return other
 
     def stranded(self) -> dict[str, str]:
@@ -113,7 +113,7 @@ class Model:
             and not all(self.wiring.cut_addresses(server, group) for server in servers)
         }
 
-    def come_to_rest(self, served: set[str]) -> None:
+    def come_to_rest(self, served: set[str], until: float = 0.0) -> None:
         """Run until all groups that `served` do so again, or no time-out is left to help them."""
         timing, self._busy_at = self.specs.timing, self.now
         noticed_s = timing.silence + timing.challenge_timeout + LOOK_AGAIN_S
@@ -123,7 +123,7 @@ class Model:
             cut_off = any(not self.wiring.reaches_store(server) for server in self._agents())
             quiet_s = longest_silence_s(timing) if down or cut_off else noticed_s
             is_busy = self._due or self._fencing or wake_at <= self.now + STEP_S
-            if not is_busy and self.now - self._busy_at > quiet_s:
+            if not is_busy and self.now - self._busy_at > quiet_s and self.now >= until:
                 return
             for group in down:
                 self.outages[group] = self.outages.get(group, 0.0) + wake_at - self.now

@@ -115,7 +115,9 @@ async def test_a_ticket_carries_a_session_to_another_server(world: World, is_los
     await second.live.close()
     second.vault.note_silence(False)
     assert await is_in(other)
-    assert await world.server("n3").sessions.hand_over(ticket_of(*other.cookies.values()))
+    assert await world.server("n3").sessions.hand_over(
+        ticket_of(*other.cookies.values()), "127.0.0.1"
+    )
     await first.post("/logout")
     assert not await is_in(other)
 

@@ -16,7 +16,7 @@ _ARGUMENTS = (
     "--disable-gpu",
     "--font-render-hinting=none",
     "--no-proxy-server",
-    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*, EXCLUDE 10.*",
+    "--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.*, EXCLUDE *.localhost, EXCLUDE 10.*",
 )
 
 

@@ -1,5 +1,6 @@
 """Logs a browser in: by password, one-time link, provider, or the ticket of another server."""
 
+import re
 import secrets
 from typing import TYPE_CHECKING
 from urllib.parse import quote, unquote
@@ -60,17 +61,32 @@ def _enter(visit: Visit, path: str) -> Response:
 
 async def _login(request: Request) -> Response:
     if request.method != "POST":
-        return _login_page(request)
+        return _to_own_host(request) or _login_page(request)
     visit = visit_of(request)
     name, password = visit.text("name").strip(), visit.text("password")
     await visit.log_in(await visit.check_password(name, password))
-    return _enter(visit, _next(request))
+    return await visit.remember_browser(_enter(visit, _next(request)))
+
+
+def _to_own_host(request: Request) -> Response | None:
+    """Send a browser that opens `clusterctl console` at 127.0.0.1 to a random name of localhost.
+
+    Every local program with a port would get the cookie of 127.0.0.1, but not that of a name which
+    only this browser knows. Chromium and Firefox resolve such names themselves; others may not.
+    """
+    resolves = re.search(r"Chrome/|Firefox/", request.headers.get("user-agent", ""))
+    is_shared = request.url.hostname in ("127.0.0.1", "localhost")
+    if visit_of(request).listener_name or not (resolves and is_shared):
+        return None
+    return RedirectResponse(request.url.replace(hostname=f"{secrets.token_hex(12)}.localhost"), 303)
 
 
 async def _by_link(request: Request) -> Response:
     visit = visit_of(request)
     if request.method == "HEAD":  # a program that only checks the link must not use it up
         return Response()
+    if elsewhere := _to_own_host(request):
+        return elsewhere
     await visit.log_in(await visit.site.sessions.use_link(request.query_params.get("code", "")))
     await visit.site.sessions.confirm(visit.cookie)
     return _enter(visit, _next(request))
@@ -79,8 +95,10 @@ async def _by_link(request: Request) -> Response:
 async def _hand_over(request: Request) -> Response:
     visit = visit_of(request)
     sessions = visit.site.sessions
-    visit.cookie = await sessions.hand_over(visit.text("ticket"))
-    visit.caller = await sessions.caller(visit.cookie, visit.listener.login, or_old=True)
+    visit.cookie = await sessions.hand_over(visit.text("ticket"), visit.client)
+    visit.caller = await sessions.caller(
+        visit.cookie, visit.client, visit.listener.login, or_old=True
+    )
     await visit.auditor.note("handover", kind="login")
     return _enter(visit, _next(request))
 

@@ -1,6 +1,7 @@
 """Keeps the changes that a person has saved but not applied, and their place in the wizard.
 
-Each account has one draft. It lies in the store, so it outlasts sessions and servers.
+Each account has one draft. It lies in the store, so it outlasts sessions and servers. It
+ends when its author loses any of the rights that it was saved with.
 """
 
 from collections.abc import Callable, Mapping
@@ -8,6 +9,7 @@ from typing import Any, Self
 
 from pydantic import Field
 
+from clusterctl.access.roles import Role
 from clusterctl.access.vault import Kept, digest
 from clusterctl.api.visit import Visit
 from clusterctl.exit_codes import ExitCode
@@ -24,12 +26,14 @@ _BYTES_A_CHANGE = 32 * 1024
 
 class Draft(Kept):
     """`group` is the group of the wizard, and `unprotected` the failed checks that were accepted
-    there."""
+    there. `role` and `groups` are its author's; a draft of an older version has none."""
 
     edits: dict[str, Edit] = Field(default_factory=dict)
     step: int = 1
     group: str = ""
     unprotected: tuple[str, ...] = ()
+    role: Role | None = None
+    groups: tuple[str, ...] = ()
 
     def but(self, **changes: Any) -> Self:
         return self.model_copy(update=changes)
@@ -61,8 +65,15 @@ def _key(visit: Visit) -> str:
     return visit.site.vault.key("drafts", digest(visit.caller.name))
 
 
+def _own(visit: Visit, draft: Draft | None) -> Draft:
+    # The rules of a Listener or a provider can take rights away without any change of an account.
+    if draft is None or (draft.role and not visit.caller.covers(draft.role, draft.groups)):
+        return Draft()
+    return draft
+
+
 async def read_draft(visit: Visit, *, or_old: bool) -> Draft:
-    return await visit.site.vault.get(_key(visit), Draft, or_old=or_old) or Draft()
+    return _own(visit, await visit.site.vault.get(_key(visit), Draft, or_old=or_old))
 
 
 async def change_draft(visit: Visit, change: Callable[[Draft], Draft]) -> None:
@@ -70,7 +81,7 @@ async def change_draft(visit: Visit, change: Callable[[Draft], Draft]) -> None:
     vault = visit.site.vault
 
     def changed(old: Draft | None) -> Draft | None:
-        new = change(old or Draft())
+        new = change(_own(visit, old)).but(role=visit.caller.role, groups=visit.caller.groups)
         if (size := len(new.to_bytes())) > LARGEST_BYTES:
             text = "a draft holds at most 1 MiB; apply a part of it first"
             raise Failure(text, ExitCode.USAGE, "clusterctl apply -f PATH")
