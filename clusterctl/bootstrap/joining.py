@@ -33,6 +33,7 @@ from reconciler.adapters.etcd.admin import EtcdAdmin
 from reconciler.config import dump_config, load_config
 from reconciler.config_sync.encryption import files_keys
 from reconciler.ports.store import StoreError
+from reconciler.tls_trust import client_context
 
 ASK_TIMEOUT_S = 30.0
 BUSY_WAIT_S = 60.0
@@ -209,7 +210,7 @@ async def _fetch_ca(token: JoinToken) -> tuple[bytes, list[int]]:
 
 async def _enrol(token: JoinToken, ca: bytes, request: dict[str, Any]) -> dict[str, Any]:
     """Send the request until the service is free, for at most `BUSY_WAIT_S`."""
-    context = ssl.create_default_context(cadata=ca.decode())
+    context = client_context(ca_text=ca.decode())
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     deadline = asyncio.get_running_loop().time() + BUSY_WAIT_S
     while True:
@@ -247,7 +248,7 @@ async def ask_known(
 
     It runs beside one of the store's members. Raises `BootstrapError`, also for a refusal.
     """
-    context = ssl.create_default_context(cafile=str(layout.certificate("ca")))
+    context = client_context(str(layout.certificate("ca")))
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     hosts = [urlsplit(endpoint).hostname or "" for endpoint in endpoints]
     services = [f"https://{etcd_member.host(host)}:{ENROLMENT_PORT}" for host in hosts]

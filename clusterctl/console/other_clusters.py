@@ -9,6 +9,7 @@ from pydantic import AwareDatetime, BaseModel, ValidationError
 
 from reconciler.ports.clock import Clock
 from reconciler.secret_source import SecretUnavailable, read_secret
+from reconciler.tls_trust import client_context
 from specs.fleet import FleetCluster
 
 ASK_EVERY_S = 2.0
@@ -145,9 +146,7 @@ class OtherCluster:
     async def _trusted(self) -> ssl.SSLContext:
         file = self._spec.ca_file
         try:
-            self._tls = self._tls or await asyncio.to_thread(
-                ssl.create_default_context, cafile=file
-            )
+            self._tls = self._tls or await asyncio.to_thread(client_context, file)
         except OSError as error:
             raise _NoStatus(f"cannot use {file} as a CA: {error.strerror}") from None
         return self._tls

@@ -6,6 +6,7 @@ machine and port, so the password and the session are sent nowhere else.
 
 import contextlib
 import json
+import ssl
 from base64 import b64encode
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
@@ -17,6 +18,7 @@ from urllib3.exceptions import HTTPError, SSLError
 
 from reconciler.fences._attempt import Attempt, TryAgainError
 from reconciler.ports.power import FenceError, PowerState
+from reconciler.tls_trust import with_fixed_flags
 
 _ROOT = "/redfish/v1/"
 # Used if the root does not name them.
@@ -94,6 +96,7 @@ class RedfishSession:
             assert_hostname=False if target.fingerprint else None,
             cert_reqs="CERT_NONE" if target.fingerprint else "CERT_REQUIRED",
             ca_certs=target.ca_file,
+            ssl_context=None if target.fingerprint else _verifying(target),
         )
         try:
             root = self._root(attempt)
@@ -399,3 +402,11 @@ def _path(location: str) -> str:
     if not path.startswith("/redfish/"):
         raise FenceError(f"a BMC named the place {location[:60]!r}, which is outside /redfish/")
     return path
+
+
+def _verifying(target: Target) -> ssl.SSLContext:
+    """Return a context into which urllib3 loads `ca_file` when it connects."""
+    context = with_fixed_flags(urllib3.util.create_urllib3_context())
+    if target.ca_file is None:
+        context.load_default_certs()
+    return context

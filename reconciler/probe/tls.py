@@ -9,6 +9,7 @@ from functools import lru_cache
 from reconciler.probe import ber
 from reconciler.probe.answer import Answer
 from reconciler.probe.result import Finding, Result, Settings, found, peer_of
+from reconciler.tls_trust import client_context
 
 _UTC_TIME = 0x17
 
@@ -29,10 +30,7 @@ def context(settings: Settings) -> ssl.SSLContext:
 
 @lru_cache(maxsize=64)
 def _trusting(ca_file: str | None, _changed_ns: int) -> ssl.SSLContext:
-    made = ssl.create_default_context(cafile=ca_file)
-    # Python 3.13 turns this on, and would fail a service whose CA all its clients accept.
-    made.verify_flags &= ~ssl.VERIFY_X509_STRICT
-    return made
+    return client_context(ca_file)
 
 
 @lru_cache(maxsize=1)

@@ -1,0 +1,16 @@
+"""Makes TLS clients accept the same certificates on every version of Python."""
+
+import ssl
+
+
+def client_context(ca_file: str | None = None, *, ca_text: str | None = None) -> ssl.SSLContext:
+    """Return a context that trusts the given CAs, or else the system's. Raises `OSError`."""
+    return with_fixed_flags(ssl.create_default_context(cafile=ca_file, cadata=ca_text))
+
+
+def with_fixed_flags(context: ssl.SSLContext) -> ssl.SSLContext:
+    """Python 3.13 turns two flags on. The strict one refuses a CA made by plain `openssl req
+    -x509`, which other clients accept. The other lets an intermediate CA be the trusted one."""
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
+    return context
