@@ -9,7 +9,6 @@ import base64
 import hashlib
 import hmac
 import json
-import ssl
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
@@ -28,6 +27,7 @@ from clusterctl.access.vault import CLOCK_SLACK_S, digest
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from reconciler.secret_source import SecretUnavailable, read_secret
+from reconciler.tls_trust import client_context
 from specs.login import OidcSpec, protected_url
 
 PROVIDER_S = 15.0
@@ -37,12 +37,14 @@ _ALGORITHMS = [f"{family}{bits}" for family in ("RS", "PS", "ES") for bits in (2
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """`is_fresh` means that the provider has just had the user prove it."""
+    """`is_fresh` means that the provider has just had the user prove it. `groups_problem` says why
+    the token has no groups, which matters only for a user without an account."""
 
     name: str
     subject: str
     groups: tuple[str, ...]
     is_fresh: bool
+    groups_problem: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,22 +117,29 @@ class Flow:
         name, groups = claims.get(spec.name_claim), claims.get(spec.groups_claim)
         if not isinstance(name, str) or not NAME.fullmatch(name):
             raise NotLoggedIn(f"the provider's token has no name in the claim {spec.name_claim}")
+        if spec.name_claim == "email" and "email_verified" not in claims:
+            raise NotLoggedIn(
+                "the provider's token lacks the claim email_verified; set nameClaim to a claim "
+                "that users cannot choose"
+            )
         if spec.name_claim == "email" and claims.get("email_verified") is not True:
             raise NotLoggedIn(f"the provider has not verified the address {name}")
         listed = groups if isinstance(groups, list) else [groups]
         is_fresh = claims["iat"] - claims.get("auth_time", 0) < CONFIRMED_S
         subject = digest(spec.issuer, claims["sub"])
-        return Identity(
-            name, subject, tuple(one for one in listed if isinstance(one, str)), is_fresh
-        )
+        problem = f"the provider's token lacks the claim {spec.groups_claim}, so no role fits"
+        names = tuple(one for one in listed if isinstance(one, str))
+        return Identity(name, subject, names, is_fresh, problem if groups is None else "")
 
     @asynccontextmanager
     async def _provider(self) -> AsyncIterator[tuple[httpx2.AsyncClient, Any]]:
         """Yield a client, and what the provider says of itself."""
         issuer = self.spec.issuer
         try:
-            trust = ssl.create_default_context(cafile=self.spec.ca_file)
-            client = httpx2.AsyncClient(verify=trust, trust_env=False, timeout=PROVIDER_S)
+            trust = client_context(self.spec.ca_file)
+            # Plain HTTP is for loopback, and must not reach a proxy of the environment.
+            direct = {"http://": httpx2.AsyncHTTPTransport(verify=trust)}
+            client = httpx2.AsyncClient(verify=trust, mounts=direct, timeout=PROVIDER_S)
             async with asyncio.timeout(PROVIDER_S), client:
                 place = f"{issuer.rstrip('/')}/.well-known/openid-configuration"
                 found = await _fetch(client, "GET", place)

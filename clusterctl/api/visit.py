@@ -211,7 +211,8 @@ class Visit:
         try:
             if self.has_password:
                 await self.check_password(self.caller.name, password)
-            elif self.caller.method is Method.LINK:
+            elif self.caller.method in (Method.LINK, Method.OIDC):
+                # Some providers never say when the user last logged in.
                 link = await self.site.sessions.use_link(password.strip().rpartition("=")[2])
                 if link.role is not self.caller.role:
                     raise PasswordNeeded("this link is for another role")

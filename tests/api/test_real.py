@@ -13,10 +13,12 @@ import pytest
 
 from clusterctl.access.accounts import NewToken, NewUser
 from clusterctl.access.audit import read_audit
+from clusterctl.access.roles import Role
 from tests.api.conftest import V1, World
 from tests.api.given import PASSWORD, log_in, served, site_of
 from tests.clusterctl.conftest import WALL
-from tests.notices.given import secret
+from tests.monitors.watch import closed_port
+from tests.notices.given import receiver, secret
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(400)]
 SETUP = "packaging/tools/setup.sh long installs it"
@@ -85,6 +87,7 @@ async def test_a_provider_logs_in_with_clocks_an_hour_apart(world: World) -> Non
             (0, {"groups": ["sales"]}, 401),
             (0, {"email_verified": False}, 401),
             (0, {"email": "bob@x.test"}, 401),
+            (0, {"groups": None}, 401),
             (-3600, {}, 303),
         ):
             usual = {"email": "ann@x.test", "email_verified": True, "groups": ["ops"]}
@@ -96,16 +99,47 @@ async def test_a_provider_logs_in_with_clocks_an_hour_apart(world: World) -> Non
             await stranger.get("/login/oidc")
             assert (await stranger.get(back)).status_code == 401
             assert (answer := await client.get(back)).status_code == status, answer.text[-1200:]
+            assert ("lacks the claim groups" in answer.text) is (claims == {"groups": None})
         assert answer.headers["location"] == "/groups"
         assert (await client.get(f"{V1}/me")).json()["role"] == "operator"
-        await world.accounts.add_user(NewUser(name="ann@x.test", login="oidc"))
+        await world.accounts.add_user(NewUser(name="ann@x.test", login="oidc", role="admin"))
         for subject, status in (("1", 303), ("2", 401), ("1", 303)):
             await browser.put(f"{issuer}/users/{subject}", json=usual)
             there = (await client.get("/login/oidc")).headers["location"]
             back = (await browser.post(there, data={"sub": subject})).headers["location"]
             assert (await client.get(back)).status_code == status
     server.server_close()
+    world.let_pass(301)
+    form = {"name": "t", "csrf": (await client.get(f"{V1}/me")).json()["csrf"]}
+    assert "--print-url" in (await client.post("/settings/tokens", data=form)).text
+    for role, is_enough in ((Role.VIEWER, False), (Role.ADMIN, True)):
+        form["current_password"] = await site.sessions.new_link("root", role)
+        assert ("cctl_t_" in (await client.post("/settings/tokens", data=form)).text) is is_enough
     assert (await client.get("/login/oidc")).status_code == 503
+
+
+@pytest.mark.parametrize(("scheme", "is_proxied"), [("https", True), ("http", False)])
+async def test_only_https_to_a_provider_goes_through_the_proxy(
+    scheme: str, is_proxied: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    from clusterctl.access.oidc import Failure, Flow, OidcSpec
+
+    heard = []
+
+    async def proxy(reader: asyncio.StreamReader, _writer: object) -> None:
+        heard.append(await reader.readline())
+
+    for name in [name for name in os.environ if name.lower().endswith("_proxy")]:
+        monkeypatch.delenv(name)
+    with closed_port() as nobody:
+        issuer = f"{scheme}://127.0.0.1:{nobody}"
+        spec = OidcSpec(issuer=issuer, client_id="us", client_secret_from={"file": "/s"})
+        async with receiver(proxy) as port:
+            for name in ("HTTP_PROXY", "HTTPS_PROXY"):
+                monkeypatch.setenv(name, f"http://127.0.0.1:{port}")
+            with pytest.raises(Failure):
+                await Flow(spec, "s", "").begin(afresh=False)
+    assert bool(heard) is is_proxied
 
 
 def test_an_id_token_must_be_for_this_login() -> None:
@@ -128,6 +162,10 @@ def test_an_id_token_must_be_for_this_login() -> None:
         return Flow(spec, "s", "").identity(token, jwk.KeySet([key]), WALL)
 
     assert [identity(auth_time=WALL - age).is_fresh for age in (5, 900)] == [True, False]
+    spec = spec.model_copy(update={"name_claim": "email"})
+    with pytest.raises(NotLoggedIn, match="lacks the claim email_verified"):
+        identity(email="ann@x.test")
+    spec = spec.model_copy(update={"name_claim": "sub"})
     wrong = {
         "signer": other,
         "iss": "x",

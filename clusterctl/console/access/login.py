@@ -132,6 +132,8 @@ async def _from_provider(request: Request) -> Response:
     try:
         who = await flow.finish(query.get("state", ""), query.get("code", ""), wall)
         user = await find_user(visit.site.vault, who.name, or_old=True)
+        if user is None and who.groups_problem:
+            raise NotLoggedIn(who.groups_problem)
         if user is not None and user.account.login is Method.OIDC:
             await bind_subject(visit.site.vault, user, who.subject)
         login = visit.listener.login
