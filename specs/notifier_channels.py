@@ -183,6 +183,11 @@ class SyslogChannel(TlsClient):
     port: Port | None = live_field(
         "Its port.", default=None, example=514, default_text="6514 for tls, else 514"
     )
+    cert_file: Directory | None = live_field(
+        "File with a client certificate and its key, for a log host that asks for one.",
+        default=None,
+        example="/etc/clusterctl/secrets/syslog.pem",
+    )
     socket: Directory = live_field("The local socket, without `host`.", default="/dev/log")
     facility: Literal[
         "daemon", "local0", "local1", "local2", "local3", "local4", "local5", "local6", "local7"
@@ -192,6 +197,8 @@ class SyslogChannel(TlsClient):
     def _complete(self) -> Self:
         if self.host is None and (self.port or self.ca_file or self.transport != "tls"):
             raise ValueError("port, transport and caFile are for a log host: give host")
+        if self.cert_file and (self.host is None or self.transport != "tls"):
+            raise ValueError("certFile needs a host, and the transport tls")
         if self.port == 514 and "transport" not in self.model_fields_set:
             raise ValueError("port 514 rarely speaks TLS: write transport: udp, tcp or tls")
         return self

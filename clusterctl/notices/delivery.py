@@ -100,6 +100,7 @@ def after_success(record: Delivery, spec: NotifierSpec, me: str, wall: float) ->
     return Delivery(
         through=record.through,
         told=record.told,
+        deferred=record.deferred,
         sender=me,
         pause_s=max(0.0, ahead - allowed),
         busy_wall=wall + ahead,

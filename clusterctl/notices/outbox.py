@@ -9,6 +9,7 @@ from contextlib import suppress
 from pydantic import ValidationError
 
 from clusterctl.connection import Connection
+from clusterctl.notices import deferred
 from clusterctl.notices.channels import LoginRefused, PartlySent, SendError, send
 from clusterctl.notices.delivery import Waiting, after_failure, after_success, digest, patience
 from clusterctl.notices.notice import Notice
@@ -36,7 +37,7 @@ class Outbox:
         self._me = link.setup.config.server
         self._record, self._record_at = Delivery(through=since), self._clock.now()
         self._stored_revision, self._is_saved = 0, False
-        self._newest = since
+        self._newest, self._deferred_at = since, self._record_at
         self._queue: deque[Waiting] = deque(maxlen=QUEUE_LIMIT)
         self._sent_alone: dict[str, None] = {}  # ids, oldest first
 
@@ -84,6 +85,8 @@ class Outbox:
         return Waiting(item, selected, revision, self._clock.now(), notified)
 
     def _use(self, record: Delivery) -> None:
+        if record.deferred[:1] != self._record.deferred[:1]:
+            self._deferred_at = self._clock.now()
         self._record, self._record_at = record, self._clock.now()
         while self._queue and self._queue[0].revision <= record.through:
             self._queue.popleft()
@@ -100,6 +103,9 @@ class Outbox:
         due = self._record_at + self._record.pause_s if own else self._due()
         if self._clock.now() >= due:
             await self._deliver(own)
+        elif self._clock.now() >= self._retry_due():
+            await self._retry()
+        due = min(due, self._retry_due())
         if not self._is_saved and not self._link.outlook.unstored:
             await self._save()
         left = min(due - self._clock.now(), math.inf if self._is_saved else SAVE_AGAIN_S)
@@ -115,6 +121,20 @@ class Outbox:
         turn = patience(self._record, self.spec, self._me, self._link.outlook.online)
         return max(ready, self._record_at + self._record.pause_s) + turn
 
+    def _retry_due(self) -> float:
+        if not self._record.deferred:
+            return math.inf
+        turn = patience(self._record, self.spec, self._me, self._link.outlook.online)
+        return self._deferred_at + deferred.pause_s(self._record.deferred) + turn
+
+    async def _retry(self) -> None:
+        before = self._record.deferred
+        left = await deferred.retried(before, self.spec, self._clock.wall(), self._report_refused)
+        # Another server may have added to the record meanwhile.
+        tried = {mail.id for mail in before}
+        added = (mail for mail in self._record.deferred if mail.id not in tried)
+        self._note(self._record.model_copy(update={"deferred": (*left, *added)}))
+
     async def _deliver(self, own: list[Waiting]) -> None:
         """Send the queue, and the events that only this server knows."""
         record, through = self._record, max(self._newest, self._record.through)
@@ -123,7 +143,8 @@ class Outbox:
         try:
             if found.items:
                 items = tuple(item.redacted() for item in found.items)
-                await self._send(Notice(cluster, self._me, items, found.more, bool(own)))
+                mails = await self._send(Notice(cluster, self._me, items, found.more, bool(own)))
+                record = record.model_copy(update={"deferred": mails})
                 record = after_success(record, self.spec, self._me, self._clock.wall())
             else:
                 record = record.model_copy(update={"pause_s": 0.0})
@@ -138,13 +159,23 @@ class Outbox:
             self._link.tell("notified", notifier=self.name, ids=ids)
         self._note(record.model_copy(update={"through": through, "told": found.told}))
 
-    async def _send(self, notice: Notice) -> None:
+    async def _send(self, notice: Notice) -> deferred.Mails:
+        """Return the mails that are deferred afterwards."""
         try:
             await send(self.spec, notice)
-        except PartlySent as error:  # another try would flood those who got it
+        except PartlySent as error:  # another try of the whole would flood those who got it
             if all(item.event.name == "recipient_refused" for item in notice.items):
-                return  # or two Notifiers with a wrong address would answer each other for ever
-            self._link.emit("recipient_refused", notifier=self.name, reason=str(error))
+                # Or two Notifiers with a wrong address would answer each other for ever.
+                return self._record.deferred
+            if error.refused:
+                self._report_refused(str(error))
+            if error.deferred:
+                mails, wall = self._record.deferred, self._clock.wall()
+                return deferred.with_mail(mails, notice, error.deferred, wall, self._report_refused)
+        return self._record.deferred
+
+    def _report_refused(self, reason: str) -> None:
+        self._link.emit("recipient_refused", notifier=self.name, reason=reason)
 
     def _note_failure(self, error: SendError, waiting: int) -> None:
         online, login = self._link.outlook.online, isinstance(error, LoginRefused)

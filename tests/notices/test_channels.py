@@ -6,7 +6,9 @@ import email.policy
 import json
 import os
 import re
+import socket
 import ssl
+import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
 from pathlib import Path
@@ -17,6 +19,7 @@ from aiosmtpd.smtp import SMTP, AuthResult
 
 from clusterctl.notices.channels import LoginRefused, PartlySent, SendError, send
 from reconciler.adapters.etcd import TlsFiles
+from reconciler.probe import ber
 from tests.notices.given import notice, notifier, receiver, secret, until
 
 ODD = "ディスク\r\nBcc: x@example.org =?utf-8?q?a=0Ab?= <!channel> \x1b[2J $(id)"
@@ -202,3 +205,36 @@ async def test_a_script_reads_the_notice_and_its_children_hold_nothing_up(tmp_pa
 async def test_a_script_that_fails_hangs_or_floods(body: str, timeout: float, said: str) -> None:
     with pytest.raises(SendError, match=said):
         await send(notifier(script={"text": f"#!/bin/sh\n{body}"}, timeout=timeout), notice())
+
+
+async def test_syslog_shows_its_client_certificate(
+    pki: TlsFiles, server_tls: ssl.SSLContext, tmp_path: Path
+) -> None:
+    seen = []
+
+    async def listen(reader: Reader, writer: Writer) -> None:
+        seen.append((bool(writer.get_extra_info("peercert")), b"failed" in await reader.read()))
+
+    server_tls.load_verify_locations(pki.ca)
+    server_tls.verify_mode = ssl.CERT_REQUIRED
+    both = tmp_path / "both.pem"
+    async with receiver(listen, ssl=server_tls) as port:
+        channel = {"host": "127.0.0.1", "port": port, "caFile": str(pki.ca), "certFile": str(both)}
+        with pytest.raises(SendError, match="cannot use certFile"):
+            await send(notifier(syslog=channel), notice())
+        both.write_bytes(pki.cert.read_bytes() + pki.key.read_bytes())
+        await send(notifier(syslog=channel), notice())
+        await until(lambda: seen)
+    assert seen == [(True, True)]
+
+
+async def test_a_trap_has_the_uptime_of_the_server(tmp_path: Path) -> None:
+    with socket.socket(type=socket.SOCK_DGRAM) as sink:
+        sink.bind(("127.0.0.1", 0))
+        sink.settimeout(30)
+        channel = {"host": "127.0.0.1", "port": sink.getsockname()[1], "inform": False}
+        before = int(time.clock_gettime(time.CLOCK_BOOTTIME) * 100)
+        await send(notifier(snmp=channel | {"communityFrom": secret(tmp_path, "c")}), notice())
+        trap = ber.elements(ber.elements(sink.recv(4096))[0][1])[2][1]
+    first = ber.elements(ber.elements(trap)[3][1])[0][1]
+    assert int.from_bytes(ber.elements(first)[1][1]) >= before

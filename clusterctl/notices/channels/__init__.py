@@ -12,6 +12,7 @@ from types import ModuleType
 
 from clusterctl.notices.notice import Notice
 from clusterctl.render.table import clean
+from reconciler.tls_trust import client_context
 from specs.notifier import NotifierSpec
 from specs.notifier_channels import TlsClient
 
@@ -25,7 +26,11 @@ class LoginRefused(SendError):
 
 
 class PartlySent(SendError):
-    """Some recipients got the notice, and others were refused."""
+    """Some recipients got the notice. Others were refused, or are `deferred`: to be tried again."""
+
+    def __init__(self, text: str, deferred: tuple[str, ...] = (), *, refused: bool = True) -> None:
+        super().__init__(text)
+        self.deferred, self.refused = deferred, refused
 
 
 def module_of(spec: NotifierSpec) -> ModuleType:
@@ -45,13 +50,14 @@ async def bounded(sending: Awaitable[str], timeout_s: float) -> str:
     except TimeoutError:
         raise SendError(f"no complete answer within {timeout_s:g} s") from None
     except Exception as error:  # noqa: BLE001 - no receiver may end the other Notifiers
-        kind = type(error) if isinstance(error, SendError) else SendError
-        raise kind(clean(str(error) or type(error).__name__)[:300]) from None
+        failure = error if isinstance(error, SendError) else SendError()
+        failure.args = (clean(str(error) or type(error).__name__)[:300],)
+        raise failure from None
 
 
 def tls_context(channel: TlsClient) -> ssl.SSLContext:
     """Return a context that checks the receiver's certificate and name."""
     try:
-        return ssl.create_default_context(cafile=channel.ca_file)
+        return client_context(channel.ca_file)
     except OSError as error:
         raise SendError(f"cannot use caFile {channel.ca_file}: {error.strerror}") from None

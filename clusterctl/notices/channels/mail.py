@@ -1,6 +1,7 @@
 """Sends a notice as mail."""
 
 import socket
+from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
 from email.message import EmailMessage
 from email.utils import formatdate
@@ -9,6 +10,7 @@ import aiosmtplib
 
 from clusterctl.notices.channels import LoginRefused, PartlySent, tls_context
 from clusterctl.notices.notice import Notice
+from reconciler.decide.records.notices import DeferredMail
 from reconciler.secret_source import read_secret
 from specs.notifier_channels import MailChannel
 
@@ -17,6 +19,18 @@ GOODBYE_S = 0.2
 
 
 async def send(channel: MailChannel, notice: Notice) -> str:
+    return await _send(channel, notice, channel.to)
+
+
+async def send_again(channel: MailChannel, mail: DeferredMail) -> str:
+    """Send to the deferred recipients only. Raises `PartlySent` even if none of them takes it."""
+    try:
+        return await _send(channel, mail, mail.to)
+    except aiosmtplib.SMTPRecipientsRefused as error:
+        raise _partly({one.recipient: one for one in error.recipients}) from None
+
+
+async def _send(channel: MailChannel, notice: Notice | DeferredMail, to: Sequence[str]) -> str:
     client = aiosmtplib.SMTP(
         hostname=channel.host,
         port=channel.port or PORTS[channel.tls],
@@ -30,12 +44,22 @@ async def send(channel: MailChannel, notice: Notice) -> str:
         await client.connect()
         if channel.user is not None and channel.password_from is not None:
             await _log_in(client, channel.user, read_secret(channel.password_from))
-        refused, answer = await client.send_message(_message(channel, notice))
+        refused, answer = await client.send_message(_message(channel, notice), recipients=to)
         with suppress(aiosmtplib.SMTPException):
             await client.quit(timeout=GOODBYE_S)
     if refused:
-        raise PartlySent("; ".join(f"{to}: {said}" for to, said in refused.items()))
+        raise _partly(refused)
     return f"{channel.host} accepted it: {answer}"
+
+
+def _partly(
+    answers: Mapping[str, aiosmtplib.SMTPResponse | aiosmtplib.SMTPRecipientRefused],
+) -> PartlySent:
+    deferred = tuple(to for to, said in answers.items() if said.code < 500)
+    # Those that are refused for good come first, because the text may be cut.
+    ordered = sorted(answers.items(), key=lambda pair: pair[0] in deferred)
+    text = "; ".join(f"{to}: {said.code} {said.message}" for to, said in ordered)
+    return PartlySent(text, deferred, refused=len(deferred) < len(answers))
 
 
 async def _log_in(client: aiosmtplib.SMTP, user: str, password: str) -> None:
@@ -48,7 +72,7 @@ async def _log_in(client: aiosmtplib.SMTP, user: str, password: str) -> None:
         raise LoginRefused(f"the login of {user} was refused with code {error.code}") from None
 
 
-def _message(channel: MailChannel, notice: Notice) -> EmailMessage:
+def _message(channel: MailChannel, notice: Notice | DeferredMail) -> EmailMessage:
     message = EmailMessage()
     message["From"] = channel.sender
     message["To"] = ", ".join(channel.to)

@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+import time
 from typing import Any
 
 from pysnmp.hlapi.v3arch import asyncio as snmp
@@ -12,6 +13,7 @@ from reconciler.secret_source import read_secret
 from specs.notifier_channels import SnmpChannel
 
 ROOT = "1.3.6.1.4.1.8072.9999.9999.7480"
+UPTIME_OID = "1.3.6.1.2.1.1.3.0"
 TRAP_OID = "1.3.6.1.6.3.1.1.4.1.0"
 TEXT_BYTES = 255
 SHORTEST_PASS_PHRASE = 8
@@ -57,7 +59,12 @@ def _login(channel: SnmpChannel) -> Any:
 
 def _values(notice: Notice, item: Item, line: str) -> list[Any]:
     texts = (notice.cluster, item.event.server, item.event.name, item.subject, line, item.advice)
-    values = [(TRAP_OID, snmp.ObjectIdentifier(f"{ROOT}.0.{RANK[item.severity] + 1}"))]
+    # The library would give the age of its engine, which looks like a restart before each trap.
+    ticks = int(time.clock_gettime(time.CLOCK_BOOTTIME) * 100) % 2**32
+    values = [
+        (UPTIME_OID, snmp.TimeTicks(ticks)),
+        (TRAP_OID, snmp.ObjectIdentifier(f"{ROOT}.0.{RANK[item.severity] + 1}")),
+    ]
     for number, text in enumerate(texts, start=1):
         short = text.encode()[:TEXT_BYTES].decode(errors="ignore")
         values.append((f"{ROOT}.1.{number}.0", snmp.OctetString(short.encode())))

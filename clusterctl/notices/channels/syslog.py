@@ -47,6 +47,12 @@ async def _datagrams(family: int, address: Any, messages: list[bytes]) -> None:
 
 async def _stream(channel: SyslogChannel, port: int, messages: list[bytes]) -> None:
     context = tls_context(channel) if channel.transport == "tls" else None
+    if context is not None and channel.cert_file is not None:
+        try:
+            # Without a password, OpenSSL would ask for one on the terminal.
+            context.load_cert_chain(channel.cert_file, password="")
+        except OSError as error:
+            raise SendError(f"cannot use certFile {channel.cert_file}: {error.strerror}") from None
     _, writer = await asyncio.open_connection(channel.host, port, ssl=context)
     transport = writer.transport
     try:

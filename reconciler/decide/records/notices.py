@@ -1,8 +1,19 @@
 """Records how far each Notifier has come, and the failures that outside monitors posted."""
 
-from pydantic import Field
+from pydantic import BaseModel, Field
 
 from reconciler.decide.records.base import Record
+
+
+class DeferredMail(BaseModel, frozen=True, defer_build=True):
+    """A notice that the mail server wants to be given again for the recipients `to`."""
+
+    id: str
+    title: str
+    text: str
+    to: tuple[str, ...]
+    since_wall: float
+    tries: int = 0
 
 
 class Delivery(Record):
@@ -12,6 +23,7 @@ class Delivery(Record):
     the earliest `pause_s` after this record was written. `busy_wall` runs ahead of the clock by one
     `groupInterval` for each recent notice. `told` maps the fingerprint of each event that was sent
     to its time. `failures` counts the failed tries in a row, and `waiting` the events behind them.
+    `deferred` are mails that reached only some of their recipients, oldest first.
     """
 
     through: int = 0
@@ -24,6 +36,7 @@ class Delivery(Record):
     failures: int = 0
     error: str = ""
     waiting: int = 0
+    deferred: tuple[DeferredMail, ...] = ()
 
 
 class PostedFailure(Record):
