@@ -31,7 +31,8 @@ class Checks(Model):
         "A sensor is within `thermalMargin` of its critical temperature.", default="move"
     )
     memory_pressure: Reaction = monitor_field(
-        "Programs wait for memory longer than `maxMemoryStall`.", default="move"
+        "Programs wait for memory longer than `maxMemoryStall`, and under a tenth is available.",
+        default="move",
     )
     time: Reaction = monitor_field("The clock is not synchronised.", default="warn")
     failed_units: Reaction = monitor_field("One of systemd's `units` has failed.", default="warn")
@@ -57,6 +58,7 @@ class ServerHealth(MonitorType):
     """
 
     judges_server: ClassVar[bool] = True
+    added_fields: ClassVar[frozenset[str]] = frozenset({"ignore_sensors"})
 
     type: Literal["server-health"] = type_field("server-health", impact="monitor")
     checks: Checks = monitor_field("What each finding leads to.", default_factory=Checks)
@@ -71,11 +73,17 @@ class ServerHealth(MonitorType):
         "Time for which a disk error counts.", default=3600.0
     )
     max_corrected_errors: int = monitor_field(
-        "Corrected errors of one memory controller a day, averaged since its counter began.",
+        "Corrected errors of one memory controller in the last day, or on an average day.",
         default=100,
         ge=0,
     )
     thermal_margin: int = monitor_field("Degrees Celsius.", default=5, ge=0, le=50)
+    ignore_sensors: tuple[str, ...] = monitor_field(
+        "Temperature sensors that do not count, as findings name them; * stands for any text.",
+        default=(),
+        example=["nct6779/temp7_input"],
+        max_length=100,
+    )
     max_memory_stall: int = monitor_field(
         "Percent of the last minute in which all programs waited for memory.",
         default=20,

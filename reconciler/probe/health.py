@@ -12,7 +12,9 @@ import os
 import re
 import subprocess
 import time
+from collections import deque
 from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
 from typing import Any
 
 from reconciler.probe.answer import Answer, bad, good
@@ -20,23 +22,32 @@ from reconciler.probe.child import NoAnswer, answer_of
 
 SYS = "/sys"
 PRESSURE = "/proc/pressure/memory"
+MEMORY = "/proc/meminfo"
 KERNEL_LOG = "/dev/kmsg"
 
 _DAY_S = 86400
 _TIME_ERROR = 5  # what adjtimex returns for a clock that is not synchronised
 _TIMEX_BYTES = 512
 _SYSTEMD_S = 3.0
+_LOW_MEMORY = 0.1
+_IMPOSSIBLE_C = 200
 _DISK_ERROR = re.compile(
     r"(?:I/O|medium) error,? (?:on )?dev(?:ice)? ([\w-]+)"
+    # A healthy disk gives a target error for an optional command that it does not support.
+    r"|(?:critical target|device offline|timeout) error, dev ([\w-]+)(?!.*(?:DISCARD|WRITE_[ZS]))"
     r"|(?:EXT4-fs|BTRFS) error \(device ([\w-]+)"
     r"|XFS \(([\w-]+)\): .*(?:[Cc]orruption|I/O [Ee]rror)"
 )
 
 Settings = Mapping[str, Any]
 
+_corrected: dict[str, deque[tuple[float, int]]] = {}
+"""For each memory controller, when its count of corrected errors changed, and to what."""
+
 
 async def probe(settings: Settings, timeout_s: float) -> Answer:
     """Make all checks in a child, because a failing disk can hang whoever asks about it."""
+    note_corrected_errors()  # a child cannot remember them
     try:
         return await answer_of(repr(settings), lambda: examine(settings), timeout_s * 0.9)
     except NoAnswer:
@@ -181,9 +192,30 @@ def _kernel_lines() -> Iterator[str]:
         os.close(descriptor)
 
 
+def _controllers() -> list[str]:
+    return sorted(glob.glob(f"{SYS}/devices/system/edac/mc/mc[0-9]*"))
+
+
+def note_corrected_errors() -> None:
+    """Keep the counts of the last day, and the one before. Reading them touches no hardware."""
+    now = time.monotonic()
+    for place in _controllers():
+        counts, count = _corrected.setdefault(place, deque()), _number(f"{place}/ce_count")
+        if counts and count < counts[-1][1]:
+            counts.clear()  # somebody has reset the counter
+        if not counts or count != counts[-1][1]:
+            counts.append((now, count))
+        while len(counts) > 1 and counts[1][0] < now - _DAY_S:
+            counts.popleft()
+
+
+def _corrected_before(place: str, count: int) -> int:
+    """Return the count of a day ago, or else the oldest that is known."""
+    return _corrected[place][0][1] if place in _corrected else count
+
+
 def _ecc(settings: Settings) -> Iterator[str]:
-    controllers = sorted(glob.glob(f"{SYS}/devices/system/edac/mc/mc[0-9]*"))
-    if not controllers:
+    if not (controllers := _controllers()):
         raise OSError("no memory controller reports errors")
     for place in controllers:
         name = f"memory controller {os.path.basename(place)}"
@@ -192,6 +224,8 @@ def _ecc(settings: Settings) -> Iterator[str]:
             yield f"{name} has uncorrected errors: {count}"
         elif (count := _number(f"{place}/ce_count")) / days > settings["max_corrected_errors"]:
             yield f"{name} has corrected {count} errors"
+        elif (recent := count - _corrected_before(place, count)) > settings["max_corrected_errors"]:
+            yield f"{name} has corrected {recent} errors"
 
 
 def _thermal(settings: Settings) -> Iterator[str]:
@@ -205,15 +239,33 @@ def _thermal(settings: Settings) -> Iterator[str]:
     if not sensors:
         raise OSError("no sensor has a critical temperature")
     for sensor, critical in sorted(sensors.items()):
-        if (now := _number(sensor)) >= critical - settings["thermal_margin"] * 1000 > 0:
-            name = "/".join(sensor.split("/")[-2:])
+        name = _sensor_name(sensor)
+        if any(fnmatch.fnmatchcase(name, pattern) for pattern in settings["ignore_sensors"]):
+            continue
+        now, limit = _number(sensor), critical - settings["thermal_margin"] * 1000
+        if _IMPOSSIBLE_C * 1000 > now >= limit > 0:
             yield f"{name} is at {now // 1000} C, critical is {critical // 1000} C"
+
+
+def _sensor_name(sensor: str) -> str:
+    """Name a sensor by its chip or the type of its zone: their numbers change between boots."""
+    folder, file = os.path.split(sensor)
+    for label in ("name", "type"):
+        with suppress(OSError):
+            return f"{_text(f'{folder}/{label}')}/{file}"
+    return f"{os.path.basename(folder)}/{file}"
 
 
 def _memory_pressure(settings: Settings) -> Iterator[str]:
     found = re.search(r"^full .*avg60=([\d.]+)", _text(PRESSURE), re.MULTILINE)
-    if found and float(found[1]) > settings["max_memory_stall"]:
+    if found and float(found[1]) > settings["max_memory_stall"] and _is_memory_low():
         yield f"all programs waited for memory in {float(found[1]):.0f} % of the last minute"
+
+
+def _is_memory_low() -> bool:
+    """On a quiet server, one job at the limit of its own cgroup is all programs that wait."""
+    sizes = dict(re.findall(r"^(MemTotal|MemAvailable): +(\d+)", _text(MEMORY), re.MULTILINE))
+    return int(sizes["MemAvailable"]) < int(sizes["MemTotal"]) * _LOW_MEMORY
 
 
 def _time(_settings: Settings) -> Iterator[str]:

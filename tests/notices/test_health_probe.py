@@ -5,6 +5,7 @@ import time
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -22,6 +23,8 @@ def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Return a /sys in which this folder lies on LVM on the partition sda2."""
     for name, place in (("SYS", ""), ("PRESSURE", "pressure"), ("KERNEL_LOG", "kmsg")):
         monkeypatch.setattr(health, name, str(tmp_path / place))
+    monkeypatch.setattr(health, "MEMORY", str(tmp_path / "meminfo"))
+    (tmp_path / "meminfo").write_text("MemTotal:  1000 kB\nMemAvailable:  99 kB\n")
     monkeypatch.setattr(health, "_mount_of", lambda _: ("", []))
     for folder in ("dev/block", "dm-0/slaves", "sda/sda2/partition"):
         (tmp_path / folder).mkdir(parents=True)
@@ -59,6 +62,12 @@ def examine(root: Path, free_space: str = "ignore", **more: Any) -> Any:
         ({"kmsg": f"3,9,{NOW_US},-;critical medium error, dev sda, sector 8"}, "sda, which holds"),
         ({"kmsg": f"3,9,{NOW_US},-;XFS (dm-0): log I/O error -5"}, "dm-0, which holds"),
         ({"kmsg": f"3,9,{NOW_US},-;I/O error, dev sdab, sector 8"}, ""),
+        ({"pressure": "full avg10=0 avg60=31.00", "meminfo": "MemTotal: 9\nMemAvailable: 1"}, ""),
+        ({f"{CHIP}/temp1_crit": 100000, f"{CHIP}/temp1_input": 255000}, ""),
+        ({"kmsg": f"3,9,{NOW_US},-;timeout error, dev sda, sector 8"}, "sda, which holds"),
+        ({"kmsg": f"3,9,{NOW_US},-;device offline error, dev sda, sector 8"}, "sda, which holds"),
+        ({"kmsg": f"3,9,{NOW_US},-;critical target error, dev sda, op 0x1:(WRITE)"}, "sda, which"),
+        ({"kmsg": f"3,9,{NOW_US},-;critical target error, dev sda, op 0x3:(DISCARD)"}, ""),
         ({"kmsg": "3,9,1,-;I/O error, dev sda, sector 8"}, ""),
         ({"fs/ext4/dm-0/last_error_time": 2**32}, "dm-0, which holds"),
     ],
@@ -70,6 +79,34 @@ def test_findings(root: Path, files: dict[str, object], found: str) -> None:
     answer = examine(root, errorWindow=1)
     assert answer["healthy"] is not bool(found)
     assert found in answer["reason"]
+
+
+def test_a_sensor_can_be_left_out_by_the_name_in_its_finding(root: Path) -> None:
+    (root / CHIP).mkdir(parents=True)
+    for name, text in (("name", "nct"), ("temp7_crit", "100000"), ("temp7_input", "127000")):
+        (root / CHIP / name).write_text(text)
+    assert examine(root)["reason"].startswith("nct/temp7_input is at 127 C")
+    assert examine(root, ignoreSensors=["nct/temp7*"])["healthy"]
+
+
+def test_a_burst_of_corrected_errors_counts_for_a_day_after_a_long_uptime(
+    root: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (root / EDAC).mkdir(parents=True)
+    (root / EDAC / "seconds_since_reset").write_text(str(200 * 86400))
+    for hour, count, healthy in (
+        (0, 500, True),
+        (1, 600, True),
+        (2, 9000, False),
+        (25, 9000, False),
+        (27, 9000, True),
+        (28, 0, True),
+        (29, 101, False),
+    ):
+        monkeypatch.setattr(health, "time", Mock(wraps=time, monotonic=lambda h=hour: h * 3600))
+        (root / EDAC / "ce_count").write_text(str(count))
+        health.note_corrected_errors()
+        assert examine(root)["healthy"] is healthy, hour
 
 
 def test_a_finding_moves_or_warns_as_the_spec_says(root: Path) -> None:
