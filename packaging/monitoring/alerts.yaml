@@ -52,11 +52,13 @@ groups:
           summary: "The agent at {{ $labels.instance }} does not answer."
           next: "systemctl status clusterctl-agent"
       - alert: ClusterctlClusterSilent
-        expr: absent(clusterctl_agent_up)
+        expr: (count by (cluster) (last_over_time(clusterctl_agent_up[1d]))
+          unless count by (cluster) (clusterctl_agent_up))
+          or on () absent(clusterctl_agent_up)
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "No server answers."
+          summary: "No server of cluster {{ $labels.cluster }} answers."
           next: "clusterctl status"
       - alert: ClusterctlServerDown
         expr: max by (cluster, server) (clusterctl_server_online) == 0
@@ -92,6 +94,13 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Monitor {{ $labels.monitor }} fails on {{ $labels.server }}."
+          next: "clusterctl describe monitor/{{ $labels.monitor }}"
+      - alert: ClusterctlMonitorWarns
+        expr: clusterctl_monitor_warning == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Monitor {{ $labels.monitor }} warns or cannot probe on {{ $labels.server }}."
           next: "clusterctl describe monitor/{{ $labels.monitor }}"
       - alert: ClusterctlMirrorAlone
         expr: clusterctl_mirror_connected == 0

@@ -31,3 +31,16 @@ tests:
         eval_time: 2h
         exp_samples:
           - {labels: '{alertname="ClusterctlClusterSilent"}', value: 1}
+  - interval: 1m
+    input_series:
+      - {series: 'clusterctl_agent_up{cluster="lives", server="n1"}', values: 1x60}
+      - {series: 'clusterctl_agent_up{cluster="lives", server="n2"}', values: 1x5}
+      - {series: 'clusterctl_agent_up{cluster="dies", server="n1"}', values: 1x5}
+      - {series: 'clusterctl_monitor_warning{cluster="lives", monitor="full"}', values: 1x60}
+      - {series: 'clusterctl_monitor_warning{cluster="lives", monitor="well"}', values: 0x60}
+    promql_expr_test:
+      - expr: sum by (alertname, cluster, monitor) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="ClusterctlClusterSilent", cluster="dies"}', value: 1}
+          - {labels: '{alertname="ClusterctlMonitorWarns", cluster="lives", monitor="full"}', value: 1}
