@@ -9,13 +9,14 @@ from dataclasses import replace
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from clusterctl.sync.git import GitError, commit_of, descends, git, without_credentials
+from clusterctl.sync.git import SUBMODULE, GitError, commit_of, descends, git, without_credentials
 from clusterctl.sync.origin import Reading, SpecReader, Stalled
 from reconciler.decide.records.sync import Commit, SyncState
 from specs.load import TypeCatalogue
 
 _FETCHED = "refs/fetched"
-_LINK, _SUBMODULE = "120000", "160000"
+_HASHES = {40: "sha1", 64: "sha256"}
+_LINK = "120000"
 
 
 def checked_url(url: str) -> str:
@@ -50,6 +51,7 @@ class Branch:
         self._copy, self._tree = scratch / "git", scratch.resolve() / "tree"
         self._reader = SpecReader(self._tree / path, types)
         self._last: Reading | None = None
+        self._hash = ""
         self.name = f"{without_credentials(url)}#{branch or 'HEAD'}"
         self.name += f":{path}" if path.parts else ""
 
@@ -67,7 +69,15 @@ class Branch:
     async def _fetch(self) -> Commit | None:
         # Each time, because whatever tidies the temporary directory may have removed parts.
         self._copy.mkdir(mode=0o700, parents=True, exist_ok=True)
-        await git(self._copy, "init", "--quiet", "--bare", "--template=")
+        if not self._hash:
+            # A copy must use the hash function of its origin.
+            listed = (await git(self._copy, "ls-remote", "--", self._url, self._ref)).split()
+            self._hash = _HASHES.get(len(listed[0]), "") if listed else ""
+            shutil.rmtree(self._copy)
+            self._copy.mkdir(mode=0o700)
+        # Not bare, because `safe.bareRepository` may forbid that. Nothing is checked out into it.
+        hashed = f"--object-format={self._hash or 'sha1'}"
+        await git(self._copy, "init", "--quiet", "--template=", hashed)
         options = ("--quiet", "--no-tags", "--update-shallow")
         await git(self._copy, "fetch", *options, "--", self._url, f"+{self._ref}:{_FETCHED}")
         return await commit_of(self._copy, _FETCHED)
@@ -93,7 +103,7 @@ class Branch:
         name = Path(entry.partition("\t")[2])
         if not (name.is_relative_to(self._path) or self._path.is_relative_to(name)):
             return ""
-        if entry.startswith(_SUBMODULE):
+        if entry.startswith(SUBMODULE):
             return f"{name} is a submodule, which is not fetched; follow a checkout instead"
         return self._leads_out(name) if entry.startswith(_LINK) else ""
 

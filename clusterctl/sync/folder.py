@@ -9,7 +9,7 @@ from contextlib import aclosing, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from clusterctl.sync.git import GitError, commit_of, descends, git
+from clusterctl.sync.git import SUBMODULE, GitError, commit_of, descends, git
 from clusterctl.sync.origin import Reading, SpecReader, Stalled
 from clusterctl.sync.writers import being_written
 from reconciler.decide.records.sync import Commit, SyncState
@@ -119,12 +119,7 @@ class Folder:
         for name, text in GIT_AT_WORK.items():
             if (directory / name).exists():
                 raise Stalled(SyncState.WAITING, text, next_command=f"git -C {self._quoted} status")
-        options = ("--porcelain", "-z", "--no-renames", "--untracked-files=all", "--ignored")
-        entries = (await git(real, "status", *options, ".")).split("\0")[:-1]
-        marks = {
-            entry[3:].removeprefix(f"{real.relative_to(top)}/"): entry[:2] for entry in entries
-        }
-        changed = frozenset(n for n, mark in marks.items() if n in reading.files or "D" in mark)
+        changed = await _uncommitted(top, real, frozenset(reading.files))
         commit = await commit_of(real, "HEAD")
         commit = commit and commit.model_copy(update={"dirty": bool(changed)})
         return replace(reading, commit=commit, uncommitted=changed)
@@ -147,3 +142,30 @@ class Folder:
                         if self._path.stat().st_ino != inode:
                             break
             await self._clock.sleep(WATCH_AGAIN_S)
+
+
+async def _uncommitted(top: Path, folder: Path, files: frozenset[str]) -> frozenset[str]:
+    """Return the files below `folder` that differ from the commit of the checkout `top`.
+
+    Raises `Stalled` for a submodule that is not checked out, whose specs would seem deleted.
+    """
+    prefix = f"{folder.relative_to(top)}/"
+    below = ("--", f":(literal){folder.relative_to(top)}")
+    options = ("--porcelain", "-z", "--no-renames", "--untracked-files=all", "--ignored")
+    entries = (await git(top, "status", *options, "--ignore-submodules=dirty", *below)).split("\0")
+    marks = {entry[3:].removeprefix(prefix).rstrip("/"): entry[:2] for entry in entries[:-1]}
+    changed = {name for name, mark in marks.items() if name in files or "D" in mark}
+    # A whole directory is listed if it is another repository, or a submodule at another commit.
+    changed |= {name for name in files if any(str(up) in marks for up in Path(name).parents)}
+    for entry in (await git(top, "ls-files", "--stage", "-z", *below)).split("\0"):
+        if not entry.startswith(SUBMODULE):
+            continue
+        module = top / entry.partition("\t")[2]
+        name = module.relative_to(folder)
+        inside = frozenset(n.removeprefix(f"{name}/") for n in files if n.startswith(f"{name}/"))
+        if not (module / ".git").exists():
+            fetch = f"git -C {shlex.quote(str(top))} submodule update --init --recursive"
+            text = f"the submodule {module.name} is not checked out"
+            raise Stalled(SyncState.UNREADABLE, text, next_command=fetch)
+        changed |= {str(name / one) for one in await _uncommitted(module, module, inside)}
+    return frozenset(changed)

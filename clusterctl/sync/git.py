@@ -10,6 +10,8 @@ from pathlib import Path
 from reconciler.decide.records.sync import Commit
 
 TIMEOUT_S = 120.0
+SUBMODULE = "160000"
+"""The mode of a submodule in git's index."""
 _END_S = 2.0
 _OF_A_HOOK = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_OBJECT_DIRECTORY", "GIT_PREFIX")
 """Git sets these for its hooks. They would point a `sync --once` in a hook to the wrong place."""
@@ -57,11 +59,16 @@ async def _end(process: asyncio.subprocess.Process) -> None:
 
 
 def _reason(errors: str) -> str:
-    """Return git's first fatal line, and the line before it, where ssh and servers say why."""
+    """Return git's first fatal line, and the line before it, where ssh and servers say why.
+
+    For a checkout of another user, git's remedy comes after it.
+    """
     lines = [line.strip() for line in errors.splitlines() if line.strip()]
     end = next((n for n, line in enumerate(lines, 1) if line.startswith("fatal: ")), len(lines))
     text = "; ".join(line.removeprefix("fatal: ").rstrip(".") for line in lines[:end][-2:])
-    return without_credentials(text)[:300]
+    if remedy := next((line for line in lines[end:] if "safe.directory" in line), ""):
+        text += f"; next, as the user of the syncer: {remedy}"
+    return without_credentials(text)[:500]
 
 
 def without_credentials(text: str) -> str:

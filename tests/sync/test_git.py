@@ -1,16 +1,19 @@
 """Checkouts and remotes of a real git, and what goes wrong with them."""
 
 import base64
+import os
 import select
 import socket
 import threading
 from functools import partial
 from http.server import HTTPServer, SimpleHTTPRequestHandler
+from pathlib import Path
 
 import pytest
 
 from clusterctl.sync.branch import checked_url
 from tests.clusterctl.conftest import KEYS
+from tests.monitors.watch import document
 from tests.sync.conftest import Site, commit, git, group, needs_git
 
 pytestmark = needs_git
@@ -125,3 +128,45 @@ def test_addresses_without_protection_are_refused() -> None:
     assert checked_url("git@example.invalid:ops.git") == "git@example.invalid:ops.git"
     with pytest.raises(ValueError, match="https"):
         checked_url("git://example.invalid/ops.git")
+
+
+def test_a_submodule_must_be_checked_out_and_its_edits_are_dirty(site: Site) -> None:
+    other = Path(site.cluster.file("other/more.yaml", group("more"))).parent
+    commit(other)
+    commit(site.folder)
+    git(site.folder, "-c", "protocol.file.allow=always", "submodule", "add", str(other), "sub")
+    commit(site.folder)
+    site.save("sub/notes.txt", "no spec")
+    assert (site.sync().code, site.last.dirty) == (0, False)
+    site.save("sub/more.yaml", group("more", 2))
+    assert (site.sync().code, site.last.revision, site.last.dirty) == (0, 2, True)
+    site.save("sub/more.yaml", group("more", 3))
+    commit(site.folder / "sub")
+    assert (site.sync().code, site.last.revision, site.last.dirty) == (0, 3, True)
+    git(site.folder, "submodule", "deinit", "--force", "sub")
+    assert "submodule sub is not checked out" in site.sync("--yes").out
+    assert site.last.revision == 3
+
+
+def test_sha_256_and_a_ban_on_bare_repositories(site: Site) -> None:
+    git(site.folder, "init", "--object-format=sha256")
+    first = commit(site.folder)
+    config = site.cluster.file("config", "[safe]\nbareRepository = explicit\n")
+    site.cluster.monkeypatch.setenv("GIT_CONFIG_GLOBAL", config)
+    assert (site.sync("--git", str(site.folder)).code, site.last.commit) == (0, first)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="giving files away needs root")
+def test_a_checkout_of_another_user_shows_the_remedy(site: Site) -> None:
+    commit(site.folder)
+    os.chown(site.folder, 12345, 12345)
+    site.cluster.monkeypatch.setenv("GIT_CONFIG_GLOBAL", os.devnull)
+    site.cluster.monkeypatch.setenv("GIT_CONFIG_NOSYSTEM", "1")
+    assert f"--add safe.directory {site.folder}" in " ".join(site.sync().out.split())
+
+
+def test_a_pointer_of_lfs_is_not_taken_for_a_script(site: Site) -> None:
+    site.save("job.sh", "version https://git-lfs.github.com/spec/v1\noid sha256:0\nsize 1\n")
+    spec = {"group": "shop", "type": "script", "start": {"file": "job.sh"}}
+    site.save("job.yaml", document("Resource", "job", spec))
+    assert "Git LFS" in site.sync().out
