@@ -279,7 +279,10 @@ class Agent:
     async def _check_start(self, resource: Resource, mount_points: tuple[str, ...]) -> StartCheck:
         if not isinstance(resource.spec, ResourceType):
             return StartCheck()
-        place = replace(self._place(resource), mount_points=mount_points)
+        applied = self.state.specs.resources.values() if self.state.specs else ()
+        group = (one.spec for one in applied if one.spec.group == resource.spec.group)
+        addresses = tuple(address for spec in group for address in spec.used_addresses())
+        place = replace(self._place(resource), mount_points=mount_points, group_addresses=addresses)
         return await resource.spec.readiness(place)
 
     def _addresses(self, group: str) -> Mapping[str, Mapping[str, str]]:

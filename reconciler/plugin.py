@@ -95,6 +95,8 @@ class Place:
     jobs: JobRecords | None = None
     other_groups_units: Callable[[], Mapping[str, str]] = dict
     """The units of systemd that resources of other groups name, each with its group."""
+    group_addresses: tuple[str, ...] = ()
+    """For `readiness`: the addresses that the group brings with it."""
 
     async def look_for(self, *needs: Need) -> StartCheck:
         """Look for what a resource needs from this server, for its `readiness`. What lies on a disk

@@ -44,6 +44,7 @@ NOTES = {
     "tomcat": "set `catalina_pid`: without it, the monitor of this version finds nothing",
     "iSCSITarget": "`implementation: tgt` needs `tgtd`, such as an `application` in `dependsOn`",
     "apache": "its monitor needs `wget` or `curl`, and `/server-status`",
+    "nginx": "`monitorDepth: 10` needs `status10url`",
     "named": "its monitor asks for `monitor_request`, `localhost` by default",
 }
 HEAD = """# Resource agents

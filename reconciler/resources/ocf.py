@@ -4,7 +4,7 @@ import asyncio
 import ipaddress
 import re
 import zlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from contextlib import AsyncExitStack
 from dataclasses import replace
 from typing import Annotated, Any, Literal
@@ -24,7 +24,6 @@ from reconciler.ports.strays import Stray
 from reconciler.resources._elsewhere import see_it_nowhere_else
 from reconciler.resources._footprint import gaps, of_agent, of_scripts
 from reconciler.resources._ocf_answers import (
-    NOT_IMPLEMENTED,
     SUCCESS,
     WRONG_EVERYWHERE,
     explained,
@@ -32,6 +31,7 @@ from reconciler.resources._ocf_answers import (
     is_refusal,
     is_running,
 )
+from reconciler.resources._ocf_validation import STAND_INS, is_below_any, refuses
 from reconciler.resources._program import last_words
 from reconciler.resources._release import ocf_mount, releasing_ocf_mount, separate_mount
 from reconciler.resources._stopping import (
@@ -146,6 +146,9 @@ class Ocf(ResourceType):
     group says; after 2, 3, 4 and 5 only another server can help. After 6 (wrong parameters) no
     server can: the rest of the group runs, and the resource is tried again from time to time.
 
+    Every server asks the agent's `validate-all`, and is not ready if that fails. A complaint about
+    an address of the group, or a path on a disk that the cluster mounts, does not count.
+
     A changed parameter restarts the resource, unless the agent can reload it: `explain` says which.
 
     Before the cluster starts a resource for the first time, every server looks whether it runs
@@ -221,6 +224,12 @@ class Ocf(ResourceType):
         ge=0,
         le=100,
     )
+    check_parameters: bool = field(
+        "Whether a server counts as unready when the agent's `validate-all` fails there. false is "
+        "for an agent that refuses parameters with which it starts.",
+        default=True,
+        impact="none",
+    )
     writes_shared_data: bool = field(
         "Whether data could be damaged if two servers ran it at once. Then its group takes neither "
         "of the proofs `expired` and `none`. false: it has no data, or only its own on each "
@@ -279,14 +288,30 @@ class Ocf(ResourceType):
                 found += replace(users, lacks=())  # `validate-all` reports a missing one
         if not found.lacks and await self._runs_unasked(place):
             return replace(found, runs=True)
-        if found.lacks or self._names_any_below(place.mount_points):
+        if found.lacks or not self.check_parameters:
             return found
-        limit = await self._advised(place, "validate-all")
-        said = await place.host.agents.look(self._call(place, "validate-all", limit))
-        if said.exit_code in (None, SUCCESS, NOT_IMPLEMENTED):
-            return found
+        return found + await self._validation(place)
+
+    async def _validation(self, place: Place) -> StartCheck:
+        given = (value for value in self.parameters.values() if isinstance(value, str))
+        if is_below_any(given, place.mount_points):
+            return StartCheck()
+        call = self._call(place, "validate-all", await self._advised(place, "validate-all"))
+        parameters = {**STAND_INS.get(self.agent, {}), **self.parameters}
+        said = await place.host.agents.look(replace(call, parameters=parameters))
+        try:
+            metadata = await place.host.agents.metadata(self.agent)
+            is_offered = metadata.action("validate-all") is not None
+        except HostError:
+            is_offered = True
+        # An agent's complaint about its own address, such as that no interface fits it, counts.
+        addresses = [one for one in place.group_addresses if one not in self.used_addresses()]
+        if not refuses(
+            said, is_offered=is_offered, mount_points=place.mount_points, addresses=addresses
+        ):
+            return StartCheck()
         detail = explained(said.exit_code, said.output)
-        return found + StartCheck((Lack(code=LackCode.REFUSED, name=self.agent, detail=detail),))
+        return StartCheck((Lack(code=LackCode.REFUSED, name=self.agent, detail=detail),))
 
     async def _runs_unasked(self, place: Place) -> bool:
         """Return whether the resource runs here although the cluster has not started it."""
@@ -332,14 +357,6 @@ class Ocf(ResourceType):
         variables = {f"OCF_RESKEY_{name}": value for name, value in settings.items()}
         variables["OCF_RESOURCE_INSTANCE"] = place.name
         return Launch(text, text, variables, by_action=True, is_resident=False)
-
-    def _names_any_below(self, directories: Sequence[str]) -> bool:
-        values = [value for value in self.parameters.values() if isinstance(value, str)]
-        return any(
-            f"{value}/".startswith(f"{directory.rstrip('/')}/")
-            for value in values
-            for directory in directories
-        )
 
     async def start_limit(self, place: Place) -> float:
         return self.start_timeout or await self._advised(place, "start")

@@ -16,6 +16,7 @@ from reconciler.ports.probes import Sample
 from reconciler.ports.resource_agents import AgentCall, Heard
 from reconciler.ports.volumes import HiddenMount
 from reconciler.resources._ocf_answers import heard_of
+from reconciler.resources._ocf_validation import refuses
 from reconciler.resources.ocf import Ocf
 from reconciler.secret_source import SecretSource
 from specs.check import check
@@ -231,6 +232,30 @@ async def test_parameters_are_not_judged_where_their_disk_is_not_mounted(host: M
     host.agents.answers["validate-all"] = said(5)
     place = replace(driver.place, mount_points=("/srv/data",))
     assert (await driver.spec.readiness(place)).lacks == ()
+
+
+@pytest.mark.parametrize(
+    ("code", "output", "counts"),
+    [
+        (5, "We are not serving [10.0.0.1], hence", False),
+        (5, "We are not serving [10.0.0.12], hence", True),
+        (5, 'open() "/srv/data/log" failed', False),
+        (5, 'open() "/srv/database" failed', True),
+        (5, "bind() to [::2]:80 failed (99: Cannot assign requested address)", False),
+    ],
+)
+async def test_what_the_group_brings_with_it_is_no_lack(
+    driver: BoundDriver, host: MemoryHost, code: int, output: str, counts: bool
+) -> None:
+    host.agents.answers["validate-all"] = said(code, output)
+    place = replace(driver.place, mount_points=("/srv/data",), group_addresses=("10.0.0.1",))
+    assert bool((await driver.spec.readiness(place)).lacks) is counts
+    assert (await spec_of("  checkParameters: false").readiness(place)).lacks == ()
+
+
+@pytest.mark.parametrize("is_offered", [True, False])
+def test_a_usage_error_counts_only_if_the_agent_offers_to_validate(is_offered: bool) -> None:
+    assert refuses(said(2), is_offered=is_offered, mount_points=(), addresses=()) is is_offered
 
 
 def test_a_file_system_has_its_mount_point_for_itself() -> None:

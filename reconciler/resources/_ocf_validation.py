@@ -1,0 +1,44 @@
+"""Decides when an OCF agent's `validate-all` means that the resource cannot start on a server.
+
+Other cluster managers do not ask a standby, so agents often assume that their group runs.
+"""
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+
+from reconciler.ports.probes import Sample
+from reconciler.resources._ocf_answers import NOT_IMPLEMENTED, SUCCESS
+
+_NOT_INSTALLED = 5
+_NO_ADDRESS = "Cannot assign requested address"
+
+STAND_INS: Mapping[str, Mapping[str, str]] = {
+    "heartbeat:nginx": {"status10url": "http://localhost/"},
+}
+"""Values for parameters whose default the agent refuses, though it starts with it. They are only
+for `validate-all`, which then goes on to its real checks."""
+
+
+def is_below_any(values: Iterable[str], directories: Sequence[str]) -> bool:
+    return any(
+        f"{value}/".startswith(f"{directory.rstrip('/')}/")
+        for value in values
+        for directory in directories
+    )
+
+
+def refuses(
+    said: Sample, *, is_offered: bool, mount_points: Sequence[str], addresses: Sequence[str]
+) -> bool:
+    """Return whether the answer is a refusal that would still hold once the group's disks and
+    addresses are here. An agent whose metadata do not offer the action may just not know it."""
+    if said.exit_code in (None, SUCCESS, NOT_IMPLEMENTED):
+        return False
+    if not is_offered and said.exit_code != _NOT_INSTALLED:
+        return False
+    paths = re.findall(r"(?<![\w/.])/[\w./@+-]*[\w/]", said.output)
+    names_address = any(
+        re.search(rf"(?<![\w.]){re.escape(address)}(?!\w|\.\d)", said.output)
+        for address in addresses
+    )
+    return not (is_below_any(paths, mount_points) or names_address or _NO_ADDRESS in said.output)
