@@ -165,6 +165,7 @@ CODES: dict[str, str] = {
     "W0652": "a stop timeout below the time that the last stop took",
     "W0640": "what a mirror does to the data that is on its disks",
     "W0641": "a mount that will hide existing files",
+    "W0665": "a monitor relies on a default that is often wrong",
     "W0660": "data that should follow a group are on none of its disks",
 }
 """The meaning of each code, which never changes. Codes with `W` are warnings."""

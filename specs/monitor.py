@@ -182,6 +182,10 @@ class MonitorSpec(Model, defer_build=False):  # `SerializeAsAny` does not build 
         """Return (field, name) for each group whose addresses the monitor probes."""
         return ()
 
+    def doubtful_defaults(self) -> dict[str, str]:
+        """Return the fields that are better written out, each with the reason."""
+        return {}
+
     def members(self) -> tuple[str, ...]:
         """Return the monitors whose states this one judges, as its field `monitors` lists them."""
         return ()

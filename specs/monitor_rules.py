@@ -20,6 +20,9 @@ def check_monitors(specs: SpecSet) -> Iterator[SpecProblem]:
         yield from _servers(item, spec, specs)
         yield from _groups(item, spec, specs)
         yield from _members(item, spec, specs)
+        for field, message in spec.doubtful_defaults().items():
+            if field not in spec.model_fields_set:
+                yield item.problem(("spec", "type"), message, "W0665")
         if spec.timeout > spec.interval * LONG_TIMEOUT:
             message = (
                 f"is more than {LONG_TIMEOUT} intervals of {format_duration(spec.interval)}: a "

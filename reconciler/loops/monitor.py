@@ -69,6 +69,7 @@ class MonitorRun:
         self._not_before = state.clock.now() + self._delay_s
         self.probed_at = self._stepped_at = float("-inf")
         self._grace_began: float | None = None
+        self._served_since: float | None = None  # the start after which a probe was healthy
         self._is_woken = False
         self._alarm = asyncio.Event()
         self._reported_waiting = ""
@@ -95,7 +96,7 @@ class MonitorRun:
         while True:
             since = await self._until_due()
             began, self._is_woken = self._state.clock.now(), False
-            sample = self._with_grace(await self._sample(), began)
+            sample = self._with_grace(self._with_start(await self._sample(), since), began)
             took = self._state.clock.now() - began
             # Ignore a probe that overlaps a start, a stop or a freeze.
             frozen = self._state.peers.view().was_frozen(began)
@@ -214,6 +215,14 @@ class MonitorRun:
             for task in (probe, limit):
                 task.cancel()
             await asyncio.gather(probe, limit, return_exceptions=True)
+
+    def _with_start(self, sample: Sample, since: float) -> Sample:
+        """Wait for a target that has not served yet, if a slow start would look the same."""
+        if sample.healthy:
+            self._served_since = since
+        elif sample.start_grace_s and self._served_since != since:
+            return replace(sample, grace_s=sample.start_grace_s)
+        return sample
 
     def _with_grace(self, sample: Sample, now: float) -> Sample:
         """Turn a failure that may pass by itself into unknown, until its time is over."""

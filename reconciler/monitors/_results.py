@@ -94,6 +94,7 @@ class ResultMonitor(MonitorType):
             healthy=reaction in ("warn", "ignore"),
             warning=reaction == "warn",
             grace_s=self.grace_period if reaction == "wait" else 0.0,
+            start_grace_s=self.grace_period if sample.may_be_starting else 0.0,
             skip_restarts=reaction == "failover",
         )
 

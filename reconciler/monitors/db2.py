@@ -21,6 +21,7 @@ class Db2(DatabaseMonitor):
     spec:
       type: db2
       target: resource/db-server
+      port: 25000
       database: shop
       user: monitor
       password: {file: /etc/clusterctl/secrets/monitor}
@@ -32,6 +33,9 @@ class Db2(DatabaseMonitor):
     type: Literal["db2"] = type_field("db2", aliases, impact="monitor")
     port: Port = port_field(50000)
     ca_file: Directory | None = ca_field()
+
+    def doubtful_defaults(self) -> dict[str, str]:
+        return {"port": "set port: the default is 50000, but Db2 11.5.6 and newer use 25000"}
 
     def settings(self, site: Site) -> dict[str, Any]:
         return {**super().settings(site), "ca_file": self.ca_file}

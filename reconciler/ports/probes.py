@@ -29,7 +29,8 @@ class Sample:
     `result` is a code for what was found, such as "read-only". A failure counts as unknown until
     probes with a `grace_s` have followed each other for that long. With `skip_restarts`, the
     recovery does not restart in place. `changed` returns when the finding may be out of date: the
-    monitor then probes again before its interval is over.
+    monitor then probes again before its interval is over. A failure that `may_be_starting` has a
+    grace of `start_grace_s` while no probe has been healthy since the target started.
     """
 
     healthy: bool | None
@@ -40,6 +41,8 @@ class Sample:
     result: str = ""
     grace_s: float = 0.0
     skip_restarts: bool = False
+    may_be_starting: bool = False
+    start_grace_s: float = 0.0
     changed: Callable[[], Awaitable[object]] | None = field(default=None, compare=False)
 
 

@@ -19,7 +19,7 @@ _STATES = {
     **dict.fromkeys(("stopping", "stop", "suspending", "shutting_down"), Result.STOPPING),
     **dict.fromkeys(("force_suspending", "force_shutting_down"), Result.STOPPING),
     **dict.fromkeys(("not running", "stopped", "down", "shutdown"), Result.DOWN),
-    "admin": Result.DEGRADED,
+    "admin": Result.STARTING,  # WebLogic refuses ordinary users in this state
     "unknown": Result.MISCONFIGURED,  # the tool could not find out, which is no reason to restart
 }
 _WEBLOGIC_HEALTH = {"ok": Result.OK, "overloaded": Result.BUSY, "failed": Result.ERROR}

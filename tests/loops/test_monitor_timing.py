@@ -75,6 +75,14 @@ def test_a_service_that_starts_gets_its_grace_period_after_each_step(steps: list
     assert steps == [(30, "restart"), (70, "restart")]
 
 
+@pytest.mark.parametrize(("serves_until", "step_at"), [(0, 30), (5, 10)])
+def test_what_may_be_a_start_waits_only_until_it_has_served(
+    steps: list[Any], serves_until: int, step_at: int
+) -> None:
+    play(step_at + 5, lambda _, now: Sample(now < serves_until, start_grace_s=25), m=plain())
+    assert steps == [(step_at, "restart")]
+
+
 def test_a_result_can_skip_the_restarts(steps: list[Any]) -> None:
     play(5, lambda *_: Sample(False, skip_restarts=True), m=plain())
     assert steps == [(0, "failover")]

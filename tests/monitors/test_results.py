@@ -58,6 +58,7 @@ def test_what_cannot_work_is_refused(spec: Spec, words: str) -> None:
         ({"type": "nfs", "addresses": ["group/wbe"]}, "E0201"),
         ({"type": "nfs", "addresses": ["resource/none"]}, "E0201"),
         ({"type": "nfs", "addresses": ["group/web"]}, "W0621"),
+        ({"type": "db2", "database": "d", "user": "u", "password": {"file": "/p"}}, "W0665"),
     ],
 )
 def test_references_are_checked(spec: Spec, code: str) -> None:

@@ -10,6 +10,7 @@ from typing import Any, Self
 
 import pytest
 
+from reconciler.adapters.linux.probes import _sample
 from reconciler.ports.probes import Sample
 from reconciler.probe.clients.attempt import Attempt
 from reconciler.probe.clients.sql import connection_string
@@ -18,7 +19,7 @@ from tests.monitors.watch import spec_of
 
 VIEWS = {
     "dual": "'PRIMARY'",
-    "v$dataguard_stats": "'+00 00:01:05'",
+    "v$dataguard_stats": "'+00 00:00:05', '01/01/2027 00:00:30', '12/31/2026 23:59:30'",
     "sysdummy1": "1",
     "MON_GET_HADR": "'CONNECTED', 65",
     "LOCK TIMEOUT": "1",
@@ -40,7 +41,7 @@ class Connection:
     """It is its own cursor."""
 
     def __init__(self, tables: sqlite3.Connection) -> None:
-        self.tables, self.error = tables, ""
+        self.tables, self.error, self.is_standby = tables, "", False
 
     def cursor(self) -> Self:
         return self
@@ -48,11 +49,15 @@ class Connection:
     def execute(self, statement: str) -> Self:
         if self.error:
             raise RuntimeError(self.error)
+        if self.is_standby and statement.startswith("SELECT") and "WITH UR" not in statement:
+            raise RuntimeError("SQL1773N")
         statement = next(
             (f"SELECT {VIEWS[view]}" for view in VIEWS if view in statement), statement
         )
         try:
-            rows = self.tables.execute(statement.partition(" FOR UPDATE")[0])
+            rows = self.tables.execute(
+                statement.partition(" FOR UPDATE")[0].removesuffix(" WITH UR")
+            )
         except sqlite3.OperationalError:
             raise RuntimeError("ORA-00942 SQL0204N SQLSTATE=42704") from None
         self.description, self.fetchmany = rows.description, rows.fetchmany
@@ -83,6 +88,9 @@ async def test_levels_lag_and_errors(
         check = runpy.run_module(f"reconciler.probe.clients.{product}")["check"]
         assert await result(level="read") == "misconfigured"
         assert (await result(maxLag="65s"), await result(maxLag="64s")) == ("ok", "lagging")
+        connection.is_standby = product == "db2"
+        assert await result(level="read", maxLag="64s") == "lagging"
+        connection.is_standby = False
         for view in ("v$dataguard_stats", "MON_GET_HADR"):
             monkeypatch.setitem(VIEWS, view, "1")
         assert await result(maxLag="65s") == "misconfigured"
@@ -108,6 +116,8 @@ def test_oracle_gets_time_to_register(monkeypatch: pytest.MonkeyPatch) -> None:
     for now, result in ((0, "starting"), (60, "starting"), (90, "down")):
         monkeypatch.setattr(time, "monotonic", lambda now=now: now)
         assert oracle.check(attempt)["result"] == result
+    spec = spec_of({"type": "oracle", "database": "d", "user": "u", "password": {"file": "/p"}})
+    assert spec.react(_sample(oracle.check(attempt))).start_grace_s == 600
 
 
 def test_a_password_adds_no_attribute() -> None:

@@ -143,7 +143,7 @@ _unreaped: set[int] = set()
 
 
 def _sample(said: Mapping[str, Any]) -> Sample:
-    more = {key: said[key] for key in ("warning", "result") if key in said}
+    more = {key: said[key] for key in ("warning", "result", "may_be_starting") if key in said}
     return Sample(said["healthy"], said["reason"], said["output"], said.get("code"), **more)
 
 

@@ -41,8 +41,10 @@ class Db2(Database):
         self.connection = ibm_db.connect(connection_string(attributes), "", "")
 
     def run(self, statement: str) -> Rows:
-        cursor = ibm_db.exec_immediate(self.connection, statement)
-        rows = ibm_db.fetchmany(cursor, ROW_LIMIT) if statement.startswith("SELECT") else None
+        is_query = statement.startswith("SELECT")
+        # A readable standby refuses every other isolation level.
+        cursor = ibm_db.exec_immediate(self.connection, statement + " WITH UR" * is_query)
+        rows = ibm_db.fetchmany(cursor, ROW_LIMIT) if is_query else None
         ibm_db.free_result(cursor)
         return rows or []
 

@@ -14,6 +14,7 @@ from reconciler.probe.clients.error_codes import (
     SQLITE_ERRORS,
 )
 from reconciler.probe.clients.mysql_dialect import MysqlDialect
+from reconciler.probe.clients.oracle_listener import registration
 from reconciler.probe.clients.postgresql_dialect import PostgresqlDialect
 from reconciler.probe.clients.sql import (
     POSTGRESQL_STATES,
@@ -22,6 +23,7 @@ from reconciler.probe.clients.sql import (
     by_state,
     connection_string,
     is_oracle_standby,
+    is_postgresql_file_error,
     look_up,
     made_up_user,
 )
@@ -93,7 +95,8 @@ class Odbc(Database):
     def _log_in(self, user: str | None, password: str | None, **more: int) -> None:
         text = connection_string({**self.attributes(), "UID": user, "PWD": password, **more})
         limit_s = math.ceil(self.attempt.timeout_s)
-        self.connection = pyodbc.connect(text, autocommit=True, timeout=limit_s)
+        with registration(self.settings.get("source")):
+            self.connection = pyodbc.connect(text, autocommit=True, timeout=limit_s)
         with suppress(pyodbc.Error):  # not every driver has it
             self.connection.timeout = limit_s
 
@@ -101,6 +104,13 @@ class Odbc(Database):
         if self.product() == "Oracle" and is_oracle_standby(self):
             return True
         return bool(self.connection.getinfo(pyodbc.SQL_DATA_SOURCE_READ_ONLY))
+
+    def read(self, table: str) -> str:
+        if not self.product().startswith("DB2/"):
+            return super().read(table)
+        # A readable standby refuses every other isolation level.
+        self.run(f"SELECT COUNT(*) FROM {table} WITH UR")  # noqa: S608 - a plain name
+        return f"read {table}"
 
     def describe(self, error: Exception) -> tuple[str, str, Result]:
         if not isinstance(error, pyodbc.Error) or len(error.args) != 2:
@@ -114,6 +124,9 @@ class Odbc(Database):
             *(look_up(code, DB2_ERRORS) for code in re.findall(r"SQL\d{4,5}[NC]", text)),
             Result.FULL if "No space left" in text else None,
             Result.TLS if "certificate" in text else None,
+            Result.ERROR if is_postgresql_file_error(state, text) else None,
+            # A server that rejects the connection has answered: a restart would not help.
+            Result.MISCONFIGURED if state == "08004" and own else None,
             look_up(state, _STATES),
             look_up(state, POSTGRESQL_STATES),
         )

@@ -1,19 +1,15 @@
 """Oracle Database, through python-oracledb without Oracle's client. Settings: sysdba."""
 
 import re
-import time
+from datetime import UTC, datetime
 
 import oracledb
 
 from reconciler.probe import tls
 from reconciler.probe.clients.error_codes import ORACLE_ERRORS
+from reconciler.probe.clients.oracle_listener import registration
 from reconciler.probe.clients.sql import Database, Rows, is_oracle_standby, look_up, made_up_user
 from reconciler.probe.result import Finding, Result
-
-REGISTRATION_S = 75.0
-"""A healthy instance registers with a restarted listener only once a minute."""
-
-_unregistered_since: dict[tuple[str, int, str], float] = {}
 
 
 class Oracle(Database):
@@ -32,18 +28,8 @@ class Oracle(Database):
 
     def _log_in(self, user: str, password: str) -> None:
         service = (self.settings["address"], self.settings["port"], self.settings["database"])
-        try:
+        with registration(service):
             self._open(user, password)
-        except Exception as error:
-            code, text, _ = self.describe(error)
-            if code not in ("ORA-12505", "ORA-12514"):
-                _unregistered_since.pop(service, None)
-                raise
-            now = time.monotonic()
-            if now - _unregistered_since.setdefault(service, now) < REGISTRATION_S:
-                raise Finding(Result.STARTING, text) from None
-            raise  # a dead instance gives the same code
-        _unregistered_since.pop(service, None)
 
     def _open(self, user: str, password: str) -> None:
         settings = self.settings
@@ -80,13 +66,19 @@ class Oracle(Database):
             self.connection.autocommit = True
 
     def lag_s(self) -> float:
-        rows = self.run("SELECT value FROM v$dataguard_stats WHERE name = 'apply lag'")
+        rows = self.run(
+            "SELECT value, time_computed, datum_time FROM v$dataguard_stats "
+            "WHERE name = 'apply lag'"
+        )
         if not rows:
             return 0.0
-        if not (lag := re.match(r"\+(\d+) (\d+):(\d+):(\d+)", rows[0][0] or "")):
+        value, computed, received = rows[0]
+        if not (received and (lag := re.match(r"\+(\d+) (\d+):(\d+):(\d+)", value or ""))):
             raise Finding(Result.LAGGING, "this standby does not know its apply lag")
         days, hours, minutes, seconds = map(int, lag.groups())
-        return ((days * 24 + hours) * 60 + minutes) * 60 + seconds
+        # On a standby that is cut off, the value stands still and only its age grows.
+        age_s = max(0.0, (_time(computed) - _time(received)).total_seconds())
+        return ((days * 24 + hours) * 60 + minutes) * 60 + seconds + age_s
 
     def describe(self, error: Exception) -> tuple[str, str, Result]:
         text = re.sub(r" \(CONNECTION_ID=[^)]*\)|\nHelp: \S+", "", str(error))
@@ -101,6 +93,11 @@ class Oracle(Database):
         # A trigger's own error, or something that the driver does not take.
         is_setup = any(one.startswith(("ORA-20", "DPY-2", "DPY-3")) for one in codes)
         return code, text, Result.MISCONFIGURED if is_setup else Result.ERROR
+
+
+def _time(text: str) -> datetime:
+    """Read a local time of the standby. Only differences are used, so any zone will do."""
+    return datetime.strptime(text, "%m/%d/%Y %H:%M:%S").replace(tzinfo=UTC)
 
 
 check = Oracle.check

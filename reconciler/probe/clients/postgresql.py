@@ -7,15 +7,24 @@ from pg8000.native import Connection, DatabaseError
 
 from reconciler.probe import tls
 from reconciler.probe.clients.postgresql_dialect import PostgresqlDialect
-from reconciler.probe.clients.sql import POSTGRESQL_STATES, Rows, by_state, look_up
+from reconciler.probe.clients.sql import (
+    POSTGRESQL_STATES,
+    Rows,
+    by_state,
+    is_postgresql_file_error,
+    look_up,
+)
 from reconciler.probe.result import Finding, Result
 
 _TLS_REQUEST = struct.pack("!II", 8, 80877103)
 _PROTOCOL_3 = 196608
+# An archiver such as pg_receivewal never replays, and may flush only whole segments.
 _LAG = """
 SELECT CASE
   WHEN NOT pg_is_in_recovery()
-    THEN (SELECT coalesce(extract(epoch FROM max(replay_lag)), 0) FROM pg_stat_replication)
+    THEN (SELECT coalesce(extract(epoch FROM max(
+      CASE WHEN replay_lsn IS NULL THEN write_lag ELSE replay_lag END)), 0)
+      FROM pg_stat_replication)
   WHEN NOT EXISTS (SELECT FROM pg_stat_wal_receiver) THEN NULL
   WHEN pg_last_wal_receive_lsn() <= pg_last_wal_replay_lsn() THEN 0
   ELSE extract(epoch FROM now()
@@ -99,6 +108,8 @@ class Postgresql(PostgresqlDialect):
         state, text = cause.args[0].get("C", ""), cause.args[0].get("M", "")
         if state == "57P03" and "shutting down" in text:  # starting has the same code
             return state, text, Result.STOPPING
+        if is_postgresql_file_error(state, text, cause.args[0].get("F", "")):
+            return state, text, Result.ERROR
         for words, result in _POOLER_REFUSALS.items():
             if state == "08P01" and words in text:
                 return state, text, result

@@ -6,6 +6,7 @@ Statements are put together from `table` and `row`, which the spec's model limit
 # ruff: noqa: S608
 
 import os
+import re
 import socket
 import ssl
 from abc import ABC, abstractmethod
@@ -39,6 +40,10 @@ POSTGRESQL_STATES: Mapping[Result, str] = {
     Result.STARTING: "57P03",
     Result.MISCONFIGURED: "55000 P0001",
 }
+_STORAGE = frozenset(
+    ("md.c", "fd.c", "slru.c", "xlog.c", "relcache.c", "relmapper.c", "miscinit.c", "buffile.c")
+)
+_FILE_ERROR = re.compile(r'could not [a-z0-9 ]+ (file|directory) "|: Read-only file system')
 
 
 def look_up(code: str, table: Mapping[Result, str]) -> Result | None:
@@ -49,6 +54,12 @@ def look_up(code: str, table: Mapping[Result, str]) -> Result | None:
 def by_state(state: str) -> Result:
     """Return what an SQLSTATE means by the SQL standard."""
     return look_up(state, STANDARD_STATES) or look_up(state[:2], STANDARD_STATES) or Result.ERROR
+
+
+def is_postgresql_file_error(state: str, text: str, source: str = "") -> bool:
+    """PostgreSQL gives a read-only disk the code of a missing grant. The source file that raised
+    the error tells them apart in any language; ODBC has only the text."""
+    return state in ("42501", "42809") and (source in _STORAGE or bool(_FILE_ERROR.search(text)))
 
 
 def connection_string(attributes: Mapping[str, object]) -> str:
@@ -184,7 +195,7 @@ class Database(ABC):
             answer = found(Result.OK, _examine(database))
         except Exception as error:  # noqa: BLE001 - drivers raise anything at a broken answer
             finding = database.finding(error)
-            answer = found(finding.result, str(finding), _details(database))
+            answer = finding.answer | found(finding.result, str(finding), _details(database))
         with suppress(Exception):
             database.close()
         return tls.with_expiry(answer, database.certificate, attempt.settings)

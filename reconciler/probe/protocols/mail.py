@@ -10,7 +10,7 @@ from reconciler.probe.result import Finding, Result, Settings
 _SMTP_RESULTS = {"421": Result.BUSY, "452": Result.FULL}
 _RESPONSE_CODES = {
     # IMAP, RFC 5530
-    "UNAVAILABLE": Result.BUSY,
+    "UNAVAILABLE": Result.STARTING,
     "LIMIT": Result.BUSY,
     "INUSE": Result.LOCKED,
     "OVERQUOTA": Result.FULL,
@@ -19,9 +19,11 @@ _RESPONSE_CODES = {
     # POP3, RFC 2449 and 3206
     "IN-USE": Result.LOCKED,
     "LOGIN-DELAY": Result.BUSY,
-    "SYS/TEMP": Result.BUSY,
+    "SYS/TEMP": Result.STARTING,
     "SYS/PERM": Result.ERROR,
 }
+_LIMIT = re.compile(r"maximum number|too many|limit", re.IGNORECASE)
+"""Servers give a limit on connections the same code as a subsystem that is down."""
 
 
 @conversation
@@ -157,4 +159,7 @@ async def _pop3(server: Connection, command: str, what: str, result: Result) -> 
 
 def _refusal(what: str, reply: str, otherwise: Result) -> Finding:
     code = reply.partition("[")[2].partition("]")[0]
-    return Finding(_RESPONSE_CODES.get(code, otherwise), f"{what} was refused: {reply}")
+    result = _RESPONSE_CODES.get(code, otherwise)
+    if result is Result.STARTING and _LIMIT.search(reply):
+        result = Result.BUSY
+    return Finding(result, f"{what} was refused: {reply}")

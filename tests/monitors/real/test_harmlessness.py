@@ -185,6 +185,35 @@ async def test_a_hung_disk_is_noticed_without_a_committed_row(box: Box, watch: W
         box.run("fsfreeze --unfreeze my")
 
 
+async def test_postgresql_on_a_read_only_disk_is_recovered(box: Box, watch: Watch) -> None:
+    box.run("truncate -s 200M image; mkfs.ext4 -q image; mkdir pg")
+    box.run("mount -o loop,errors=remount-ro image pg")
+    servers.postgresql(box)
+    source = ("Driver=PostgreSQL Unicode", "Servername=127.0.0.1", "CommLog=0")
+    native, odbc = both_ways(box, watch, "postgresql", *source, port=5432)
+    # A process that fails to write would take the server down, which is easy to notice.
+    box.run(f"{PSQL} -c 'ALTER SYSTEM SET autovacuum = off' -c 'SELECT pg_reload_conf()'")
+    await all_see(watch, [native, odbc], "ok", "none", level="connect")
+    writers = "SELECT pid FROM pg_stat_activity WHERE backend_type ~ 'writer|checkpointer'"
+    box.run(f'kill -STOP $({PSQL} -Atc "{writers}")')
+    box.run("echo test >/sys/fs/ext4/$(basename $(findmnt -no SOURCE /srv/pg))/trigger_fs_error")
+    assert "Read-only file system" in (await watch.sees(native, "error", "restart")).reason
+    await watch.sees(odbc, "down", "restart")
+
+
+async def test_a_wal_archiver_is_no_lagging_replica(box: Box, watch: Watch) -> None:
+    servers.postgresql(box)
+    box.run("mkdir wal; pg_receivewal -h /srv/pg -U postgres -D wal --synchronous &")
+    spec = {"type": "postgresql", "database": "shop", "maxLag": "3s", **account(watch)}
+    await watch.comes_to(spec, "ok", "none")
+    behind = "SELECT replay_lag > '4s' FROM pg_stat_replication"
+    box.run(f"""
+until [ "$({PSQL} -Atc "{behind}")" = t ]; do
+  {PSQL} -c 'SELECT lo_create(0)'; sleep 0.5
+done""")
+    await watch.comes_to(spec, "ok", "none")
+
+
 async def test_mysql_with_connection_control(box: Box, watch: Watch) -> None:
     if not (prefix := os.environ.get("MYSQL_PREFIX")):
         pytest.skip("Debian has no MySQL; set MYSQL_PREFIX to an installation of MySQL 8")

@@ -38,6 +38,18 @@ async def test_dovecot(box: Box, watch: Watch) -> None:
     await hangs_and_dies(box, watch, imap, pop3, tcp, *wrong)
 
 
+async def test_dovecot_without_its_password_database_waits(box: Box, watch: Watch) -> None:
+    servers.dovecot(box)
+    imap, pop3 = ({"type": name, **account(watch)} for name in ("imap", "pop3"))
+    await watch.comes_to(imap, "ok", "none")
+    box.run("""
+install -m 600 /dev/null users
+sed -i '/^passdb/,/}/c passdb {\\n driver = passwd-file\\n args = /srv/users\\n}' dovecot.conf
+doveadm -c dovecot.conf reload""")
+    for spec in (imap, pop3):
+        await watch.comes_to(spec, "starting", "wait")
+
+
 async def test_postfix(box: Box, watch: Watch) -> None:
     servers.dovecot(box)
     servers.postfix(box)

@@ -104,6 +104,10 @@ async def test_freetds(box: Box, watch: Watch, way: str) -> None:
                 (1222, "locked"),
             ):
                 await watch.sees(spec, result, "warn")
+            for played.write_error in (605, 701, 802, 829, 3314):
+                await watch.sees(spec, "error", "restart")
+            played.write_error = 916
+            await watch.sees(spec, "misconfigured", "unknown")
             if way == "sqlserver":
                 await watch.sees(spec, "lagging", "warn", level="connect", maxLag="30s")
                 played.replica = (0, 0)
