@@ -144,6 +144,7 @@ def test_the_data_of_a_former_store_is_moved_aside(
     fill(layout.etcd_data, "member/restored")
     identity = SimpleNamespace(addresses=())
     todo: Any = SimpleNamespace(layout=layout, identity=identity, is_under_way=lambda: False)
+    todo.facts, todo.marker, todo.digest = SimpleNamespace(ports=()), tmp_path / "marker", ""
     with pytest.raises(BootstrapError):  # the next step needs a CA
         restoring.make_room(todo)
     kept = {file.name for file in layout.state.glob("etcd.before-*/member/*")}

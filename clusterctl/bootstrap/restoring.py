@@ -1,6 +1,6 @@
 """`clusterctl backup restore`: creates a new store on this server from a backup.
 
-Called by commands/backup.py.
+Called by commands/backup.py and `store recover`.
 
 The new store has an identity of its own, so every agent notices the change and does nothing until a
 person confirms it with `store restored`. Nothing is deleted: the old data are moved aside. An
@@ -11,13 +11,13 @@ import hashlib
 import json
 import secrets
 import time
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from clusterctl.bootstrap import certificates, etcd_member, first_server
+from clusterctl.bootstrap import certificates, etcd_member, first_server, units
 from clusterctl.bootstrap.backup import Backup
 from clusterctl.bootstrap.facts import Facts, read_facts, require_free
 from clusterctl.bootstrap.first_server import Identity, open_admin, open_store
@@ -32,6 +32,7 @@ from reconciler.ports.store import Delete, Put, Store, StoreError, Transaction
 BATCH_KEYS = 100
 BATCH_BYTES = 1_000_000
 ANSWER_S = 3.0
+MARKER = "restore.json"
 UNKNOWN_STORE = "of-a-backup-without-identity"
 
 
@@ -56,15 +57,27 @@ class Plan:
 
     @property
     def marker(self) -> Path:
-        return self.layout.state / "restore.json"
+        return self.layout.state / MARKER
 
     def is_under_way(self) -> bool:
-        """Return whether an earlier attempt with this backup has already moved the data aside."""
-        try:
-            found = json.loads(self.marker.read_text())
-        except (OSError, ValueError):
-            return False
-        return isinstance(found, dict) and found.get("backup") == self.digest
+        """Return whether an earlier attempt with this backup has already retired the member."""
+        return is_under_way(self.layout, self.backup)
+
+
+def is_under_way(layout: Layout, backup: Backup) -> bool:
+    try:
+        found = json.loads((layout.state / MARKER).read_text())
+    except (OSError, ValueError):
+        return False
+    return isinstance(found, dict) and found.get("backup") == _digest(backup)
+
+
+def _digest(backup: Backup) -> str:
+    return hashlib.sha256(backup.manifest.model_dump_json().encode()).hexdigest()
+
+
+def _former_config(layout: Layout) -> Path:
+    return layout.configuration / "etcd.yaml.before-restore"
 
 
 def revival_of(backup: Backup, without: Collection[str] = ()) -> Revival:
@@ -107,7 +120,7 @@ def plan(
     return Plan(
         layout,
         backup,
-        hashlib.sha256(backup.manifest.model_dump_json().encode()).hexdigest(),
+        _digest(backup),
         facts,
         identity,
         revival,
@@ -144,8 +157,9 @@ def _identity(layout: Layout, server: str | None, addresses: Sequence[str]) -> I
 
 def _addresses(layout: Layout) -> tuple[str, ...]:
     """Return the addresses that etcd listened on, the one for its peers first."""
+    path = layout.etcd_config if layout.etcd_config.exists() else _former_config(layout)
     try:
-        config = json.loads(layout.etcd_config.read_text())
+        config = json.loads(path.read_text())
         urls = f"{config['listen-peer-urls']},{config['listen-client-urls']}".split(",")
     except (OSError, ValueError, KeyError, AttributeError):
         return ()
@@ -175,15 +189,45 @@ async def refuse_living_store(todo: Plan) -> None:
     )
 
 
+async def restore(todo: Plan, wait_s: float, tell: Callable[[str], None]) -> int:
+    """Replace this server's member by a new store with the backup. Return the number of keys."""
+    installed = units.are_installed()
+    if installed and not todo.is_under_way():
+        units.stop([units.ETCD])
+    make_room(todo)
+    if installed:
+        units.start([units.ETCD])
+    else:
+        tell("waiting for etcd, started by a supervisor on this server")
+    count = await fill(todo, wait_s)
+    if installed:
+        units.start([units.AGENT, units.ENROLMENT])
+        units.restart([units.AGENT, units.ENROLMENT])
+    return count
+
+
+def require_stopped(layout: Layout) -> None:
+    """Raise `BootstrapError` if this server's member runs."""
+    ports = read_facts(layout.cluster_facts).ports
+    try:
+        require_free((*_addresses(layout), etcd_member.LOOPBACK), ports)
+    except BootstrapError as error:
+        raise BootstrapError("etcd still runs on this server: stop it first") from error
+
+
 def make_room(todo: Plan) -> None:
     """Move this member's data aside, and write the configuration of a new store.
 
     Raises `BootstrapError`. etcd must not be running.
     """
-    if todo.is_under_way():
+    if todo.is_under_way() and todo.layout.etcd_config.exists():
         return
     layout = todo.layout
     require_free((*todo.identity.addresses, etcd_member.LOOPBACK), todo.facts.ports)
+    # First: with it, etcd would begin an empty store that has the identity of the old one.
+    if layout.etcd_config.exists():
+        layout.etcd_config.replace(_former_config(layout))
+    write_file(todo.marker, json.dumps({"backup": todo.digest}) + "\n")
     if (layout.etcd_data / "member").exists():
         stamp = datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
         layout.etcd_data.rename(layout.state / f"etcd.before-restore-{stamp}")
@@ -194,7 +238,6 @@ def make_room(todo: Plan) -> None:
     text = etcd_member.member_config(
         layout, todo.facts, todo.identity.server, todo.identity.addresses, None, token=token
     )
-    write_file(todo.marker, json.dumps({"backup": todo.digest}) + "\n")
     layout.etcd_before_restart.unlink(missing_ok=True)  # it describes the former member
     # last: a supervisor may start etcd as soon as this is there
     write_file(layout.etcd_config, text)
@@ -238,6 +281,10 @@ async def _put_all(store: Store, todo: Plan) -> int:
     store is a new one. The head of the specs comes last.
     """
     values, keys = dict(todo.backup.values), todo.keys
+    found = await store.get(keys.store_life)
+    life = StoreLife.from_bytes(found.value) if found else None
+    if life is not None and life.restored_wall and life.store_id == store.store_id:
+        return 0  # `store restored` has followed an attempt that was interrupted at its very end
     unknown = StoreLife(store_id=UNKNOWN_STORE).to_bytes()
     first = Put(keys.store_life, values.pop(keys.store_life, unknown))
     head = values.pop(keys.head, None)

@@ -44,7 +44,8 @@ def revive(
     found = Revival()
     for key, value in saved.items():
         if key.startswith(keys.password("")):  # it counts only beside its account
-            found.values[key] = value
+            if f"user/{key.removeprefix(keys.password(''))}" not in without:
+                found.values[key] = value
             continue
         path = keys.parse(key)
         name = _name(path)

@@ -158,22 +158,13 @@ async def _restore(
     wait_s: float,
     output: str,
 ) -> tuple[Any, int]:
-    from clusterctl.bootstrap import backup, restoring, units
+    from clusterctl.bootstrap import backup, restoring
     from clusterctl.bootstrap.layout import Layout
 
-    found = backup.read(file)
-    installed = units.are_installed()
-    todo = restoring.plan(Layout(), found, server, addresses, without)
+    def tell(text: str) -> None:
+        if output == "text":
+            click.echo(text, err=True)
+
+    todo = restoring.plan(Layout(), backup.read(file), server, addresses, without)
     await restoring.refuse_living_store(todo)
-    if installed and not todo.is_under_way():
-        units.stop([units.ETCD])
-    restoring.make_room(todo)
-    if installed:
-        units.start([units.ETCD])
-    elif output == "text":
-        click.echo("waiting for etcd, started by a supervisor on this server", err=True)
-    count = await restoring.fill(todo, wait_s)
-    if installed:
-        units.start([units.AGENT, units.ENROLMENT])
-        units.restart([units.AGENT, units.ENROLMENT])
-    return todo, count
+    return todo, await restoring.restore(todo, wait_s, tell)

@@ -1,4 +1,4 @@
-"""`store`: accepts a store that was restored from a backup, and frees space in a full one."""
+"""`store`: rebuilds a lost store, accepts a restored one, and frees space in a full one."""
 
 import asyncio
 import json
@@ -12,6 +12,7 @@ from clusterctl.connection import CliContext, Connection, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.store_recover import recover
 from reconciler.ports.store import DAMAGED
 
 if TYPE_CHECKING:
@@ -23,6 +24,9 @@ if TYPE_CHECKING:
 @click.group()
 def command() -> None:
     """Manage the store: accept one restored from a backup, or free space in it."""
+
+
+command.add_command(recover)
 
 
 @command.command(cls=ClusterCommand)

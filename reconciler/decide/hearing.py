@@ -24,6 +24,7 @@ class PeerView:
     `store`: what the peer says of its store: "quorum", "no-quorum" or "unknown".
     `agent_alive`: the peer's pulse has heard from its agent within the dead-man deadline.
     `distant`: the peer is no neighbour, so `heard_at` may be old although nothing is missed.
+    `generation`: that of the store which the peer had accepted when it was last heard.
     """
 
     server: str
@@ -36,6 +37,7 @@ class PeerView:
     store: str = "unknown"
     agent_alive: bool | None = None
     distant: bool = False
+    generation: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -251,7 +251,11 @@ class SessionLoop:
     def _report(self, store: str) -> None:
         state = self._state
         # Report no proof before the first one: the pulse's older proof must continue to age.
-        state.peers.report(store=store, proven_at=state.proof_at if state.proven else None)
+        state.peers.report(
+            store=store,
+            proven_at=state.proof_at if state.proven else None,
+            generation=state.known_store.generation if state.known_store else 0,
+        )
 
 
 def _facts(snapshot: Snapshot) -> dict[str, float]:

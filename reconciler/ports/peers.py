@@ -43,10 +43,10 @@ class Peers(Protocol):
         """Kill these groups while they are frozen, because they will not run here any more."""
         ...
 
-    def report(self, *, store: str, proven_at: float | None) -> None:
+    def report(self, *, store: str, proven_at: float | None, generation: int = 0) -> None:
         """Report our state of the store, and when the newest proven renewal was sent.
 
         `proven_at` is in monotonic seconds; None means that nothing new is proven. The report is
-        also the agent's sign of life.
+        also the agent's sign of life. The heartbeats carry the store's `generation`.
         """
         ...

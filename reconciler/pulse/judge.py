@@ -78,6 +78,7 @@ class Peer:
     suspect_there: frozenset[str] = frozenset()
     store: str = "unknown"
     agent_alive: bool | None = None
+    generation: int = 0
     missed: dict[str, int] = field(default_factory=dict)
     suspect: bool = False
     silent: bool = False
@@ -242,6 +243,7 @@ class Judge:
         if not _is_no_news(peer, beat):
             peer.silent_there, peer.suspect_there = beat.silent, beat.suspect
             peer.store, peer.agent_alive, peer.expects = beat.store, beat.agent_alive, beat.expects
+            peer.generation = beat.generation
             self._dirty = True
 
     # -- our own lateness -----------------------------------------------------------------------
@@ -427,6 +429,7 @@ class Judge:
                     peer.suspect_there,
                     peer.store,
                     peer.agent_alive,
+                    peer.generation,
                     [
                         path
                         for path, missed in peer.missed.items()
@@ -445,4 +448,5 @@ def _is_no_news(peer: Peer, beat: Heartbeat) -> bool:
         and (beat.boot_id, beat.keys, beat.expects) == (peer.boot_id, peer.keys, peer.expects)
         and (beat.silent, beat.suspect) == (peer.silent_there, peer.suspect_there)
         and (beat.store, beat.agent_alive) == (peer.store, peer.agent_alive)
+        and beat.generation == peer.generation
     )

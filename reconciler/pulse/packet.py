@@ -47,7 +47,8 @@ class Heartbeat:
 
     `start` is a random id of the sending pulse process, `echo` the recipient's `start` as the
     sender last heard it. `silent` and `suspect` are the sender's view of others, `keys` the ids of
-    the keys that it accepts. For `expects` and `alarm` see `neighbours`.
+    the keys that it accepts. For `expects` and `alarm` see `neighbours`. `generation` is that of
+    the store which the sender has accepted.
     """
 
     cluster: str
@@ -65,6 +66,7 @@ class Heartbeat:
     keys: tuple[str, ...] = ()
     expects: bool = True
     alarm: int = 0
+    generation: int = 0
 
 
 class KeyRing:
@@ -173,6 +175,8 @@ def _body(beat: Heartbeat) -> bytes:
     }
     if beat.alarm:
         fields |= {"expects": beat.expects, "alarm": beat.alarm}
+    if beat.generation:
+        fields["generation"] = beat.generation
     return _encode(fields).encode()
 
 
@@ -195,6 +199,7 @@ def _parse(body: bytes) -> Heartbeat:
             keys=tuple(_text(known) for known in fields["keys"]),
             expects=bool(fields.get("expects", True)),
             alarm=int(fields.get("alarm", 0)),
+            generation=int(fields.get("generation", 0)),
         )
     except (ValueError, KeyError, TypeError) as error:
         raise Refused("malformed") from error

@@ -30,6 +30,7 @@ def _without_reports(judge: Judge, name: str, now: float) -> dict[str, Any]:
         "boot_id": peer.boot_id,
         "store": peer.store,
         "agent_alive": peer.agent_alive,
+        "generation": peer.generation,
     }
 
 

@@ -40,15 +40,15 @@ _MANY_PEERS = 32
 _OVERLOADED = "the pulse is flooded with datagrams, and has left real time until that ends"
 
 Seal = Callable[[int], bytes]
-Told = tuple[frozenset[str], frozenset[str], str, bool]
-"""What our heartbeats report: silent peers, suspect peers, store, agent."""
+Told = tuple[frozenset[str], frozenset[str], str, bool, int]
+"""What our heartbeats report: silent peers, suspect peers, store, agent, store generation."""
 
 
 @dataclass(frozen=True, slots=True)
 class _Summary:
     """What follows from a judgement and the agent's last report, until one of them changes."""
 
-    told: Told = (frozenset(), frozenset(), "unknown", False)
+    told: Told = (frozenset(), frozenset(), "unknown", False, 0)
     majority: bool | None = None
     linked: bool | None = None
     storeless: bool = False
@@ -90,7 +90,7 @@ class Pulse:
         self._summary = _Summary()
         self._summed_up: object = None
         self._share = Share(now, time.thread_time())
-        self._store = "unknown"
+        self._store, self._generation = "unknown", 0
         self._reported_at: float | None = None
         self._sent: object = None
         self._tick_at = now
@@ -183,7 +183,7 @@ class Pulse:
             return
         agent_alive = self._agent_alive(now)
         is_fresh = now - self._dead_man.proven_at <= configuration.dead_man / 2
-        basis = judge.judgements, self._store, agent_alive, is_fresh
+        basis = judge.judgements, self._store, self._generation, agent_alive, is_fresh
         if basis == self._summed_up and now < self._neighbours.due:
             return
         self._summed_up, self._outgoing = basis, {}
@@ -196,7 +196,7 @@ class Pulse:
         usual = judge.hears_majority(now), judge.is_linked(now)
         majority, linked = judge.despite_pauses(now) if count else usual
         self._summary = _Summary(
-            told=(silent, suspect, store, agent_alive),
+            told=(silent, suspect, store, agent_alive, self._generation),
             majority=majority,
             linked=linked,
             storeless=judge.is_storeless(self._store),
@@ -244,7 +244,7 @@ class Pulse:
         configuration, keys, judge = self._configuration, self._keys, self._judge
         if configuration is None or keys is None or judge is None:
             return []
-        told = silent, suspect, store, agent_alive = self._summary.told
+        told = silent, suspect, store, agent_alive, generation = self._summary.told
         neighbours, found = self._neighbours, []
         for name in path.settings.peers:
             if name not in neighbours.recipients:
@@ -269,6 +269,7 @@ class Pulse:
                     keys=keys.ids,
                     expects=expects,
                     alarm=neighbours.alarm,
+                    generation=generation,
                 )
                 known = self._sealers[path.name, name] = content, keys.sealer(beat, peer.keys)
             found.append((name, known[1]))
@@ -402,6 +403,7 @@ class Pulse:
         if store not in STORE_STATES:
             raise ValueError(f"report: unknown store state {store!r}")
         self._store, self._reported_at = store, now
+        self._generation = int(message.get("generation", self._generation))
         if (sent_at := message["proven_at"]) is not None:
             self._dead_man.prove(float(sent_at), now)
         self._sum_up(now)

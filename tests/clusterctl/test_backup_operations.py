@@ -23,7 +23,7 @@ from clusterctl.bootstrap import backup, restoring
 from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.bootstrap.revival import revive
 from clusterctl.connection import Connection
-from reconciler.decide.records import Cordon, Record
+from reconciler.decide.records import Cordon, Record, StoreLife
 from reconciler.decide.records.maintenance import Pause
 from reconciler.decide.records.sync import Exemption, SyncControl
 from reconciler.ports.store import Put, Transaction
@@ -135,3 +135,13 @@ def test_a_backup_of_an_older_release_says_what_it_lacks(tmp_path: Path) -> None
     assert status == 0
     assert "older release that saved it: users, tokens, audit, pauses, drains, sync state" in text
     assert "accounts" in json.loads(in_process("backup", "show", path, "-o", "json")[1])["omitted"]
+
+
+async def test_a_repeated_restore_leaves_a_confirmed_store_alone(tmp_path: Path) -> None:
+    old, new = connection("old"), connection()
+    await old.store.commit(Transaction((), (Put(KEYS.group("web"), b"old"),)))
+    life = StoreLife(store_id="new", generation=1, restored_wall=1.0).to_bytes()
+    now = (Put(KEYS.group("web"), b"new"), Put(KEYS.store_life, life))
+    await new.store.commit(Transaction((), now))
+    await restored(await saved(old, tmp_path), into=new)
+    assert [item.value for item in (await new.store.list(KEYS.run)).items] == [b"new", life]

@@ -1,5 +1,6 @@
 """A store that was restored from a backup: nobody acts on it by itself, and nobody twice."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -179,3 +180,14 @@ def test_an_agent_of_the_old_generation_is_no_proof() -> None:
     made = scene(generation=2, doubted=("n2",))
     assert made.tables["sessions"]["n2"].record.incarnation == agent("n2")
     assert plan_store(made.snapshot(), KEYS) is None
+
+
+@pytest.mark.parametrize("silent", [False, True])
+def test_members_that_return_do_not_act_on_the_store_that_was_replaced(*, silent: bool) -> None:
+    made = scene()
+    assert granted(made.decide()) is not None
+    made.peers["n3"] = replace(made.peers["n3"], generation=1)
+    assert doubt(made.snapshot()) is None
+    made.peers["n3"] = replace(made.peers["n3"], generation=2, silent=silent, suspect=silent)
+    assert "n3 uses a store that has replaced this one" in (doubt(made.snapshot()) or "")
+    assert made.decide().writes == ()

@@ -26,3 +26,10 @@ def test_the_proof_counts_from_the_renewal_whatever_the_time_out_of_the_session_
 
 def test_no_new_proof_lets_the_old_one_age(pulse: Pulse) -> None:
     assert proof_age(pulse, time.monotonic(), proven_at=None) == 100.0
+
+
+def test_heartbeats_name_the_generation_of_the_store(pulse: Pulse) -> None:
+    now = time.monotonic()
+    proof_age(pulse, now, proven_at=None, generation=2)
+    proof_age(pulse, now, proven_at=None)  # an older agent
+    assert pulse._summary.told[-1] == 2

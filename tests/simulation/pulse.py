@@ -415,7 +415,7 @@ class SimPeers:
         if (pulse := self._connected()) is not None:
             pulse.freezing.end(groups)
 
-    def report(self, *, store: str, proven_at: float | None) -> None:
+    def report(self, *, store: str, proven_at: float | None, generation: int = 0) -> None:
         host = self._host
         if proven_at is not None:
             host.proof_at = max(host.proof_at, proven_at)

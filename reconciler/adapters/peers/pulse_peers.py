@@ -147,12 +147,13 @@ class PulsePeers:
                 self._waiters.discard(waiter)
         self._returned = self._generation
 
-    def report(self, *, store: str, proven_at: float | None) -> None:
+    def report(self, *, store: str, proven_at: float | None, generation: int = 0) -> None:
         """Report the state of the store; see `ports.peers.Peers.report`.
 
         Call this at each renewal, and at least once a second.
         """
         self._report = {"op": "report", "store": store, "proven_at": proven_at}
+        self._report["generation"] = generation
         self._send(self._report)
 
     def stretch(self, hold: str, until: float) -> None:

@@ -82,6 +82,7 @@ def _parse_peer(name: str, raw: dict[str, Any], servers: tuple[str, ...]) -> Pee
         store=raw["store"],
         agent_alive=raw["agent_alive"],
         distant=raw.get("distant", False),
+        generation=raw.get("generation", 0),
     )
 
 
@@ -131,6 +132,7 @@ def waking_parts(view: PeersView, status: PulseStatus) -> object:
     peers = [
         (
             (p.server, p.suspect, p.silent, p.boot_id, p.sees_silent, p.store, p.agent_alive),
+            p.generation,
             [(name, path.missed >= 2) for name, path in sorted(p.paths.items())],
         )
         for p in view.peers.values()

@@ -15,6 +15,7 @@ COUNTER_BITS = 48
 LAST_GENERATION = (1 << 16) - 1
 RESTORED = "the store was restored from a backup"
 NEXT = "clusterctl store restored"
+JOIN = "clusterctl cluster join - --discard-store"
 
 
 def generation(snapshot: Snapshot) -> int:
@@ -39,6 +40,9 @@ def doubt(snapshot: Snapshot) -> str | None:
         return None  # a store without identity: only those of tests
     if life is not None and life.store_id != here:
         return f"{RESTORED}, and nobody has confirmed that yet: {NEXT}"
+    if life is not None and (newer := _has_newer_store(snapshot, life.generation)):
+        # The members that were given up for lost have found each other again.
+        return f"{newer} uses a store that has replaced this one: {JOIN}"
     if known is None or (life is not None and life.generation > known.generation):
         return None
     if known.store_id != here:
@@ -49,6 +53,12 @@ def doubt(snapshot: Snapshot) -> str | None:
     if snapshot.revision < known.revision:
         return f"the store went back from revision {known.revision} to {snapshot.revision}"
     return None
+
+
+def _has_newer_store(snapshot: Snapshot, number: int) -> str | None:
+    """Return a server whose last heartbeat named a later generation, even if it is silent now."""
+    peers = snapshot.peers.peers
+    return min((name for name, peer in peers.items() if peer.generation > number), default=None)
 
 
 def left_from_before(snapshot: Snapshot) -> list[str]:

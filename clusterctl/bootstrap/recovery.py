@@ -1,0 +1,226 @@
+"""`clusterctl store recover`: makes a backup out of this survivor's data, for `restoring`.
+
+The survivor may lack the last writes, so its records are trusted no more than those of any backup:
+the new store has another identity, and nothing runs on it before `store restored`.
+"""
+
+import asyncio
+import json
+import time
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from pydantic import BaseModel
+
+from clusterctl.bootstrap import backup, etcd_member, restoring, units
+from clusterctl.bootstrap.admission import STORE_MEMBER_LIMIT, ServerRecord
+from clusterctl.bootstrap.facts import read_facts
+from clusterctl.bootstrap.first_server import open_store
+from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
+from clusterctl.bootstrap.store_copy import opened_copy
+from clusterctl.cluster_state import parse_kinds
+from clusterctl.connection import discover_types
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
+from reconciler.adapters.peers.spawn import try_connect
+from reconciler.adapters.peers.view import parse_view
+from reconciler.config import AgentConfig, load_config
+from reconciler.decide.keys import Keys
+from reconciler.ports.store import Store, StoreError
+from reconciler.pulse.link import receive_message
+from reconciler.repository import SpecRepository
+
+ANSWER_S = 4.0
+"""Longer than the first two retransmissions of a connection request, and than a failed ARP."""
+HEARD_WITHIN_S = 5.0
+
+
+@dataclass(frozen=True, slots=True)
+class Peer:
+    """Another server. `revision` is that of its store member, None if that does not tell."""
+
+    answers: bool
+    revision: int | None = None
+
+
+class Export(BaseModel, frozen=True):
+    """What was found of the other servers.
+
+    `uncompared` are the `survivors` that may have newer data. `specified` have a spec.
+    """
+
+    survivors: tuple[str, ...]
+    uncompared: tuple[str, ...]
+    specified: tuple[str, ...] = ()
+
+
+def export_path(layout: Layout) -> Path:
+    return layout.state / "recovered.backup"
+
+
+def _findings_path(layout: Layout) -> Path:
+    return layout.state / "recovered.json"
+
+
+def interrupted(layout: Layout) -> Export | None:
+    """Return the export whose restore has begun, if there is one."""
+    try:
+        found = Export.model_validate_json(_findings_path(layout).read_bytes())
+        exported = backup.read(export_path(layout))
+    except (OSError, ValueError, BootstrapError):
+        return None
+    return found if restoring.is_under_way(layout, exported) else None
+
+
+def forget(layout: Layout) -> None:
+    """Remove the export, which holds password hashes. The old data that it came from are kept."""
+    _findings_path(layout).unlink(missing_ok=True)
+    export_path(layout).unlink(missing_ok=True)
+
+
+def judge(revision: int, peers: Mapping[str, Peer], lost: Collection[str]) -> Export:
+    """Decide whether data of this revision may become the new store. Raises `Failure`."""
+    if unknown := sorted(set(lost) - set(peers)):
+        text = f"--lost: expected some of {', '.join(sorted(peers))}, not {unknown[0]}"
+        raise Failure(text, ExitCode.USAGE)
+    refuse_living([name for name in lost if peers[name].answers])
+    survivors = tuple(sorted(set(peers) - set(lost)))
+    if silent := [name for name in survivors if not peers[name].answers]:
+        text = f"refused: no answer from {', '.join(silent)}"
+        raise Failure(text, ExitCode.REFUSED, "start it, or power it off and add it to --lost")
+    if 2 * len(lost) < min(len(peers) + 1, STORE_MEMBER_LIMIT):
+        text = "refused: a majority of the servers survives, so the store is not lost"
+        raise Failure(text, ExitCode.REFUSED, "on each server: systemctl start clusterctl-etcd")
+    revisions = {name: known for name in survivors if (known := peers[name].revision) is not None}
+    newest = max(revisions, key=revisions.__getitem__, default=None)
+    if newest is not None and revisions[newest] > revision:
+        text = f"refused: {newest} has newer data (revision {revisions[newest]}, here {revision})"
+        raise Failure(text, ExitCode.REFUSED, f"run this command on {newest}")
+    uncompared = tuple(name for name in survivors if name not in revisions)
+    return Export(survivors=survivors, uncompared=uncompared)
+
+
+def refuse_living(names: Sequence[str]) -> None:
+    if names:
+        raise Failure(
+            f"refused: {', '.join(names)} still answers, and may run groups",
+            ExitCode.REFUSED,
+            "start clusterctl-etcd there, or power it off",
+        )
+
+
+async def export_stopped(layout: Layout, lost: Collection[str], wait_s: float) -> Export:
+    """Stop this member and export its data. If that is refused or fails, it is started again."""
+    config = load_config(layout.agent_config)
+    await _check_first(layout, config, lost)
+    installed = units.are_installed()
+    try:
+        if installed:
+            units.stop([units.ETCD])
+        restoring.require_stopped(layout)
+        return await _export(layout, config, lost, wait_s)
+    except BaseException:
+        if installed:
+            units.start([units.ETCD])
+        raise
+
+
+async def _check_first(layout: Layout, config: AgentConfig, lost: Collection[str]) -> None:
+    """Refuse what can be refused while this member still runs. Raises `Failure`."""
+    if config.server in lost:
+        raise Failure(f"--lost: {config.server} is this server", ExitCode.USAGE)
+    if not (layout.etcd_data / "member").exists():
+        text = "refused: this server has no data of the store"
+        raise Failure(text, ExitCode.REFUSED, "clusterctl backup restore FILE")
+    if not (layout.key("ca").exists() and layout.key("admin").exists()):
+        text = "refused: this server lacks the key of the CA or of the administrator"
+        raise Failure(text, ExitCode.REFUSED, "clusterctl cert restore-ca BACKUP")
+    store = open_store(layout, config.cluster, config.endpoints)
+    try:
+        await store.get(Keys(config.cluster).head, timeout_s=ANSWER_S)
+    except StoreError:
+        pass
+    else:
+        text = "refused: the store has a quorum, so there is nothing to recover"
+        raise Failure(text, ExitCode.REFUSED, "clusterctl status")
+    finally:
+        await store.close()
+    refuse_living(sorted(heard_by_pulse(config) & set(lost)))
+
+
+def heard_by_pulse(config: AgentConfig) -> set[str]:
+    """Return who sends heartbeats. They also come over disks and serial lines."""
+    with suppress(OSError, ValueError), try_connect(config.run_directory / "pulse.sock") as link:
+        link.settimeout(ANSWER_S)
+        while (message := json.loads(receive_message(link, 0)[0])).get("op") != "view":
+            continue
+        since = time.monotonic() - HEARD_WITHIN_S
+        peers = parse_view(message).peers.values()
+        return {p.server for p in peers if p.heard_at is not None and p.heard_at > since}
+    return set()  # without a pulse, only the networks can tell
+
+
+async def _export(
+    layout: Layout, config: AgentConfig, lost: Collection[str], wait_s: float
+) -> Export:
+    """Write this member's data to `export_path`. It must be stopped, and stays as it is.
+
+    Raises `Failure` or `BootstrapError`.
+    """
+    keys = Keys(config.cluster)
+    async with opened_copy(layout, config.cluster, wait_s) as store:
+        # at once: the revision grows as soon as the leases in the copy expire
+        revision = (await store.list(keys.head)).revision
+        addresses, specified = await _servers(store, keys)
+        addresses.pop(config.server, None)
+        found = await asyncio.gather(*(_ask(layout, keys, each) for each in addresses.values()))
+        result = judge(revision, dict(zip(addresses, found, strict=True)), lost)
+        export_path(layout).unlink(missing_ok=True)
+        await backup.save(store, keys, layout, export_path(layout), {}, passwords=True)
+    result = result.model_copy(update={"specified": specified})
+    write_file(_findings_path(layout), result.model_dump_json())
+    return result
+
+
+async def _servers(store: Store, keys: Keys) -> tuple[dict[str, set[str]], tuple[str, ...]]:
+    """Return the addresses of every server that has joined or has a spec, and who has a spec."""
+    found: dict[str, set[str]] = {}
+    for item in (await store.list(keys.token("server-"))).items:
+        record = ServerRecord.from_bytes(item.value)
+        found[record.server] = set(record.addresses)
+    stored = await SpecRepository(store, keys).read()
+    specified = parse_kinds(stored, ("Server",), discover_types()).servers
+    for name, server in specified.items():
+        found.setdefault(name, set()).update(map(str, server.spec.addresses.values()))
+    if not found:
+        raise BootstrapError("the store's data name no server: use `clusterctl backup restore`")
+    return found, tuple(specified)
+
+
+async def _ask(layout: Layout, keys: Keys, addresses: Collection[str]) -> Peer:
+    facts = read_facts(layout.cluster_facts)
+    endpoints = [etcd_member.client_url(address, facts) for address in sorted(addresses)]
+    if not any(await asyncio.gather(*map(machine_answers, endpoints))):
+        return Peer(answers=False)
+    store = open_store(layout, keys.cluster, endpoints)
+    try:
+        return Peer(True, (await store.list_unconfirmed(keys.head, timeout_s=ANSWER_S)).revision)
+    except StoreError:
+        return Peer(answers=True)  # a member that was started without a quorum serves nobody
+    finally:
+        await store.close()
+
+
+async def machine_answers(endpoint: str) -> bool:
+    """Return whether a machine is there. One that refuses the connection is."""
+    parts = urlsplit(endpoint)
+    try:
+        async with asyncio.timeout(ANSWER_S):
+            _, writer = await asyncio.open_connection(parts.hostname, parts.port)
+    except OSError as error:
+        return isinstance(error, ConnectionError)
+    writer.close()
+    return True

@@ -1,0 +1,124 @@
+"""Two of three servers are lost, one of them with the active side of a mirror: `store recover`.
+
+What is mounted is asked from the servers' kernels, never from the store.
+"""
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.integration.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
+from tests.integration.test_restore_lab import address, events, stop_etcd, with_etcd_when
+from tests.mirror.pair import usable
+from tests.mirror.test_mirror_lab import SPECS, WAIT_S
+from tests.mirror.test_operator_lab import is_in, mirror, online, row, rows
+
+pytestmark = [
+    *needs_lab,
+    pytest.mark.long,
+    pytest.mark.skipif(usable() is not None, reason=usable() or ""),
+]
+
+RECOVER = ("clusterctl", "store", "recover", "--lost", "n2,n3", "--accept-data-loss")
+ADDRESS = """---
+apiVersion: clusterctl/v1
+kind: Group
+metadata: {name: web}
+spec: {servers: [n3, n2, n1]}
+---
+apiVersion: clusterctl/v1
+kind: Resource
+metadata: {name: web-address}
+spec: {group: web, type: floating-ip, address: 10.77.2.100/24}
+"""
+
+
+@pytest.fixture
+def lab(tmp_path: Path) -> Iterator[LabUnderTest]:
+    shown = (("mirror", "status", "data"), ("status",), ("events",))
+    with LabUnderTest.running(tmp_path / "lab", "--servers", "3", shown=shown) as found:
+        yield found
+
+
+def serving(lab: LabUnderTest, *names: str) -> tuple[list[str], list[str]]:
+    """Return who has the file system, and who has the address."""
+    return (
+        [name for name in names if lab.run(name, "mountpoint", "-q", "/srv/data")[0] == 0],
+        [name for name in names if "10.77.2.100/" in lab.output(name, "ip", "-o", "address")],
+    )
+
+
+def test_a_survivor_rebuilds_the_store(lab: LabUnderTest, tmp_path: Path) -> None:
+    specs = tmp_path / "specs.yaml"
+    specs.write_text(SPECS.replace("[n1, n2]", "[n2, n1]") + ADDRESS)
+    clusterctl("apply", "-f", str(specs))
+    first = online("n1", "n2")
+    is_in("in-sync")
+    if first != "n2":
+        clusterctl("move", "db", "--to", "n2")
+    row(lab, "n2", "acknowledged")
+    clusterctl("token", "create", "ci")
+    code, _, error = lab.run("n1", *RECOVER)
+    assert (code, "has a quorum" in error) == (5, True), error
+
+    for name in ("n2", "n3"):
+        stop_etcd(lab, name)
+    code, _, error = lab.run("n1", *RECOVER)
+    assert (code, "n2, n3 still answers" in error) == (5, True), error
+    for name in ("n2", "n3"):
+        lab.output(name, "rm", "/etc/clusterctl/disabled/etcd")
+        lab.lab("power", name, "off")
+
+    stop_etcd(lab, "n1")
+    # Nobody starts the new member, so this attempt ends after the old data were moved aside.
+    eventually(
+        lambda: "still answers" not in lab.run("n1", *RECOVER, "--wait", "15s")[2], "silence"
+    )
+    done = with_etcd_when(
+        lab, "n1", [*RECOVER, "-o", "json"], "test -e /var/lib/clusterctl/restore.json"
+    )
+    told = json.loads(done)
+    assert (told["accounts"], told["survivors"]) == (["token/ci"], [])
+    assert serving(lab, "n1") == ([], [])
+    confirm = (*told["next"].split(), "--timeout", "10s")
+    eventually(lambda: "fence confirm" in lab.run("n1", *confirm)[2], "a generation begins", WAIT_S)
+    for name in ("n2", "n3"):
+        assert serving(lab, "n1") == ([], [])
+        lab.output("n1", "clusterctl", "fence", "confirm", name, "--yes-i-mean", name)
+    eventually(lambda: serving(lab, "n1") == ([], ["n1"]), "n1 has the address", WAIT_S)
+    # Whether n2 went on alone before it died is not known, so n1 may be stale.
+    assert "not known which servers have its data" in lab.run("n1", "clusterctl", "why", "db")[1]
+    lab.output(
+        "n1",
+        *("clusterctl", "mirror", "promote", "data", "--server", "n1"),
+        *("--accept-data-loss", "--why", "n2 is lost"),
+    )
+    eventually(lambda: serving(lab, "n1") == (["n1"], ["n1"]), "n1 serves", WAIT_S)
+    assert rows(lab, "n1") == {"acknowledged"}
+    row(lab, "n1", "afterwards")
+
+    # The lost ones return, and are a majority of the old store, in which they own both groups.
+    for name in ("n2", "n3"):
+        lab.lab("power", name, "on")
+    for name in ("n2", "n3"):
+        eventually(lambda name=name: "store_doubted" in events(lab, name), f"{name} doubts", WAIT_S)  # type: ignore[misc]
+        log = (lab.directory / "servers" / name / "state/events.jsonl").read_text()
+        assert "n1 uses a store that has replaced this one" in log
+    assert serving(lab, "n1", "n2", "n3") == (["n1"], ["n1"])
+
+    for name in ("n2", "n3"):
+        stop_etcd(lab, name)
+    for name in ("n2", "n3"):
+        token = lab.output("n1", "clusterctl", "cluster", "token")
+        join = ["clusterctl", "cluster", "join", "-", "--discard-store", "--server", name]
+        ready = "test ! -e /var/lib/clusterctl/etcd/member && test -e /etc/clusterctl/etcd.yaml"
+        with_etcd_when(lab, name, [*join, *address(lab, name)], ready, token)
+    eventually(lambda: mirror()["state"] in ("in-sync", "split-brain"), "the sides meet", WAIT_S)
+    if mirror()["state"] == "split-brain":
+        clusterctl("mirror", "discard", "data", "--server", "n2", "--why", "n1 went on")
+    is_in("in-sync")
+    clusterctl("move", "db", "--to", "n2")
+    assert rows(lab, "n2") == {"acknowledged", "afterwards"}
+    assert serving(lab, "n1", "n2", "n3")[0] == ["n2"]
