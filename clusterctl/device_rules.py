@@ -63,11 +63,13 @@ def _watchdogs(proposal: Proposal, facts: Mapping[str, ServerFacts]) -> Iterator
         least = facts[name].watchdog_least_s if name in facts else 0.0
         if str(ref) not in proposal.texts or watchdog is None or watchdog.timeout >= least:
             continue
+        cluster = proposal.new.cluster
+        if cluster and cluster.spec.timing.resolved().watchdog_timeout(watchdog.timeout) >= least:
+            continue
         item = proposal.new.objects[ref]
         text = (
             f"{watchdog.device} of {name} supports no time-out below {least:g}s and will use that"
         )
-        cluster = proposal.new.cluster
         if cluster is not None:
             timing = cluster.spec.timing.resolved()
             if next(check_watchdog(item, least, timing), None) is not None:

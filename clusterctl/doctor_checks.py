@@ -6,13 +6,14 @@ results and never guesses: if nobody reported a fact, the result is a WARN that 
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Any
 
 from clusterctl.fence_rules import dies_with_its_fencing, doubt_of, mistakes, without_a_switch
 from clusterctl.mirrors import mirrors_in
+from clusterctl.stall_advice import findings
 from clusterctl.views.cordon import cordon_words, undrain
 from clusterctl.views.liveness import HEARD
 from clusterctl.views.maintenance import (
@@ -76,6 +77,7 @@ class CheckContext:
     revision: int
     wall: float
     types: TypeCatalogue
+    stalls: Mapping[str, float] = field(default_factory=dict)
 
     @property
     def timing(self) -> Timing | None:
@@ -324,6 +326,15 @@ def _timing(context: CheckContext) -> Iterator[Check]:
         yield _against_round_trip(name, facts.store_ms, timing)
 
 
+def _stalls(context: CheckContext) -> Iterator[Check]:
+    if (cluster := context.specs.cluster) is None:
+        return
+    stalls = {name: s for name, s in context.stalls.items() if name in context.specs.servers}
+    for one in findings(cluster.metadata.name, cluster.spec.timing, context.facts, stalls):
+        result = Result.WARN if one.command else Result.PASS
+        yield Check(one.id, one.subject, result, one.text, one.command)
+
+
 def _against_fsync(name: str, fsync_ms: float, limit: int) -> Check:
     """Compare with etcd's election time-out, within which its leader must store. A tenth of it
     leaves room for a burst."""
@@ -444,8 +455,9 @@ def _watchdogs(context: CheckContext) -> Iterator[Check]:
         if spec is None:
             continue
         armed = context.records.sessions[name].watchdog_s
-        if armed > spec.timeout:
-            text = f"armed with {armed:g} s: it does not support {spec.timeout:g} s"
+        wanted = context.timing.watchdog_timeout(spec.timeout) if context.timing else spec.timeout
+        if armed > wanted:
+            text = f"armed with {armed:g} s: it does not support {wanted:g} s"
             yield Check("watchdog", name, Result.WARN, text, "clusterctl explain server.watchdog")
         elif armed:
             text = f"armed: resets the server after {armed:g} s without feeding"
@@ -583,6 +595,7 @@ CHECKS: tuple[Callable[[CheckContext], Iterator[Check]], ...] = (
     _power_supplies,
     _fence_drills,
     _timing,
+    _stalls,
     _paths,
     _clocks,
     _certificates,

@@ -298,6 +298,9 @@ class Agent:
         found = self.state.specs.server_groups if self.state.specs else {}
         return {name: group.spec.servers for name, group in found.items()}
 
+    def _stall_tolerance(self) -> float:
+        return self.state.specs.timing.stall_tolerance if self.state.specs else 0.0
+
     def _place(self, resource: Resource) -> Place:
         return Place(
             name=resource.metadata.name,
@@ -313,6 +316,7 @@ class Agent:
             ),
             servers=lambda: self._addresses(resource.spec.group),
             server_groups=self._server_groups,
+            stall_tolerance=self._stall_tolerance,
             elsewhere=lambda: elsewhere(
                 self.state.snapshot(), resource.metadata.name, resource.spec
             ),

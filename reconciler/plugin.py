@@ -97,6 +97,7 @@ class Place:
     """The units of systemd that resources of other groups name, each with its group."""
     group_addresses: tuple[str, ...] = ()
     """For `readiness`: the addresses that the group brings with it."""
+    stall_tolerance: Callable[[], float] = float
 
     async def look_for(self, *needs: Need) -> StartCheck:
         """Look for what a resource needs from this server, for its `readiness`. What lies on a disk

@@ -57,6 +57,12 @@ class Timing:
         are stopped in order: the tolerance, and half of what is left until the dead-man."""
         return (self.stall_tolerance + self.dead_man) / 2
 
+    @property
+    def stale_after(self) -> float:
+        """Return the seconds without the store after which records are read again before a start.
+        The tolerance adds nothing: on evidence, others decide long before it is over."""
+        return (self.dead_man - self.stall_tolerance) / 2
+
     def watchdog_timeout(self, written: float) -> float:
         """Return the time-out that a Server's watchdog is armed with. It outlasts a stall."""
         return max(written, _shortest_watchdog(self.stall_tolerance))

@@ -69,7 +69,7 @@ def _explained(function: Callable[P, R]) -> Callable[P, R]:
     type=click.Choice(["default", "fast-lan", "no-realtime", "virtual", "wan"]),
     default="default",
     show_default=True,
-    help="Timing profile.",
+    help="Timing profile of the store; name the same one in the Cluster.",
 )
 @store_ports_option
 @click.option("--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for etcd.")

@@ -17,6 +17,7 @@ from clusterctl.demo.console import invitation, open_console
 from clusterctl.demo.live import live_table
 from clusterctl.demo.story import (
     ENDS,
+    STEP_S,
     Client,
     Lab,
     Outage,
@@ -30,6 +31,8 @@ from clusterctl.global_options import ClusterCommand
 from clusterctl.render.timeline import failover_steps, outage_lines, timeline_lines
 from clusterctl.settings import Choice
 from reconciler.decide.records import EventRecord
+
+STALL_S = 2.0
 
 
 @click.command(cls=ClusterCommand)
@@ -46,7 +49,7 @@ from reconciler.decide.records import EventRecord
 def command(
     cli: CliContext, data: bool, keep: bool, console: bool, directory: Path | None
 ) -> ExitCode:
-    """Show a failover with fencing and a planned move on three simulated servers. Needs root.
+    """Show a stall, a power loss, a crash and a move on three simulated servers. Needs root.
 
     With --data a client inserts rows into a database, and counts them after each outage.
     """
@@ -112,9 +115,40 @@ def _shown(cli: CliContext, lab: Lab) -> CliContext:
 async def _tell(shown: CliContext, lab: Lab) -> None:
     async with Client(lab) as client:
         click.echo("\nA client asks http://10.77.2.100:8080/ every 5 ms.")
+        stall = await _stall(shown, lab, client)
+        power_loss = await _power_loss(shown, lab, client)
         crash, began, victim = await _crash(shown, lab, client)
         move = await _move(shown, lab, client, victim)
-    _report(lab, (crash, began, victim), move)
+    _report(lab, stall, power_loss, (crash, began, victim), move)
+
+
+async def _stall(cli: CliContext, lab: Lab, client: Client) -> Outage:
+    owner, seen = await asyncio.to_thread(lab.owner), len(client.outages)
+    _step(f"clusterctl lab pause {owner}; sleep {STALL_S:g}; clusterctl lab resume {owner}")
+    async with live_table(cli):
+        await asyncio.to_thread(lab.stall, owner, STALL_S)
+        await client.until(
+            lambda: any(one.ms >= STALL_S * 900 for one in client.outages[seen:]),
+            "the client was not answered again",
+            STEP_S,
+        )
+        await asyncio.to_thread(lab.wait_servers, 3)
+    outage = max(client.outages[seen:], key=lambda one: one.ms)
+    if outage.after != owner:
+        raise Failure(f"{owner} did not survive its stall", ExitCode.FAILED)
+    click.echo(f"  {owner} goes on: a stall within stallTolerance restarts nothing")
+    return outage
+
+
+async def _power_loss(cli: CliContext, lab: Lab, client: Client) -> Outage:
+    victim, seen = await asyncio.to_thread(lab.owner), len(client.outages)
+    _step(f"clusterctl lab power {victim} off    # its BMC reports power off, which ends the wait")
+    async with live_table(cli):
+        await asyncio.to_thread(lab.lab, "power", victim, "off")
+        outage = await client.next_outage(seen)
+        await asyncio.to_thread(lab.wait_servers, 3)
+    click.echo(f"  {outage.after} answers {outage.ms:.0f} ms after {outage.before} fell silent")
+    return outage
 
 
 async def _crash(cli: CliContext, lab: Lab, client: Client) -> tuple[Outage, float, str]:
@@ -140,7 +174,9 @@ async def _move(cli: CliContext, lab: Lab, client: Client, to: str) -> Outage:
     return outage
 
 
-def _report(lab: Lab, crash: tuple[Outage, float, str], move: Outage) -> None:
+def _report(
+    lab: Lab, stall: Outage, power_loss: Outage, crash: tuple[Outage, float, str], move: Outage
+) -> None:
     outage, began, victim = crash
     events = [EventRecord.model_validate(event) for event in events_since(lab, began)]
     answered = EventRecord(
@@ -157,6 +193,8 @@ def _report(lab: Lab, crash: tuple[Outage, float, str], move: Outage) -> None:
         raise Failure("the failover was not preceded by a fence", ExitCode.FAILED)
     click.echo("\nWhat the client saw:")
     rows = (
+        (f"stall of {STALL_S:g} s, {stall.after} goes on", stall.ms / 1000),
+        (f"power loss, {power_loss.before} -> {power_loss.after}", power_loss.ms / 1000),
         (f"server crash, {outage.before} -> {outage.after}, fenced first", outage.ms / 1000),
         (f"planned move, {move.before} -> {move.after}", move.ms / 1000),
     )

@@ -12,8 +12,10 @@ from clusterctl.doctor_checks import Check, CheckContext, Result, run_checks
 from clusterctl.exit_codes import ExitCode
 from clusterctl.global_options import ClusterCommand, output_option
 from clusterctl.protection import PROTECT, is_exposed
+from clusterctl.render.events import read_events
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, table
+from clusterctl.stall_advice import longest_stalls
 
 _KINDS = ("Cluster", "Server", "ServerGroup", "Group", "Resource", "Listener")
 _MARKS = {Result.PASS: "ok", Result.WARN: "warning", Result.FAIL: "critical"}
@@ -47,11 +49,18 @@ async def _run(cli: CliContext) -> tuple[Check, ...]:
         if cluster.specs is None:
             raise ValueError("specs were asked for")
         exposed = await is_exposed(connection, cluster.specs)
+        stalls = longest_stalls(await read_events(connection))
     text = "synchronised files or password hashes lie unprotected in the store"
     more = (Check("protection", "cluster", Result.WARN, text, PROTECT),) if exposed else ()
     return more + run_checks(
         CheckContext(
-            cluster.specs, cluster.records, members, cluster.revision, cluster.wall, cli.types()
+            cluster.specs,
+            cluster.records,
+            members,
+            cluster.revision,
+            cluster.wall,
+            cli.types(),
+            stalls,
         )
     )
 

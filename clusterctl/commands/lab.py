@@ -102,6 +102,12 @@ def _report(output: str, data: dict[str, Any], text: str) -> None:
 )
 @store_ports_option
 @click.option(
+    "--stall-tolerance",
+    type=click.FloatRange(0, 120),
+    metavar="SECONDS",
+    help="Default: from the profile.",
+)
+@click.option(
     "--state-size",
     "state_mib",
     type=click.IntRange(256),
@@ -120,6 +126,7 @@ def lab_up(
     systemd: bool,
     profile: str,
     store_ports: tuple[int, int],
+    stall_tolerance: float | None,
     state_mib: int | None,
     directory: Path | None,
     output: str,
@@ -132,7 +139,7 @@ def lab_up(
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, _end)
     lab = up.make_plan(chosen, name, servers, state_mib or 0, profile, systemd=systemd)
-    lab = replace(lab, store_ports=store_ports)
+    lab = replace(lab, store_ports=store_ports, stall_tolerance=stall_tolerance)
     built = False
     try:
         up.bring_up(lab, say)

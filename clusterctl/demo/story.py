@@ -18,6 +18,7 @@ from clusterctl.demo import client as client_program
 from clusterctl.demo.lab_program import LabProgram
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
+from clusterctl.lab import faults, plan
 
 ADDRESS, PORT = "10.77.2.100", 8080
 STEP_S = 60.0
@@ -87,6 +88,15 @@ class Lab:
         if process.returncode:
             said = "\n".join(lines[-3:]) or "no output"
             raise Failure(f"clusterctl lab up: {said}", ExitCode.FAILED)
+
+    def stall(self, server: str, seconds: float) -> None:
+        """Freeze a server. Commands would add the time that they need to start."""
+        lab = plan.load(self.directory)
+        faults.pause(lab, lab.server(server))
+        try:
+            time.sleep(seconds)
+        finally:
+            faults.resume(lab, lab.server(server))
 
     def owner(self, group: str = "web") -> str:
         found = json.loads(self.clusterctl("get", f"group/{group}", "-o", "json"))

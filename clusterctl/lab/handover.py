@@ -58,6 +58,8 @@ def _write_context(lab: plan.Plan) -> None:
 
 
 def cluster_spec(lab: plan.Plan) -> str:
+    tolerance = lab.stall_tolerance
+    more = "" if tolerance is None else f"\n    stallTolerance: {tolerance:g}s"
     return f"""apiVersion: clusterctl/v1
 kind: Cluster
 metadata:
@@ -67,7 +69,7 @@ spec:
     - {{name: private, cidr: {lab.cidr("private")}, heartbeat: true}}
     - {{name: public, cidr: {lab.cidr("public")}, heartbeat: true}}
   timing:
-    profile: {lab.profile}
+    profile: {lab.profile}{more}
 """
 
 

@@ -68,6 +68,7 @@ class Plan:
     nodes: tuple[Node, ...]
     state_mib: int = 0
     profile: str = "default"
+    stall_tolerance: float | None = None
     systemd: bool = False
     image: str = ""
     store_ports: tuple[int, ...] = STORE_PORTS
@@ -150,6 +151,7 @@ def load(directory: Path) -> Plan:
         state_mib=data.get("state_mib", 0),
         profile=data.get("profile", "default"),
         store_ports=tuple(data.get("store_ports", STORE_PORTS)),
+        stall_tolerance=data.get("stall_tolerance"),
         systemd=data.get("systemd", False),
         image=data.get("image", ""),
     )

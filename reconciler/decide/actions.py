@@ -61,10 +61,12 @@ class ExecuteFence:
 
 @dataclass(frozen=True, slots=True)
 class PrepareFence:
-    """Open the session to this server's fence device early."""
+    """Open the session to this server's fence device early. With `look_again_s`, also read whether
+    it is off, and wait that long before the next time."""
 
     server: str
     known: Known = field(default=Known(), compare=False)
+    look_again_s: float = field(default=0.0, repr=False)
 
 
 @dataclass(frozen=True, slots=True)

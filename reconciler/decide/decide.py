@@ -153,15 +153,17 @@ def decide_locally(snapshot: Snapshot) -> Decision:
 
 
 def _as_deputy(snapshot: Snapshot, base: Decision, fencing: FencingPlan) -> Decision:
-    """Challenge the coordinator at once, but depose it only together with the intent to
-    fence it."""
+    """Challenge the coordinator at once, and depose it together with the intent to fence it. While
+    its silence is tolerated it is only deposed, so that somebody decides meanwhile."""
     own = base.own_writes + fencing.results + fencing.challenges
     holder = snapshot.coordinator
     intent = fencing.intent
-    if intent is None or holder is None or _victim(intent) != holder.record.server:
+    server = holder.record.server if holder else ""
+    writes = (intent,) if intent is not None and _victim(intent) == server else ()
+    if not writes and not (snapshot.specs.timing.stall_tolerance and server in fencing.unanswered):
         return replace(base, own_writes=own)
-    reason = Reason.of("coordinator_deposed", server=holder.record.server)
-    return replace(base, own_writes=own, writes=(intent,), take_coordinator=True, reasons=(reason,))
+    reason = Reason.of("coordinator_deposed", server=server)
+    return replace(base, own_writes=own, writes=writes, take_coordinator=True, reasons=(reason,))
 
 
 def _as_coordinator(

@@ -285,6 +285,9 @@ class Snapshot:
     `system_uuid` is the UUID of this machine's firmware, "" without one. `local_power_ons` maps the
     servers that this one has switched on to the time of the fence before. `local_prepared` are
     the groups of other servers that this one has prepared for.
+
+    `suspected_at` and `deaf_at` tell since when this server has missed another one, or has heard
+    that it hears no majority. `read_off_at` is when a server's own fence device last read *off*.
     """
 
     now: float
@@ -345,4 +348,7 @@ class Snapshot:
     strays: Mapping[str, StrayReport] = field(default_factory=dict)
     machine_actions: tuple[PastAction, ...] = ()
     system_uuid: str = ""
+    suspected_at: Mapping[str, float] = field(default_factory=dict)
+    deaf_at: Mapping[str, float] = field(default_factory=dict)
+    read_off_at: Mapping[str, float] = field(default_factory=dict)
     memo: dict[object, Any] | None = field(default=None, init=False, compare=False, repr=False)

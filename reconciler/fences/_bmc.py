@@ -104,6 +104,7 @@ class BmcSession(Protocol):
 _Session = TypeVar("_Session", bound=BmcSession)
 _Settings = TypeVar("_Settings", bound=BmcSettings)
 _Result = TypeVar("_Result")
+_Seen = tuple[str | None, PowerState]
 
 
 class BmcDevice(ABC, Generic[_Settings, _Session]):
@@ -231,27 +232,35 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
         self._prepare_asked_at = time.monotonic()
         if self._prepared is not None and time.monotonic() - self._prepared[1] < FRESH_S:
             return
+        with contextlib.suppress(FenceError):  # as the port promises, the real call reports it
+            await self._look_and_keep()
+
+    async def look(self) -> tuple[str | None, PowerState]:
+        """See `ports.power.WatchableDevice`. Raises `FenceError`."""
+        self._prepare_asked_at = time.monotonic()
+        guid, power = await self._look_and_keep()
+        return self._checked(guid), power
+
+    async def _look_and_keep(self) -> _Seen:
         kept = self._taken()
 
-        def work(attempt: Attempt, deliver: Callable[[_Session], None]) -> None:
+        def work(attempt: Attempt, deliver: Callable[[tuple[_Session, _Seen]], None]) -> None:
             session = kept or self._open(attempt)
             try:
-                self._look(session, attempt)  # also keeps the session alive
+                seen = self._look(session, attempt)  # also keeps the session alive
                 attempt.check()  # otherwise nobody would take it
             except FenceError:
                 session.close(CLOSE_S)
                 raise
-            deliver(session)
+            deliver((session, seen))
 
-        try:
-            session = await in_thread(work, self._settings.timeout, self._name())
-        except FenceError:
-            return  # as the port promises, the real call reports it
+        session, seen = await in_thread(work, self._settings.timeout, self._name())
         if self._prepared is not None:  # two calls at once
             self._close_aside(session)
-            return
-        self._prepared = session, time.monotonic()
-        self._close_when_idle(IDLE_S)
+        else:
+            self._prepared = session, time.monotonic()
+            self._close_when_idle(IDLE_S)
+        return seen
 
     # -- parts -------------------------------------------------------------------------------------
 

@@ -14,6 +14,7 @@ from reconciler.loops.followers import Follow, FollowLoop
 from reconciler.loops.group_runner import GroupRunner
 from reconciler.loops.group_slots import MakeDriver
 from reconciler.loops.idle_mirrors import ReadMirror
+from reconciler.loops.lost_servers import report_losses
 from reconciler.loops.machine import MachineActions
 from reconciler.loops.mirror_peer_loss import MirrorPeerLoss
 from reconciler.loops.mirror_reporter import MirrorReporter
@@ -111,6 +112,7 @@ class AgentLoops:
                     self.state.cache.follow_status(),
                     self._follow_specs(),
                     self._follow_peers(),
+                    report_losses(self.state),
                     self._answer.run(),
                     self._confirm.run(),
                     self._session.run(),
@@ -200,8 +202,11 @@ class AgentLoops:
             self.state.wake()
             view = self.state.peers.view()
             frozen = self._report_frozen(frozen, view)
+            specs = self.state.specs
+            # With a tolerance, `report_losses` says when a server counts as silent.
+            silent = "suspected" if specs and specs.timing.stall_tolerance else "silent"
             for name, peer in sorted(view.peers.items()):
-                word = "silent" if peer.silent else "suspected" if peer.suspect else "heard"
+                word = silent if peer.silent else "suspected" if peer.suspect else "heard"
                 if before.get(name, word) != word:
                     self.state.events.emit(f"server_{word}", server=name)
                 before[name] = word

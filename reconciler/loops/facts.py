@@ -66,6 +66,7 @@ class FactsLoop:
                 watchdog.device if watchdog else DEFAULT_WATCHDOG
             ),
             store_member=gauges.store_member(),
+            hypervisor=gauges.hypervisor(),
             nvme_host=gauges.nvme_host(),
             at_wall=state.clock.wall(),
         )

@@ -6,6 +6,7 @@ nothing to the store.
 
 import asyncio
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Protocol
 from urllib.parse import urlsplit
 
@@ -27,12 +28,20 @@ from reconciler.decide.fencing.execution import (
     member_runs_on,
     time_to_silence_s,
 )
+from reconciler.decide.fencing.levels import levels_in_force
 from reconciler.decide.records import FenceIntent, FenceOutcome, FenceReason
 from reconciler.decide.snapshot import LocalFence, LocalProbe, StoreMember
 from reconciler.loops.right_to_fence import RightToFence
 from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
-from reconciler.ports.power import FenceDevice, FenceError, Power, PowerOffReport, PowerState
+from reconciler.ports.power import (
+    FenceDevice,
+    FenceError,
+    Power,
+    PowerOffReport,
+    PowerState,
+    WatchableDevice,
+)
 from reconciler.ports.store import Denied, StoreError
 
 PREPARE_AGAIN_S = 3.0
@@ -87,6 +96,8 @@ class FenceLoop:
             case ExecuteFence():
                 done = effect.intent.nonce in self._state.local_fences
                 return None if done else f"fence-{effect.intent.nonce}"
+            case PrepareFence() if effect.look_again_s:
+                return f"look-{effect.server}"
             case PrepareFence():
                 now, last = self._state.clock.now(), self._prepared.get(effect.server)
                 if last is not None and now - last < PREPARE_AGAIN_S:
@@ -112,6 +123,8 @@ class FenceLoop:
         match effect:
             case ExecuteFence():
                 await self._fence(effect)
+            case PrepareFence() if effect.look_again_s:
+                await self._look(effect)
             case PrepareFence():
                 await self._prepare(effect.server, effect.known)
             case PowerOn():
@@ -126,8 +139,7 @@ class FenceLoop:
 
     def _levels(self, server: str) -> tuple[dict[str, Any], ...]:
         specs = self._state.specs
-        spec = specs.servers.get(server) if specs else None
-        return spec.spec.fencing.levels if spec and spec.spec.fencing else ()
+        return levels_in_force(specs, server) if specs else ()
 
     def _device(self, server: str, level: int, guid: str | None = None) -> FenceDevice:
         """Return a fence device.
@@ -281,6 +293,28 @@ class FenceLoop:
         except FenceError as error:
             # The fence itself reports its own error. Only its head start is lost.
             self._state.events.emit("fence_prepare_failed", server=server, error=str(error))
+
+    async def _look(self, effect: PrepareFence) -> None:
+        """Read the power of a silent server, and note it if its own device reads off.
+
+        This proves nothing. It only lets the fence begin, which reads again and judges the result.
+        """
+        state, server, known = self._state, effect.server, effect.known
+        began, outlets = state.clock.now(), self._outlets(server, 0)
+        expected = self._guid(server, 0, known)
+        guid, power, pause_s = None, None, PREPARE_AGAIN_S
+        with suppress(FenceError):  # the fence itself reports its own error
+            device = self._device(server, 0, expected)
+            if isinstance(device, WatchableDevice):
+                guid, power = await device.look()
+                pause_s = effect.look_again_s
+            elif expected is not None:
+                found = await device.self_test()
+                guid, power = found.guid, found.power if found.ok else None
+        if power is PowerState.OFF and known.identifies(guid, expected, outlets):
+            state.read_off_at[server] = began
+            state.wake()
+        await state.clock.sleep(pause_s)
 
     async def _power_on(self, effect: PowerOn) -> None:
         """Switch a server on. Try each fence level, since any may have switched it off.

@@ -35,9 +35,10 @@ class GroupFreeze:
         """
         while True:
             await self.until_thawed()
-            began = self._state.clock.now()
+            began, stalls = self._state.clock.now(), self._state.stalls()
             observation = await slot.observe()
-            if not self._state.peers.view().was_frozen(began, self._group):
+            frozen = self._state.peers.view().was_frozen(began, self._group)
+            if not frozen and self._state.stalls() == stalls:
                 return observation
             # The next look must begin later than the thaw: a quick one would not, again and again.
             await self._state.clock.sleep(LOOK_S)

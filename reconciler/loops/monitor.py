@@ -96,10 +96,12 @@ class MonitorRun:
         while True:
             since = await self._until_due()
             began, self._is_woken = self._state.clock.now(), False
+            stalls = self._state.stalls()
             sample = self._with_grace(self._with_start(await self._sample(), since), began)
             took = self._state.clock.now() - began
-            # Ignore a probe that overlaps a start, a stop or a freeze.
+            # Ignore a probe that overlaps a start, a stop or a freeze, or failed during a stall.
             frozen = self._state.peers.view().was_frozen(began)
+            frozen |= sample.healthy is not True and self._state.stalls() != stalls
             # Events must not use up the retries: a lasting failure counts once in each interval.
             if not (is_early and was_failing and sample.healthy is False):
                 due = began + self._spec.interval

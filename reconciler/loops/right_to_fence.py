@@ -99,4 +99,8 @@ class RightToFence:
         This can change at the last moment: a device may take long to open a session, and this
         server may have been paused.
         """
-        return not_wanted(self._intent, self._state.peers.view()) or ""
+        state, latest = self._state, float("inf")
+        if state.specs and (timing := state.specs.timing).stall_tolerance:
+            # This server may have received one heartbeat more than the one that decided.
+            latest = state.clock.now() - timing.stall_tolerance + timing.heartbeat_interval
+        return not_wanted(self._intent, state.peers.view(), latest) or ""

@@ -15,7 +15,7 @@ from reconciler.decide.records import (
     maintenance,
     preparations,
 )
-from reconciler.decide.servers.membership import named_in_slot, proven_off
+from reconciler.decide.servers.membership import named_in_slot, proven_off, slot_open
 from reconciler.decide.servers.store_life import doubt, generation, left_from_before
 from reconciler.decide.snapshot import KnownStore, OwnSession, Snapshot, Stored
 from reconciler.loops.state import AgentState
@@ -43,6 +43,7 @@ class SessionLoop:
         self._state = state
         self._version = version
         self._doubted = ""
+        self._asked_ttl = 0.0
         self._remember_at = float("-inf")
 
     async def run(self) -> None:
@@ -84,7 +85,7 @@ class SessionLoop:
             return
         timing = snapshot.specs.timing
         proof = await state.store.grant(timing.session_ttl)
-        incarnation = state.nonce()
+        self._asked_ttl, incarnation = timing.session_ttl, state.nonce()
         facts = _facts(snapshot)
         record = Session(
             schema=OLDEST_SCHEMA,
@@ -116,7 +117,7 @@ class SessionLoop:
         state.cache.apply_own(key, record.to_bytes(), result.revision)
         valid_until = proof.sent_at + proof.ttl_s
         state.own_session = OwnSession(incarnation, proof.lease, result.revision, valid_until)
-        state.prove(proof.sent_at, timing.dead_man / 2)
+        state.prove(proof.sent_at, timing.stale_after)
         state.events.emit("session_created", incarnation=incarnation, boot_id=state.boot_id)
         self._report("quorum")
         state.wake()
@@ -186,6 +187,11 @@ class SessionLoop:
             return
         self._remember(snapshot, snapshot.revision)
         timing = snapshot.specs.timing
+        if self._asked_ttl not in (0.0, timing.session_ttl) and not slot_open(snapshot):
+            # A lease keeps its life, which the other deadlines must fit. The next session replaces
+            # this one in a single write.
+            state.own_session = None
+            return
         state.renewal_due.clear()
         proof = await state.store.keep_alive(
             own.lease, key=state.keys.session(state.me), timeout_s=timing.session_renewal
@@ -193,7 +199,7 @@ class SessionLoop:
         state.own_session = OwnSession(
             own.incarnation, own.lease, own.mod_revision, proof.sent_at + proof.ttl_s
         )
-        state.prove(proof.sent_at, timing.dead_man / 2)
+        state.prove(proof.sent_at, timing.stale_after)
         self._report("quorum")
         stored = state.cache.maps["sessions"].get(state.me)
         if stored is None or stored.record.incarnation != own.incarnation:

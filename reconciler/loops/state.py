@@ -29,6 +29,7 @@ from reconciler.decide.snapshot import (
     Stored,
     StoreMember,
 )
+from reconciler.loops.doubts import Doubts
 from reconciler.loops.store_cache import StoreCache
 from reconciler.ports.clock import Clock
 from reconciler.ports.events import Events
@@ -80,6 +81,9 @@ class AgentState:
         self.proof_at = clock.now()
         self._looked_at = clock.now()
         self.stood_still_at = float("-inf")
+        self._stalls = 0
+        self._doubts = Doubts()
+        self.read_off_at: dict[str, float] = {}
         self.renewal_due = asyncio.Event()  # renew at once: older proofs may not count
         self.proven = False  # until then `proof_at` is a guess; the pulse may know better
         self.away_until = float("-inf")  # when the store was last back in reach
@@ -216,6 +220,14 @@ class AgentState:
         known = view.proven_at
         return self.proof_at if self.proven or known is None else known
 
+    def stalls(self) -> int:
+        """Return how many tolerated stalls this server has had.
+
+        What timed out while the number grew says nothing.
+        """
+        self._note_pause(self.peers.view(), self.clock.now())
+        return self._stalls
+
     def _note_pause(self, view: PeersView, now: float) -> None:
         """Notice a pause of this server: proofs from before it no longer count."""
         gap = now - self._looked_at
@@ -225,6 +237,12 @@ class AgentState:
         if not is_paused and self.proof_at <= self.stood_still_at:
             self.renewal_due.set()
         self._looked_at = now
+        if self.specs is None or not (tolerance := self.specs.timing.stall_tolerance):
+            return
+        if gap > STANDSTILL_S:
+            self._doubts.begin_anew(now)
+            self._stalls += gap <= tolerance + STANDSTILL_S
+        self._doubts.follow(view, self.specs.servers, now)
 
     def _read_only(self) -> dict[str, Any]:
         """Return the tables of a snapshot. They are created once, because they change in place."""
@@ -243,6 +261,7 @@ class AgentState:
             "local_fences": self.local_fences,
             "local_probes": self.local_probes,
             "local_power_ons": self.local_power_ons,
+            "read_off_at": self.read_off_at,
         }
         return {name: MappingProxyType(table) for name, table in tables.items()}
 
@@ -295,5 +314,7 @@ class AgentState:
             known_store=self.known_store,
             machine_actions=self.machine_actions,
             system_uuid=self.system_uuid,
+            suspected_at=self._doubts.suspected_at,
+            deaf_at=self._doubts.deaf_at,
             store_life=singles["store"],
         )

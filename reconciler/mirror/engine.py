@@ -53,7 +53,7 @@ class Engine:
         os.makedirs(settings.directory, mode=0o700, exist_ok=True)
         self.disk = open_disk(settings)
         self.disk.added.forget()
-        self._keep_alive = KeepAlive(settings.timeout_s / 6)
+        self._keep_alive = KeepAlive(settings.ping_s * 2 / 3)
         self.front: FuseFile | None = None
         self.primary: Primary | None = None
         self.dialing: Dialing | None = None
@@ -102,7 +102,7 @@ class Engine:
             now = time.monotonic()
             if now < next_tick:
                 continue
-            late = now - next_tick > self.settings.timeout_s / 4
+            late = now - next_tick > self.settings.ping_s
             next_tick = now + (SHORT_TICK_S if self.limit else TICK_S)
             if late:
                 self._forgive()

@@ -9,6 +9,8 @@ from typing import Any, Self
 
 SHARED_METADATA = 64 << 20
 
+_USUAL_TIMEOUT_S = 2.0
+
 
 @dataclass(frozen=True, slots=True)
 class Settings:
@@ -39,7 +41,7 @@ class Settings:
     peers: tuple[str, ...]
     key_file: str
     asynchronous: bool = False
-    timeout_s: float = 2.0
+    timeout_s: float = _USUAL_TIMEOUT_S
     connect_timeout_s: float = 2.0
     limit: int = 0
     queue_limit: int = 256 << 20
@@ -55,8 +57,11 @@ class Settings:
 
     @property
     def ping_s(self) -> float:
-        """Seconds between two signs of life. The serving side waits `timeout_s` for them."""
-        return self.timeout_s / 4
+        """Seconds between two signs of life. The serving side waits `timeout_s` for them.
+
+        The other engine may have been started earlier, with the default time-out.
+        """
+        return min(self.timeout_s, _USUAL_TIMEOUT_S) / 4
 
     @property
     def served(self) -> str:

@@ -29,6 +29,10 @@ class Gauges(Protocol):
         """Return the settings of this server's store member, or None if unknown."""
         ...
 
+    def hypervisor(self) -> str:
+        """Return the vendor of this virtual machine, or "" if it is not known to be one."""
+        ...
+
     def nvme_host(self) -> str:
         """Return the id by which NVMe namespaces know this server, or ""."""
         ...

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Any, Protocol
+from typing import Any, Protocol, runtime_checkable
 
 
 class PowerState(StrEnum):
@@ -92,6 +92,15 @@ class FenceDevice(Protocol):
 
         Ignore failures: the real call reports them.
         """
+        ...
+
+
+@runtime_checkable
+class WatchableDevice(Protocol):
+    """A fence device that can be read several times a second without a new login."""
+
+    async def look(self) -> tuple[str | None, PowerState]:
+        """Return its GUID and the power, and keep the session as `prepare` does."""
         ...
 
 

@@ -36,6 +36,11 @@ _FEEDS_PER_TIMEOUT = 5
 _LONGEST_PAUSE_S = 0.5  # what has passed since the last feeding is lost for outlasting a stall
 
 
+def feed_pause_s(timeout: float) -> float:
+    """Return the time between two feedings of a device with this time-out."""
+    return min(timeout / _FEEDS_PER_TIMEOUT, _LONGEST_PAUSE_S)
+
+
 class WatchdogDevice(Protocol):
     """A device to feed.
 
@@ -233,8 +238,7 @@ class Watchdog:
             return
         if self._device is None:
             return
-        pause = self.timeout / self._device.turns / _FEEDS_PER_TIMEOUT
-        if now - self._fed_at < min(pause, _LONGEST_PAUSE_S):
+        if now - self._fed_at < feed_pause_s(self.timeout / self._device.turns):
             return
         try:
             self._device.feed()

@@ -24,6 +24,7 @@ _SYSTEM = {"/etc/clusterctl", "/run/clusterctl", "/var/lib/clusterctl"}
 """Directories that a mount would hide from all programs, including the agent's own files."""
 
 SECTOR = 4096
+PEER_TIMEOUT_S = 2.0
 
 
 def _path(text: str) -> str:
@@ -153,7 +154,9 @@ class MirroredDisk(MountedDisk):
         default_text="those of its servers, by name",
     )
     peer_timeout: Annotated[Duration, Field(ge=0.2, le=60)] = resource_field(
-        "A side that is silent for longer is left behind; writes wait as long, once.", default=2.0
+        "A side that is silent for longer is left behind; writes wait as long, once. The "
+        "default grows by `stallTolerance`.",
+        default=PEER_TIMEOUT_S,
     )
     copy_limit: ByteSize = resource_field(
         "Bytes a second that the background copy may use; 0 is no limit.",

@@ -31,7 +31,7 @@ from reconciler.ports.mirrors import (
     RecordUnavailable,
 )
 from reconciler.resources._consents import spend_consent
-from reconciler.resources._disk_fields import MirroredDisk
+from reconciler.resources._disk_fields import PEER_TIMEOUT_S, MirroredDisk
 from reconciler.resources._file_systems import FileSystems
 from reconciler.resources._growing import Growing
 
@@ -72,6 +72,7 @@ def plan_of(
     ]
     if not networks:
         raise ResourceError("both servers need an address in the same network", retry=False)
+    is_usual = spec.peer_timeout == PEER_TIMEOUT_S
     return MirrorPlan(
         name=mirror,
         server=side.name,
@@ -83,7 +84,7 @@ def plan_of(
         listen=tuple(mine[network] for network in networks),
         peers=tuple(theirs[network] for network in networks for theirs in others),
         asynchronous=spec.mode == "async",
-        timeout_s=spec.peer_timeout,
+        timeout_s=spec.peer_timeout + (place.stall_tolerance() if is_usual else 0.0),
         limit=spec.copy_limit,
         queue_limit=spec.queue_limit,
         history=history,

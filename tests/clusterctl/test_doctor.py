@@ -291,7 +291,7 @@ def test_a_watchdog_that_specs_name_must_be_armed(healthy: FakeCluster) -> None:
     assert found(healthy, "watchdog", "n1")["result"] == "PASS"
     healthy.put(KEYS.session("n1"), session.model_copy(update={"watchdog_s": 6.0}))
     check = found(healthy, "watchdog", "n1")
-    assert (check["result"], "does not support 1 s" in check["reason"]) == ("WARN", True)
+    assert (check["result"], "does not support 5 s" in check["reason"]) == ("WARN", True)
 
 
 DNS = """\

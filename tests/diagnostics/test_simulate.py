@@ -103,14 +103,14 @@ def bring_online(cluster: FakeCluster) -> None:
 
 def test_the_live_state_and_its_history_count_and_stay_as_they_are(cluster: FakeCluster) -> None:
     bring_online(cluster)
-    assert "at least 0.3 s" in cluster.run("simulate", "--kill", "n1").out
+    assert "at least 4.0 s" in cluster.run("simulate", "--kill", "n1").out
     took = [("fence_confirmed", 4000), *(("group_online", ms) for ms in (2000, 3000, 60000))]
     for name, ms in took:
         fields = {"group": "web", "server": "n1", "duration_ms": ms}
         event = EventRecord(id=str(ms), name=name, server="n2", at_wall=1, fields=fields)
         cluster.put(KEYS.event(event.id), event)
     before = cluster.records(KEYS.root)
-    assert "about 7.3 s" in cluster.run("simulate", "--kill", "n1").out
+    assert "about 11.0 s" in cluster.run("simulate", "--kill", "n1").out
     assert cluster.records(KEYS.root) == before
     cluster.put(KEYS.cordon("n2"), Cordon(server="n2"))
     assert "drained" in cluster.run("simulate", "--kill", "n1").out

@@ -66,7 +66,10 @@ class ClusterUnderTest:
 
     @classmethod
     def start(cls, directory: Path, servers: int = 3, *options: str) -> Self:
-        return cls(LabUnderTest.start(directory, "--servers", str(servers), *options))
+        """Most faults here are about what follows a fence, so no stall is tolerated, unless the
+        options say so."""
+        usual = ("--servers", str(servers), "--stall-tolerance", "0")
+        return cls(LabUnderTest.start(directory, *usual, *options))
 
     def down(self, *, keep: Path | None = None) -> None:
         """End the lab; `keep` is where its logs are copied to first."""

@@ -83,6 +83,20 @@ def test_what_may_be_a_start_waits_only_until_it_has_served(
     assert steps == [(step_at, "restart")]
 
 
+def test_a_probe_that_fails_across_a_stall_counts_for_nothing(
+    steps: list[Any], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    stalls: list[float] = []
+    monkeypatch.setattr(State, "stalls", lambda _: len(stalls))
+
+    def answer(_: str, now: float) -> Sample:
+        stalls.extend([now] if now < 5 else [])
+        return Sample(False)
+
+    play(15, answer, m=plain())
+    assert steps == [(10, "restart")]
+
+
 def test_a_result_can_skip_the_restarts(steps: list[Any]) -> None:
     play(5, lambda *_: Sample(False, skip_restarts=True), m=plain())
     assert steps == [(0, "failover")]

@@ -28,6 +28,9 @@ class State:
     def snapshot(self) -> Any:
         return SimpleNamespace(ownerships={})
 
+    def stalls(self) -> int:
+        return 0
+
     def next_look(self, period_s: float) -> float:
         return period_s
 

@@ -75,7 +75,7 @@ def test_a_renewal_is_due_at_once_when_a_pause_has_ended_and_not_before() -> Non
     """
     peers = Pausing()
     state = AgentState.__new__(AgentState)
-    state.renewal_due = asyncio.Event()
+    state.renewal_due, state.specs = asyncio.Event(), None
     state.proof_at, state.stood_still_at, state._looked_at = 5.0, float("-inf"), 5.0
 
     def look(now: float) -> bool:

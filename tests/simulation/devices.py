@@ -21,7 +21,7 @@ from reconciler.ports.power import (
     always,
 )
 from specs.scalars import parse_duration
-from tests.simulation.ears import MISSES
+from tests.simulation.ears import HEARTBEAT_S, MISSES
 from tests.simulation.facts import Deceived, PowerCommand
 from tests.simulation.quorum import SimPill
 from tests.simulation.virtual_time import SimClock
@@ -140,6 +140,8 @@ class SimDevice:
                 self._hearers(victim),
                 self._answers(victim),
                 self._quorum_without(victim),
+                world.ears.missed(victim, self._me) * HEARTBEAT_S if victim != self._me else 0.0,
+                world.variant.tolerance_s,
             )
         )
         if mode in ("lies", SPARES):
@@ -208,6 +210,10 @@ class SimDevice:
 
     async def prepare(self) -> None:
         await self._answer()
+
+    async def look(self) -> tuple[str | None, PowerState]:
+        mode = await self._answer()
+        return self._identity(), self._reads(mode)
 
 
 class SimPower:

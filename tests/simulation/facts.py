@@ -229,13 +229,15 @@ class PowerCommand(Fact):
     """A BMC executed *off*. `hearers`: servers that the executor hears steadily and that hear the
     victim steadily; `answers`: whether the victim's agent could steadily answer through the
     store; `quorum`: whether the other members of the store are a majority, as they are for a
-    while."""
+    while; `silent_s`: for how long the executor has not heard the victim."""
 
     victim: str
     executor: str
     hearers: tuple[str, ...] = ()
     answers: bool = False
     quorum: bool = True
+    silent_s: float = 0.0
+    tolerance_s: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)

@@ -272,7 +272,7 @@ def _hold(cluster: SimCluster, name: str, for_s: float) -> None:
     cluster.operate(OperationKind.HOLD, f"server/{name}", for_s=for_s)
 
 
-def _change(cluster: SimCluster, /, **changes: Any) -> None:
+def change(cluster: SimCluster, /, **changes: Any) -> None:
     """Other models behind the texts of the next apply."""
     revision = cluster.specs.revision + 1
     cluster.specs = replace(cluster.specs, revision=revision, **changes)
@@ -285,13 +285,13 @@ def _repolicy(cluster: SimCluster, group: str, policy: str) -> None:
     proofs = tuple(proof for proof in EVERY_PROOF if by_time or proof != "expired")
     changed = {"on_store_loss": policy, "proofs": proofs}
     new = old.model_copy(update={"spec": old.spec.model_copy(update=changed)})
-    _change(cluster, groups={**cluster.specs.groups, group: new})
+    change(cluster, groups={**cluster.specs.groups, group: new})
 
 
 def _retime(cluster: SimCluster, dead_man_s: float, watchdog_s: float) -> None:
     variant = replace(cluster.world.variant, dead_man_s=dead_man_s, watchdog_s=watchdog_s)
     made = make_specs(cluster.names, cluster.groups, variant)
-    _change(cluster, cluster=made.cluster, servers=made.servers)
+    change(cluster, cluster=made.cluster, servers=made.servers)
 
 
 def _lose_disk(cluster: SimCluster, name: str, length: float) -> None:

@@ -6,13 +6,13 @@ from contextvars import Context
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from reconciler.pulse.watchdog import feed_pause_s
 from tests.simulation.facts import Watched
 
 if TYPE_CHECKING:
     from tests.simulation.world import World
 
 FIRST_TIMEOUT_S = 60.0
-FEEDS_PER_TIMEOUT = 5
 
 
 class Hardware:
@@ -97,7 +97,7 @@ class SimWatchdog:
 
     def feed(self, now: float) -> None:
         hardware = self._world.hosts[self._server].hardware
-        if hardware is None or now - self._fed_at < self.timeout / FEEDS_PER_TIMEOUT:
+        if hardware is None or now - self._fed_at < feed_pause_s(self.timeout):
             return
         hardware.feed()
         self._fed_at = now

@@ -67,7 +67,10 @@ def make_specs(
                 "networks": networks,
                 "startupBarrier": "20s",
                 "heartbeatPaths": variant.paths(names),
-                "timing": {"deadMan": f"{variant.dead_man_s:g}s"},
+                "timing": {
+                    "deadMan": f"{variant.dead_man_s + variant.tolerance_s:g}s",
+                    "stallTolerance": f"{variant.tolerance_s:g}s",
+                },
             },
         }
     )

@@ -170,6 +170,10 @@ CASES: dict[str, tuple[History, History]] = {
         [slot(0, intent()), PowerCommand(1, "n1", "n2")],
         [PowerCommand(2, "n1", "n2", ("n3",))],
     ),
+    "stall_tolerated": (
+        [slot(0, intent()), PowerCommand(1, "n1", "n2", silent_s=4.0, tolerance_s=4.0)],
+        [PowerCommand(2, "n1", "n2", silent_s=3.0, tolerance_s=4.0)],
+    ),
     "fence_in_force": (
         [slot(0, intent()), PowerCommand(1, "n1", "n2")],
         [slot(2, intent(closed=True), intent()), PowerCommand(3, "n1", "n2")],

@@ -1,11 +1,14 @@
 """What was broken once stays whole."""
 
+from dataclasses import replace
+
 import pytest
 
 from tests.simulation import regressions
 from tests.simulation.chaos import run_seed
 from tests.simulation.play import Story, play
 from tests.simulation.seeds import with_seeds
+from tests.simulation.variants import variant_of
 
 
 @pytest.mark.parametrize(("line", "story", "size"), regressions.STORIES)
@@ -17,4 +20,5 @@ def test_story(line: str, story: Story, size: int, seed: int) -> None:
 @pytest.mark.long  # what made each of them matter is also a story
 @pytest.mark.parametrize(("seed", "line"), regressions.SEEDS)
 def test_seed(seed: int, line: str) -> None:
-    assert run_seed(seed).violation is None, line
+    as_found = replace(variant_of(seed), tolerance_s=0.0)
+    assert run_seed(seed, variant=as_found).violation is None, line

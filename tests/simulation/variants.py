@@ -4,7 +4,7 @@ Even seeds get the plain cluster, odd ones some of the rest. `SimCluster` holds 
 """
 
 import random
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 DISK, SERIAL = "quorum", "line"
@@ -24,7 +24,8 @@ class Variant:
     `fence_s`: time-out of fence devices, 0 for a short one. `relation`: what the second group wants
     of the first one, as the field of its spec says it; "" for nothing. `live`: all that runs can
     move while it runs; only stories of migrations have it. `ask_s`: how long groups ask
-    before a failover, 0 for not at all."""
+    before a failover, 0 for not at all. `tolerance_s`: `stallTolerance`, which adds to
+    `dead_man_s`."""
 
     stop: tuple[str, ...] = ()
     expires: bool = False
@@ -40,10 +41,11 @@ class Variant:
     relation: str = ""
     live: bool = False
     ask_s: float = 0.0
+    tolerance_s: float = 0.0
 
     @property
     def is_plain(self) -> bool:
-        return self == PLAIN
+        return replace(self, tolerance_s=0.0) == PLAIN
 
     def paths(self, names: tuple[str, ...]) -> list[dict[str, Any]]:
         """`heartbeatPaths` of the Cluster."""
@@ -70,7 +72,11 @@ class Disk:
 
 
 def variant_of(seed: int, groups: tuple[str, ...] = ("a", "b")) -> Variant:
-    """The variant of a seed of chaos."""
+    """The variant of a seed of chaos. A third of them tolerate stalls, as the default does."""
+    return replace(_equipment(seed, groups), tolerance_s=4.0 if seed % 3 == 2 else 0.0)
+
+
+def _equipment(seed: int, groups: tuple[str, ...]) -> Variant:
     if seed % 2 == 0:
         return PLAIN
     rng = random.Random(f"variant-{seed}")

@@ -123,6 +123,7 @@ class World:
         self.invariants = {kind.name: kind() for kind in ALL}
         self._handlers: dict[type[Fact], list[Any]] = {}
         for invariant in self.invariants.values():
+            invariant.tolerance_s = variant.tolerance_s
             self.watch(invariant)
         self._drift: dict[tuple[str, str], list[Any]] = {}
         self._majority: dict[str, bool] = {}

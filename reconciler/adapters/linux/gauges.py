@@ -11,6 +11,7 @@ from cryptography import x509
 
 from reconciler.adapters.etcd.member_files import member_facts
 from reconciler.adapters.linux.drbd_presence import drbd_version
+from reconciler.adapters.linux.hypervisor import hypervisor
 from reconciler.adapters.linux.storage import storage
 from reconciler.adapters.linux.watchdog import least_time_out
 from reconciler.decide.records.member_facts import MemberFacts
@@ -62,6 +63,9 @@ class LinuxGauges:
 
     def store_member(self) -> MemberFacts | None:
         return member_facts(self._pki_directory.parent)
+
+    def hypervisor(self) -> str:
+        return hypervisor()
 
     def nvme_host(self) -> str:
         try:

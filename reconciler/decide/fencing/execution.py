@@ -295,9 +295,10 @@ def member_runs_on(server: str, members: Sequence[StoreMember]) -> bool:
     return any(m.server == server and m.is_at_server and m.answered_at is not None for m in members)
 
 
-def not_wanted(intent: FenceIntent, peers: PeersView) -> str | None:
+def not_wanted(intent: FenceIntent, peers: PeersView, latest: float = float("inf")) -> str | None:
     """Explain why the command must not be sent, asked right before it. A server that is fenced for
-    its silence must still be silent for this server."""
+    its silence must still be silent for this server, and must not have been heard after `latest`.
+    So a fence that evidence began early only reads the power."""
     peer = peers.peers.get(intent.victim)
     if intent.reason != FenceReason.SILENT or peer is None:
         return None
@@ -306,6 +307,8 @@ def not_wanted(intent: FenceIntent, peers: PeersView) -> str | None:
         return f"{NOT_SENT}: {why}"
     if not peer.suspect and not peer.silent:
         return f"{NOT_SENT}: {intent.victim} is heard again"
+    if peer.heard_at is not None and peer.heard_at > latest:
+        return f"{NOT_SENT}: the silence of {intent.victim} is within stallTolerance"
     return None
 
 

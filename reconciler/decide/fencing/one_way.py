@@ -9,11 +9,11 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.memo import memoized
 from reconciler.decide.records import Challenge
 from reconciler.decide.servers.membership import Standing, can_judge, is_deaf, standing, unreadable
+from reconciler.decide.servers.patience import CHALLENGE_RENEW_S, tolerated_until
 from reconciler.decide.snapshot import Snapshot, Stored
 
 # Longer than for a silent one: it still serves its clients, and its words may be a moment old.
 ANSWER_S = 1.0
-RENEW_S = 5.0
 
 
 @memoized
@@ -60,7 +60,8 @@ def answer_due(snapshot: Snapshot, server: str) -> float:
     challenge, answer = _fresh(snapshot, server), snapshot.answers.get(server)
     if challenge is None or (answer and answer.record.nonce == challenge.record.nonce):
         return float("inf")
-    return challenge.seen_at + ANSWER_S
+    since = snapshot.deaf_at.get(server, float("-inf"))
+    return max(challenge.seen_at + ANSWER_S, tolerated_until(snapshot, server, since))
 
 
 def is_well(snapshot: Snapshot, server: str) -> bool:
@@ -73,7 +74,11 @@ def is_well(snapshot: Snapshot, server: str) -> bool:
 
 def _fresh(snapshot: Snapshot, server: str) -> Stored[Challenge] | None:
     stored, own = snapshot.challenges.get(server), snapshot.own_session
-    if stored is None or not stored.record.deaf or snapshot.now - stored.seen_at > RENEW_S:
+    if (
+        stored is None
+        or not stored.record.deaf
+        or snapshot.now - stored.seen_at > CHALLENGE_RENEW_S
+    ):
         return None
     # from before this agent began: how old it is cannot be known
     return None if own is not None and stored.mod_revision < own.mod_revision else stored

@@ -1,7 +1,7 @@
 """From suspicion to intent: challenges, attempts, and when a server may be fenced at all.
 
 Invariants: one fence at a time; no fence that would lose the store's quorum; none of a server that
-answers or is heard; an unanswered or failed fence is never a proof.
+answers or is heard, or whose silence is tolerated; an unanswered or failed fence is never a proof.
 """
 
 from collections.abc import Mapping, Sequence
@@ -14,6 +14,7 @@ from reconciler.decide.fencing.attempts import executors, failures, is_tried, re
 from reconciler.decide.fencing.drills import drills_asked, to_switch_off
 from reconciler.decide.fencing.execution import abandoned, execution
 from reconciler.decide.fencing.identities import known
+from reconciler.decide.fencing.levels import levels_in_force
 from reconciler.decide.fencing.lost_session import deserted_at, deserting
 from reconciler.decide.fencing.one_way import answer_due, cut_off, deaf_challenges, deaf_owners
 from reconciler.decide.keys import Keys
@@ -39,6 +40,12 @@ from reconciler.decide.servers.membership import (
     standing,
     unreadable,
 )
+from reconciler.decide.servers.patience import (
+    CHALLENGE_RENEW_S,
+    reads_off,
+    silent_since,
+    tolerated_until,
+)
 from reconciler.decide.servers.pause import (
     is_spared,
     still_unpaused,
@@ -51,10 +58,13 @@ POWER_OFF_S = 5.0
 """Of a level that names no time-out."""
 SPARE_S = 5.0
 """For what comes before and after the device: claim, probe, and the word to the others."""
-CHALLENGE_RENEW_S = 5.0
 CHALLENGE_LEAD_S = 1.0
 MEMBERS_FRESH_S = 1.0
 MEMBERS_ASK_S = 0.3
+LOOK_AGAIN_S = (0.2, 1.0)
+"""Shortest and longest pause between two looks at the power of a silent server."""
+LAST_LOOK_S = 0.3
+"""No look begins this shortly before a fence, which would find the device's session in use."""
 
 
 class Suspicion(StrEnum):
@@ -68,7 +78,8 @@ class Suspicion(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class FencingPlan:
-    """`blocked` maps a server that needs fencing to why it cannot be fenced now."""
+    """`blocked` maps a server that needs fencing to why it cannot be fenced now. `unanswered`
+    are the silent servers that did not answer, also those whose silence is still tolerated."""
 
     challenges: tuple[Write, ...] = ()
     intent: Write | None = None
@@ -76,13 +87,19 @@ class FencingPlan:
     effects: tuple[Effect, ...] = ()
     blocked: tuple[tuple[str, str], ...] = ()
     wake_at: tuple[float, ...] = ()
+    unanswered: tuple[str, ...] = ()
 
 
 def matters(snapshot: Snapshot, server: str) -> bool:
     """Return whether the server has a session, may run something from before a restore, or owns a
     group that is neither released nor proven stopped."""
     session = session_of(snapshot, server)
-    if (session is not None and not is_leaving(snapshot, server)) or in_doubt(snapshot, server):
+    return (session is not None and not is_leaving(snapshot, server)) or _may_run(snapshot, server)
+
+
+def _may_run(snapshot: Snapshot, server: str) -> bool:
+    """Return whether some group waits for a proof that this server has stopped."""
+    if in_doubt(snapshot, server):
         return True
     for name, stored in owned_by(snapshot).get(server, {}).items():
         own = stored.record
@@ -108,6 +125,30 @@ def suspicion(snapshot: Snapshot, server: str) -> Suspicion:
     if not agreed_silent(snapshot, server) or waited < snapshot.specs.timing.challenge_timeout:
         return Suspicion.WAITING_FOR_ANSWER
     return Suspicion.DEAD_OR_ISOLATED
+
+
+def _patient_until(snapshot: Snapshot, server: str) -> float:
+    """Return when silence alone has lasted long enough for a fence."""
+    since = silent_since(snapshot, server)
+    return tolerated_until(snapshot, server, since, idle=not _may_run(snapshot, server))
+
+
+def _is_due(snapshot: Snapshot, server: str) -> bool:
+    """Return whether the wait for a silent server is over. Evidence is good for one attempt: if
+    that fails, the device was wrong or the server is on again."""
+    is_evident = reads_off(snapshot, server) and not failures(snapshot, server)
+    return is_evident or snapshot.now >= _patient_until(snapshot, server)
+
+
+def _prepare(snapshot: Snapshot, server: str) -> PrepareFence:
+    """Open the session to the device, and look for evidence for as long as that would help."""
+    whose = known(snapshot, server, boots_of(snapshot, server))
+    is_late = snapshot.now >= _patient_until(snapshot, server) - LAST_LOOK_S
+    if is_late or reads_off(snapshot, server) or failures(snapshot, server):
+        return PrepareFence(server, whose)
+    shortest, longest = LOOK_AGAIN_S
+    waited = snapshot.now - silent_since(snapshot, server)
+    return PrepareFence(server, whose, min(longest, max(shortest, waited / 10)))
 
 
 def _outstanding(snapshot: Snapshot, server: str) -> bool:
@@ -184,9 +225,7 @@ def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> F
     ]
     requested = fences_requested(snapshot)
     near = [name for name in suspects if not _rests(snapshot, name)]
-    effects = effects + tuple(
-        PrepareFence(name, known(snapshot, name, boots_of(snapshot, name))) for name in near
-    )
+    effects = effects + tuple(_prepare(snapshot, name) for name in near)
     doomed = [*suspects, *requested, *deserters(snapshot), *deaf_owners(snapshot)]
     doomed += drills_asked(snapshot)
     if doomed and not _members_asked(snapshot, suspects):
@@ -197,12 +236,13 @@ def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> F
     for name in suspects:
         challenge = snapshot.challenges.get(name)
         lead = snapshot.specs.timing.challenge_timeout + CHALLENGE_LEAD_S
-        wake.append(retry_at(snapshot, name) - lead + 0.001)
+        wake += retry_at(snapshot, name) - lead + 0.001, _patient_until(snapshot, name) + 0.001
         if challenge is not None:
             wake.append(challenge.seen_at + snapshot.specs.timing.challenge_timeout)
             wake.append(challenge.seen_at + CHALLENGE_RENEW_S + 0.001)
     challenges = [*challenge_writes(snapshot, keys, suspects), *deaf_challenges(snapshot, keys)]
-    victims = [n for n in suspects if suspicion(snapshot, n) is Suspicion.DEAD_OR_ISOLATED]
+    unanswered = [n for n in suspects if suspicion(snapshot, n) is Suspicion.DEAD_OR_ISOLATED]
+    victims = [n for n in unanswered if _is_due(snapshot, n)]
     victims += [n for n in cut_off(snapshot) if not _rests(snapshot, n)]
     victims += [n for n in deserters(snapshot) if n not in victims]
     victims = [n for n in victims if not is_spared(snapshot, n)]
@@ -223,6 +263,7 @@ def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> F
         effects=effects,
         blocked=tuple(blocked),
         wake_at=tuple(wake + retries),
+        unanswered=tuple(unanswered),
     )
 
 
@@ -337,7 +378,7 @@ def _intent(snapshot: Snapshot, keys: Keys, victim: str) -> Write:
     level = (failed // len(choices)) % levels
     slot = snapshot.fence_slot
     why = _why(snapshot, victim)
-    off_s = _power_off_s(fencing.levels[level] if fencing else {})
+    off_s = _power_off_s(levels_in_force(snapshot.specs, victim)[level] if fencing else {})
     record = FenceIntent(
         victim=victim,
         covers=boots_of(snapshot, victim),

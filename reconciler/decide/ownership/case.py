@@ -176,7 +176,9 @@ def ownership_write(
         fence = snapshot.fences.get(former)
         depends.append((keys.fence(former), fence.mod_revision if fence else 0))
         if record.proof in (Proof.EXPIRED, Proof.NONE):
-            depends.append((keys.session(former), 0))
+            # Without a proof a group may leave a server whose session has not ended yet.
+            lasting = snapshot.sessions.get(former) if record.proof is Proof.NONE else None
+            depends.append((keys.session(former), lasting.mod_revision if lasting else 0))
     return Write(
         key=keys.group(name),
         record=record,

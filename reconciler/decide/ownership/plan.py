@@ -7,6 +7,7 @@ target's session and the old record are compared in the transaction.
 from dataclasses import replace
 
 from reconciler.decide.actions import Reason, Write
+from reconciler.decide.fencing.plan import Suspicion, suspicion
 from reconciler.decide.keys import Keys
 from reconciler.decide.mirrors.hybrid import misplaced
 from reconciler.decide.ownership import departures
@@ -42,7 +43,7 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind
 from reconciler.decide.servers.drain import cordon_of, is_leaving
-from reconciler.decide.servers.expiry import STOP, expires_at, grown_terms
+from reconciler.decide.servers.expiry import STOP, expires_at, grown_terms, wait_s
 from reconciler.decide.servers.membership import (
     Standing,
     agreed_silent,
@@ -71,6 +72,8 @@ def plan_group(case: GroupCase) -> GroupPlan:
     proof = proof_of_stop(case.snapshot, record)
     if proof is None:
         return _owned(case, record)
+    if proof.value not in case.spec.proofs and Proof.NONE.value in case.spec.proofs:
+        return take_over(case, record, Proof.NONE)  # it needs none, so any is enough
     if proof.value not in case.spec.proofs:
         text = (
             f"{record.owner} is proven stopped, but the group does not accept proof '{proof.value}'"
@@ -184,6 +187,8 @@ def _owned(case: GroupCase, record: Ownership) -> GroupPlan:
         return GroupPlan(verdict=quiet(case))
     if where is Standing.STORE_ISOLATED and record.on_store_loss != STOP:
         return GroupPlan(verdict=_without_the_store(case, record))
+    if (at_once := _without_proof(case, record)) is not None:
+        return at_once
     due = expires_at(case.snapshot, record) if Proof.EXPIRED.value in case.spec.proofs else None
     if case.blocked is None:
         return GroupPlan(keep_verdict=True, wake_at=due)
@@ -203,6 +208,26 @@ def _owned(case: GroupCase, record: Ownership) -> GroupPlan:
     text = f"{owner} owns the group and is not proven stopped"
     confirm = f"clusterctl fence confirm {owner}"
     return GroupPlan(verdict=verdict_of(case, Phase.BLOCKED, (text, reason), (), confirm))
+
+
+def _without_proof(case: GroupCase, record: Ownership) -> GroupPlan | None:
+    """Move a group that needs no proof as soon as its owner is silent and has not answered, unless
+    a proof that it accepts is on its way. A stall then costs a move, but powers nobody off."""
+    snapshot, owner, proofs = case.snapshot, record.owner or "", case.spec.proofs
+    server = snapshot.specs.servers.get(owner)
+    if Proof.NONE.value not in proofs or not snapshot.specs.timing.stall_tolerance or not server:
+        return None
+    has_device = server.spec.fencing is not None and bool(server.spec.fencing.levels)
+    can_expire = Proof.EXPIRED.value in proofs and wait_s(record) is not None
+    if (Proof.FENCED.value in proofs and has_device) or can_expire:
+        return None
+    is_known = unreadable(snapshot, case.keys.session(owner), case.keys.answer(owner)) is None
+    if not is_known or suspicion(snapshot, owner) is not Suspicion.DEAD_OR_ISOLATED:
+        return None
+    plan = take_over(case, record, Proof.NONE)
+    new = plan.ownership.record if plan.ownership else None
+    # If nobody else can run it, it stays with an owner that may return.
+    return plan if isinstance(new, Ownership) and new.owner not in (None, owner) else None
 
 
 def _stuck(case: GroupCase, record: Ownership) -> Verdict | None:

@@ -100,7 +100,7 @@ class ServerFacts(Record):
     address. `clock_offsets` tells by how many seconds another server's clock is ahead.
     `certificates` maps a certificate's name to its expiry time. `watchdog_least_s` is the shortest
     time-out that its watchdog supports, 0 if that is not known. `nvme_host` is its NVMe host id, by
-    which a namespace tells writers apart.
+    which a namespace tells writers apart. `hypervisor` is the vendor of a virtual machine.
     """
 
     server: str
@@ -117,6 +117,7 @@ class ServerFacts(Record):
     store_member: MemberFacts | None = None
     watchdog_least_s: float = 0.0
     nvme_host: str = ""
+    hypervisor: str = ""
 
 
 class FinalActionTaken(Record):

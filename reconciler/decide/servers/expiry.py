@@ -14,6 +14,7 @@ from reconciler.decide.memo import memoized
 from reconciler.decide.records import Ownership, Phase, Session
 from reconciler.decide.servers.membership import own_groups, session_proven, unreadable
 from reconciler.decide.snapshot import Snapshot
+from specs.cluster import SESSION_TTL_S
 from specs.timing_rules import CLOCK_DRIFT, RESET_S
 
 STOP = "stop"
@@ -108,7 +109,9 @@ def is_expired(snapshot: Snapshot, record: Ownership) -> bool:
     """Return whether the proof holds now. Our view of the store must be younger than half a
     session's life, or a session could have come and gone unseen."""
     at = expires_at(snapshot, record)
-    current = snapshot.now - snapshot.fresh_at < snapshot.specs.timing.session_ttl / 2
+    # Older agents know no tolerance, and have the shorter session.
+    shortest = min(snapshot.specs.timing.session_ttl, SESSION_TTL_S)
+    current = snapshot.now - snapshot.fresh_at < shortest / 2
     return at is not None and current and snapshot.now >= at
 
 

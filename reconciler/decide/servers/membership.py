@@ -5,6 +5,7 @@ any reachable server still hears it; a server named in the fence slot decides no
 """
 
 from collections import defaultdict
+from collections.abc import Collection
 from enum import StrEnum
 
 from reconciler.decide.hearing import PeerView
@@ -221,7 +222,7 @@ def named_in_slot(snapshot: Snapshot, server: str) -> bool:
 def role(snapshot: Snapshot) -> Role:
     """Return this server's role. COORDINATOR decides. VACANT may take the empty place with its
     first decision. DEPUTY stands in for a coordinator that it suspects: it may challenge it, and
-    depose it with a fence intent."""
+    depose it if it does not answer."""
     own = snapshot.own_session
     if own is None or not session_proven(snapshot) or named_in_slot(snapshot, snapshot.me):
         return Role.NONE
@@ -251,11 +252,15 @@ def _first_online(snapshot: Snapshot, other_than: str) -> str | None:
 def is_deaf(snapshot: Snapshot, server: str) -> bool:
     """Return whether the server's own heartbeats say that it hears no majority: its packets arrive,
     but none reach it."""
-    peer, servers = snapshot.peers.peers.get(server), snapshot.specs.servers
-    if peer is None or not peer.sees_silent:
+    peer = snapshot.peers.peers.get(server)
+    return peer is not None and hears_too_few(peer, snapshot.specs.servers)
+
+
+def hears_too_few(peer: PeerView, servers: Collection[str]) -> bool:
+    if not peer.sees_silent:
         return False
-    unheard = len(servers.keys() & (peer.sees_silent - {server}))
-    heard = len(servers) - unheard + (server not in servers)
+    unheard = sum(name in servers for name in peer.sees_silent - {peer.server})
+    heard = len(servers) - unheard + (peer.server not in servers)
     return heard * 2 <= len(servers)
 
 

@@ -7,7 +7,7 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "coordinator_deposed",
         "server",
-        "A silent coordinator lost its place, together with the request to fence it.",
+        "A silent coordinator lost its place, so that another server decides.",
         "Nothing; see `fence_requested`.",
     ),
     info("operation_started", "operation kind target who", "An operation has begun."),

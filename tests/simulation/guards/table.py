@@ -9,9 +9,10 @@ import pytest
 from tests.simulation import ordinary_life, scenarios, together
 from tests.simulation.chaos import run_seed
 from tests.simulation.guards import alone_stories as alone
-from tests.simulation.guards import clockwork, decisions, effects, stories
+from tests.simulation.guards import clockwork, decisions, effects, patience, stories
 from tests.simulation.guards import clockwork_stories as own
 from tests.simulation.guards import fence_stories as fences
+from tests.simulation.guards import patience_stories as stalls
 from tests.simulation.play import Story, play
 from tests.simulation.test_holding import held_and_cut_off
 from tests.simulation.test_migration import LIVE, a_copy_that_nobody_hears_of
@@ -144,6 +145,36 @@ GUARDS: tuple[Guard, ...] = (
         own.an_old_backup_and_one_is_away,
         variant=own.RESTORED,
     ),
+    Guard(patience.no_stall_tolerance, stalls.every_server_stalls, variant=stalls.DEFAULT),
+    Guard(
+        patience.no_command_within_the_tolerance,
+        stalls.device_reads_off_once,
+        variant=stalls.DEFAULT,
+    ),
+    Guard(
+        patience.no_tolerance_for_the_deaf,
+        stalls.nothing_reaches_the_owner_for_a_while,
+        variant=stalls.DEFAULT,
+    ),
+    Guard(
+        patience.no_credit_for_answers,
+        stalls.stall_of_an_owner_that_only_answers,
+        variant=stalls.DEFAULT,
+    ),
+    Guard(
+        patience.no_patience_with_standbys, stalls.long_stall_of_a_standby, variant=stalls.DEFAULT
+    ),
+    Guard(patience.no_evidence, stalls.owner_loses_its_power, variant=stalls.DEFAULT),
+    Guard(
+        patience.no_identity_of_evidence,
+        stalls.stall_behind_a_device_that_always_reads_off,
+        variant=stalls.DEFAULT,
+    ),
+    Guard(patience.no_longer_watchdog, stalls.every_server_stalls, variant=stalls.WATCHED),
+    Guard(
+        patience.no_later_stop, stalls.every_server_loses_its_links, variant=stalls.WATCHED_VIRTUAL
+    ),
+    Guard(patience.no_new_lease, stalls.tolerance_is_raised, variant=stalls.WATCHED),
     Guard(clockwork.no_stretch, held_and_cut_off),
     Guard(clockwork.no_freeze, alone.isolated_behind_a_lying_bmc, variant=alone.DECEIVED),
     Guard(

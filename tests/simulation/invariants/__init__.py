@@ -25,6 +25,7 @@ from tests.simulation.invariants.proof_before_takeover import ProofBeforeTakeove
 from tests.simulation.invariants.self_stop_in_time import SelfStopInTime
 from tests.simulation.invariants.serves_on import ServesOn
 from tests.simulation.invariants.serves_once import ServesOnce
+from tests.simulation.invariants.stall_tolerated import StallTolerated
 from tests.simulation.invariants.start_after_others import StartAfterOthers
 from tests.simulation.invariants.start_stop_order import StartStopOrder
 from tests.simulation.invariants.stop_in_time import StopInTime
@@ -54,6 +55,7 @@ ALL: tuple[type[Invariant], ...] = (
     ServesOn,
     PauseKept,
     NeedlessFence,
+    StallTolerated,
     NeedlessReset,
     FenceInForce,
     FenceKeepsQuorum,

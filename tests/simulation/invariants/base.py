@@ -12,6 +12,8 @@ class Invariant:
     """`name` begins each of its sentences. `handlers` maps types of facts to methods."""
 
     name = ""
+    tolerance_s = 0.0
+    """By so much the cluster's `stallTolerance` prolongs the deadlines."""
 
     def handlers(self) -> dict[type[Fact], Handler]:
         raise NotImplementedError

@@ -61,7 +61,9 @@ class NeedlessReset(Invariant):
             for known in (self._wrong, self._wrong_at, self._sent):
                 known.pop(fact.server, None)  # type: ignore[attr-defined]
             return None
-        lately = fact.at - self._wrong_at.get(fact.server, float("-inf")) < LATELY_S
+        lately = (
+            fact.at - self._wrong_at.get(fact.server, float("-inf")) < LATELY_S + self.tolerance_s
+        )
         unproven = fact.at - self._sent.get(fact.server, float("-inf")) > PROVEN_S
         if lately or unproven or self._wrong.get(fact.server) or fact.boot_id in self._pills:
             return None

@@ -60,7 +60,8 @@ class NoStartWithoutProof(Invariant):
         until = self._until.get(fact.server, float("-inf"))
         if fact.at > until + 1e-6:
             return f"{fact.resource} starts on {fact.server}, proven until {until:.2f} only"
-        if fact.at - self._sent.get(fact.server, fact.at) > OVERDUE_S + 1e-6:
+        overdue_s = OVERDUE_S + self.tolerance_s / (1 - CLOCK_DRIFT)
+        if fact.at - self._sent.get(fact.server, fact.at) > overdue_s + 1e-6:
             since = self._sent[fact.server]
             return f"{fact.resource} starts on {fact.server}, proven at {since:.2f}: overdue"
         if self._sent[fact.server] < self._resumed.get(fact.server, float("-inf")):

@@ -95,7 +95,8 @@ class SelfStopInTime(Invariant):
     def _tick(self, fact: Tick) -> str | None:
         for server, since in self._alone_since.items():
             begin = max(since, self._proved.get(server, since))
-            stops_at = max(begin + DEAD_MAN_S / SLOWEST_CLOCK, self._held.get(server, begin))
+            dead_man_s = DEAD_MAN_S + self.tolerance_s
+            stops_at = max(begin + dead_man_s / SLOWEST_CLOCK, self._held.get(server, begin))
             due = max(stops_at, self._pulse_since.get(server, begin)) + KILL_S
             running = sorted(self._active.get(server, ()))
             if running and server not in self._frozen | self._no_pulse and fact.at > due:

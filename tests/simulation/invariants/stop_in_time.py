@@ -96,5 +96,6 @@ class StopInTime(Invariant):
             return sent + (record.dead_man_s + record.watchdog_s) / (1 - CLOCK_DRIFT) + RESET_S
         if self._helpless.get(server):
             return None
-        begin = max(sent + LONGEST_D_S / (1 - CLOCK_DRIFT), self._since.get(server, 0.0))
+        longest_s = LONGEST_D_S + self.tolerance_s
+        begin = max(sent + longest_s / (1 - CLOCK_DRIFT), self._since.get(server, 0.0))
         return begin + RESET_S

@@ -1,0 +1,32 @@
+"""The fence levels of a server, as they are used."""
+
+import math
+from typing import Any
+
+from reconciler.decide.snapshot import Specs
+from specs.cluster import CLOCK_DRIFT
+from specs.scalars import parse_duration
+
+PILL = "poison-pill"
+PILL_TIMEOUT_S = 60.0
+LONGEST_PILL_S = 300.0
+
+
+def levels_in_force(specs: Specs, server: str) -> tuple[dict[str, Any], ...]:
+    """Return the levels. A poison pill waits for the watchdog, so where `stallTolerance` prolongs
+    that, the pill gets the additional time."""
+    found = specs.servers.get(server)
+    if found is None or found.spec.fencing is None:
+        return ()
+    levels, watchdog = found.spec.fencing.levels, found.spec.watchdog
+    longer_s = specs.timing.watchdog_timeout(watchdog.timeout) - watchdog.timeout if watchdog else 0
+    if not longer_s:
+        return levels
+    added_s = longer_s * (1 + CLOCK_DRIFT) / (1 - CLOCK_DRIFT)
+    return tuple(_prolonged(one, added_s) if one.get("type") == PILL else one for one in levels)
+
+
+def _prolonged(level: dict[str, Any], added_s: float) -> dict[str, Any]:
+    written = level.get("timeout")
+    timeout_s = PILL_TIMEOUT_S if written is None else parse_duration(str(written))
+    return {**level, "timeout": f"{math.ceil(min(LONGEST_PILL_S, timeout_s + added_s))}s"}

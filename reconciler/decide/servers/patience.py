@@ -1,0 +1,47 @@
+"""How long a server may be silent before that alone counts against it.
+
+Invariant: silence within `stallTolerance` powers nobody off. Only evidence ends the wait: the
+server's own fence device reads *off*. A new boot needs no fence, because it releases its groups.
+"""
+
+from reconciler.decide.servers.membership import fence_is_current, named_in_slot
+from reconciler.decide.snapshot import Snapshot
+
+CHALLENGE_RENEW_S = 5.0
+SUSPECT_MISSES = 2
+IDLE_SHARE = 0.75
+"""A server that owns nothing gets this part of its session. Without one it would not be fenced."""
+
+
+def silent_since(snapshot: Snapshot, server: str) -> float:
+    """Return the last moment at which the server may have shown life, as far as is known here."""
+    peer = snapshot.peers.peers.get(server)
+    heard_at = peer.heard_at if peer and peer.heard_at is not None else float("-inf")
+    # A server that is no neighbour, or was never heard, has no useful time of its last heartbeat.
+    missed_s = SUSPECT_MISSES * snapshot.specs.timing.heartbeat_interval
+    return max(heard_at, snapshot.suspected_at.get(server, float("-inf")) - missed_s)
+
+
+def tolerated_until(snapshot: Snapshot, server: str, since: float, *, idle: bool = False) -> float:
+    """Return until when a fault of the server that began at `since` may be a passing one."""
+    timing = snapshot.specs.timing
+    if not timing.stall_tolerance:
+        return float("-inf")
+    answer = snapshot.answers.get(server)
+    if answer is not None and answer.seen_at > since:
+        # It lived on without heartbeats, perhaps until it was asked again.
+        since = answer.seen_at + CHALLENGE_RENEW_S
+    return since + max(timing.stall_tolerance, IDLE_SHARE * timing.session_ttl if idle else 0.0)
+
+
+def reads_off(snapshot: Snapshot, server: str) -> bool:
+    """Return whether the server's own fence device has read *off* during this silence."""
+    return snapshot.read_off_at.get(server, float("-inf")) > silent_since(snapshot, server)
+
+
+def lost_at(snapshot: Snapshot, server: str) -> float:
+    """Return from when a silent server is no longer expected back at any moment."""
+    tolerance = snapshot.specs.timing.stall_tolerance
+    if not tolerance or named_in_slot(snapshot, server) or fence_is_current(snapshot, server):
+        return float("-inf")
+    return silent_since(snapshot, server) + tolerance

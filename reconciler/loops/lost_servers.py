@@ -1,0 +1,42 @@
+"""Tells when a silence has become a loss: its tolerance is over, or the server is being fenced."""
+
+from collections.abc import AsyncIterator
+
+from reconciler.decide.servers.patience import lost_at
+from reconciler.decide.snapshot import Snapshot
+from reconciler.loops.act import wait_for
+from reconciler.loops.state import AgentState
+
+
+async def losses(
+    state: AgentState,
+) -> AsyncIterator[tuple[Snapshot, frozenset[str], frozenset[str]]]:
+    """Yield a snapshot, all lost servers, and the new ones among them, once for each loss."""
+    wake, before, due = state.new_wake(), frozenset[str](), None
+    while True:
+        if due is None:
+            await wake.wait()
+        else:
+            await wait_for(state, wake, max(0.0, due - state.clock.now()))
+        wake.clear()
+        view, due = state.peers.view(), None
+        if view.paused or not view.pulse_alive:
+            continue  # the pulse itself cannot hear anybody
+        silent = frozenset(name for name, peer in view.peers.items() if peer.silent)
+        before &= silent
+        snapshot = state.snapshot() if silent - before else None
+        if snapshot is None:
+            continue
+        times = {name: lost_at(snapshot, name) for name in sorted(silent - before)}
+        new = frozenset(name for name, at in times.items() if at <= snapshot.now)
+        due = min((at + 0.001 for at in times.values() if at > snapshot.now), default=None)
+        before |= new
+        if new:
+            yield snapshot, before, new
+
+
+async def report_losses(state: AgentState) -> None:
+    """Run for ever. A stall that is tolerated must not raise the alarm of a silent server."""
+    async for snapshot, _, new in losses(state):
+        for server in sorted(new) if snapshot.specs.timing.stall_tolerance else ():
+            state.events.emit("server_silent", server=server)
