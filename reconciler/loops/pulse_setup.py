@@ -27,6 +27,7 @@ from reconciler.decide.records import Session
 from reconciler.decide.servers.expiry import longest_deadlines
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.act import until_next_look
+from reconciler.loops.own_announcements import announce_during_silences
 from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
 from reconciler.pulse.packet import key_id
@@ -67,6 +68,7 @@ class PulseSetup:
             tasks.create_task(self.keep_cluster_keys())
             tasks.create_task(self.keep_watchdog())
             tasks.create_task(self.announce_thawed())
+            tasks.create_task(announce_during_silences(self._state, self._host.network))
 
     async def keep_cluster_keys(self) -> None:
         """Configure the pulse again whenever the file with the cluster's keys is replaced."""

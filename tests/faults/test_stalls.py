@@ -34,15 +34,11 @@ def patient(tmp_path_factory: pytest.TempPathFactory) -> Iterator[ClusterUnderTe
         made.ctl("apply", str(path))
         made.wait_group(on="n1")
         made.wait_group(on="n1", name="db")
-        made.eventually(lambda: _is_in_sync(made), "the mirror is in sync")
+        made.wait_event("mirror_record_changed", 0.0, servers=["n1", "n2"])
         yield made
         made.assert_safe()
     finally:
         made.down()
-
-
-def _is_in_sync(cluster: ClusterUnderTest) -> bool:
-    return "in sync" in cluster.ctl("mirror", "status", "data", check=False).out
 
 
 @pytest.mark.parametrize(("fault", "server"), [("pause", "n1"), ("pause", "n2"), ("cut", "n1")])
