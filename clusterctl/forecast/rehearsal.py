@@ -143,6 +143,11 @@ class Rehearsal:
         dead, began = self._faults.killed | Wiring.of(self._subject).off, time.time()
         if self._cuts:
             cut(lab, self._cuts)
+        # The stand-ins' addresses are in no network of the lab, so only a lost carrier moves them.
+        for one in self._cuts:
+            if one.network == "public":
+                port = plan.port_name(lab.node(one.server), one.network)
+                inside.run_in_lab(lab, ["ip", "link", "set", port, "down"])
         if dead:
             inside.press(lab, [lab.server(self._names[name]) for name in dead], "crash")
         return began

@@ -132,7 +132,9 @@ class StandIns:
         needs = dependencies({name: ordered(one) for name, one in resources.items()})
         more = (f"rehearsal-{self.groups.index(group)}-{number}" for number in itertools.count())
         for name, resource in resources.items():
-            parts = [_address(one) for one in resource.spec.used_addresses()] or [program(name)]
+            follows = {"moveIfCutOff": resource.spec.attachment() is not None}
+            addresses = resource.spec.used_addresses()
+            parts = [_address(one) | follows for one in addresses] or [program(name)]
             for part, called in zip(parts, itertools.chain([name], more), strict=False):
                 yield "Resource", called, part | {"group": group, "dependsOn": sorted(needs[name])}
         yield "Resource", next(more), program("") | {"group": group, "dependsOn": sorted(resources)}

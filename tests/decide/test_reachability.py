@@ -12,8 +12,8 @@ from reconciler.decide.settled import Settled
 from reconciler.events import Severity
 from reconciler.resources.floating_ip import FloatingIp
 from specs.document import Metadata
-from specs.resource import Resource
-from tests.decide.build import KEYS, Scene, agent, granted, result, verdict
+from specs.resource import Mirror, Resource
+from tests.decide.build import KEYS, Mirrored, Scene, agent, granted, result, verdict
 from tests.maintenance.test_rules import paused
 
 LINKS = {"front": "10.0.2.0/24", "v6": "fd00:2::/64"}
@@ -161,6 +161,16 @@ def test_what_forbids_the_move_keeps_the_alarm() -> None:
         )
     ):
         assert (moves_to(scene), bool(alarm(scene))) == (None, True), number
+
+
+@pytest.mark.parametrize(("network", "target"), [("front", None), ("private", "n2")])
+def test_a_mirror_that_replicates_only_over_the_lost_network_keeps_the_group(
+    monkeypatch: pytest.MonkeyPatch, network: str, target: str | None
+) -> None:
+    """Its record and its status may not show the loss yet."""
+    monkeypatch.setattr(Mirrored, "mirror", lambda _: Mirror(7800, (network,), asynchronous=True))
+    scene = pull(site("n1 n2"), "n1").mirrored().copies("n1", "n2")
+    assert moves_to(scene.side("n1", stage="both", connected=True)) == target
 
 
 def test_no_address_is_traded_for_another() -> None:

@@ -23,6 +23,7 @@ pytestmark = [*needs_lab, pytest.mark.long]
     [
         pytest.param("", "--kill alpha", "moves gamma", True, id="crash"),
         pytest.param("", "--kill alpha --cut back --for 5s", "down", True, id="no-quorum"),
+        pytest.param("", "--cut alpha/front --for 20s", "moves gamma", True, id="cable"),
         pytest.param(PING, "--cut alpha/front", "moves gamma", False, id="monitor"),
     ],
 )
@@ -35,7 +36,10 @@ def test_a_rehearsal(
     foreseen: bool,
 ) -> None:
     folder: Path = tmp_path_factory.mktemp("r")
-    (specs := folder / "site.yaml").write_text(site(more=more))
+    text = site(more=more)
+    if more == PING:  # so that it is the monitor that moves the group
+        text = text.replace("type: floating-ip", "type: floating-ip, moveIfCutOff: false")
+    (specs := folder / "site.yaml").write_text(text)
     monkeypatch.setenv("TMPDIR", str(folder))
     monkeypatch.setenv("CLUSTERCTL_CLUSTER", "not/for/the/lab")
     done = clusterctl("rehearse", "-f", str(specs), "-o", "json", *faults.split(), check=False)
