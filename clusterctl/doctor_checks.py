@@ -11,7 +11,13 @@ from datetime import UTC, datetime
 from enum import StrEnum
 from typing import Any
 
-from clusterctl.fence_rules import dies_with_its_fencing, doubt_of, mistakes, without_a_switch
+from clusterctl.fence_rules import (
+    advice_without_fence,
+    dies_with_its_fencing,
+    doubt_of,
+    mistakes,
+    without_a_switch,
+)
 from clusterctl.mirrors import mirrors_in
 from clusterctl.stall_advice import findings
 from clusterctl.views.cordon import cordon_words, undrain
@@ -224,10 +230,19 @@ def _fencing(context: CheckContext) -> Iterator[Check]:
             else ()
         )
         if not levels:
-            text = "no fence device: if this server fails, its groups wait for a person"
-            yield Check("fencing", name, Result.FAIL, text, "clusterctl explain server.fencing")
+            yield _without_fencing(context, name)
             continue
         yield _fencing_tests(context, name, levels)
+
+
+def _without_fencing(context: CheckContext, name: str) -> Check:
+    advice = advice_without_fence(context.specs, context.records, name)
+    if not advice and context.specs.servers[name].spec.watchdog is not None:
+        text = "no fence device: its groups fail over once its watchdog must have reset it"
+        return Check("fencing", name, Result.PASS, text)
+    text = "no fence device: if this server fails, its groups wait for a person"
+    text = f"{text}; {advice}" if advice else text
+    return Check("fencing", name, Result.FAIL, text, "clusterctl explain server.fencing")
 
 
 def _fencing_tests(context: CheckContext, name: str, levels: tuple[str, ...]) -> Check:
@@ -274,10 +289,11 @@ def _power_supplies(context: CheckContext) -> Iterator[Check]:
     for name, server in sorted(context.specs.servers.items()):
         if server.spec.fencing is None or not server.spec.fencing.levels:
             continue
-        if dies_with_its_fencing(context.specs, context.types, name):
+        dies = dies_with_its_fencing(context.specs, context.types, name)
+        if dies and (advice := advice_without_fence(context.specs, context.records, name)):
             text = (
                 "only its own BMC can prove it off, and a pulled plug silences both, so its groups "
-                "would wait for a person; add a level with other power (PDU, poison-pill)"
+                f"would wait for a person; {advice}"
             )
             explain = "clusterctl explain server.fencing"
             yield Check("fence-power", name, Result.WARN, text, explain)

@@ -12,11 +12,13 @@ from clusterctl.views.stored import StoredRecords
 from reconciler.decide.device_identity import typed_guid, typed_guids
 from reconciler.decide.fencing.identities import is_its_own
 from reconciler.decide.records import FencingTest, Identity
+from reconciler.decide.servers import promises
 from reconciler.plugin import FenceType
 from specs.catalogue import TypeCatalogue
 from specs.check import errors_of
 from specs.errors import SpecErrors, SpecProblem
 from specs.guid import digits, same_guid, says_nothing
+from specs.proof_rules import advice_without_bmc
 from specs.spec_set import ObjectRef, SpecSet
 from specs.yaml_text import Path
 
@@ -155,19 +157,31 @@ def without_a_switch(specs: SpecSet, types: TypeCatalogue, name: str) -> str:
 
 
 def dies_with_its_fencing(specs: SpecSet, types: TypeCatalogue, name: str) -> bool:
-    """Return whether a pulled plug silences every device that could prove it, and a group would
-    have to wait for that proof."""
+    """Return whether a pulled plug silences every device that could prove it."""
     devices = devices_of(specs, types, name)
-    if not devices or not all(
-        device is not None and device.dies_with_the_server for device in devices
-    ):
-        return False
-    has_watchdog = specs.servers[name].spec.watchdog is not None
-    for group, item in specs.groups.items():
-        by_time = "none" in item.spec.proofs or ("expired" in item.spec.proofs and has_watchdog)
-        if name in specs.eligible_servers(group) and not by_time:
-            return True
-    return False
+    return bool(devices) and all(one is not None and one.dies_with_the_server for one in devices)
+
+
+def advice_without_fence(specs: SpecSet, records: StoredRecords, name: str) -> str:
+    """Return what to do so that the server's groups fail over without a fence device; "" if they
+    do. Unlike `apply`, this goes by what the server has promised."""
+    session, promise = records.sessions.get(name), records.promises.get(name)
+    if session is None:
+        return advice_without_bmc(specs, name)
+    if promise is not None and promise.boot_id != session.boot_id:
+        promise = None
+    groups = [g.spec for n, g in specs.groups.items() if name in specs.eligible_servers(n)]
+    timed = [group for group in groups if "none" not in group.proofs]
+    if advice := advice_without_bmc(specs, name):
+        return advice
+    if timed and not session.watchdog_s:
+        return "its watchdog is not armed"
+    if all(group.on_store_loss == "stop" and "expired" in group.proofs for group in timed):
+        return ""
+    if advice := advice_without_bmc(specs, name, hardware=bool(promise and promise.hardware)):
+        is_older = promises.FEATURE not in session.features
+        return "upgrade its agent" if is_older else f"its watchdog is virtual: {advice}"
+    return "" if promise is not None else "upgrade its agent"
 
 
 def doubt_of(

@@ -15,7 +15,7 @@ from specs.hybrid_rules import check_hybrid_disks
 from specs.migration_rules import check_migrations
 from specs.mirror_rules import check_mirrors
 from specs.monitor_rules import check_monitors
-from specs.proof_rules import check_proofs
+from specs.proof_rules import advice_without_bmc, check_proofs
 from specs.reference_rules import check_cycles, check_eligible, check_references
 from specs.relation_rules import check_relations
 from specs.size_rules import check_size
@@ -114,10 +114,14 @@ def _quorum(servers: int) -> str:
 
 def _fencing(specs: SpecSet) -> Iterator[SpecProblem]:
     for name, server in specs.servers.items():
-        if server.spec.fencing is None:
+        if server.spec.fencing is not None:
+            continue
+        advice = advice_without_bmc(specs, name)
+        if advice or server.spec.watchdog is None:
             item = specs.objects[ObjectRef("Server", name)]
             message = (
                 "without fencing levels no server can prove that this one is off, so its groups "
                 "stay blocked after a crash until a person confirms it"
             )
+            message = f"{message}; {advice}" if advice else message
             yield item.problem(("spec", "fencing"), message, "W0602")

@@ -211,9 +211,10 @@ class GroupSpec(Model):
     )
     proofs: Annotated[tuple[ProofName, ...], AfterValidator(listed_once)] = live_field(
         "Proofs that the old owner has stopped which allow a takeover. `expired` (time alone) "
-        "needs `onStoreLoss: stop` and a watchdog on the servers. `none` gives up this "
-        "protection: an owner that is silent, has lost its session and cannot be fenced is "
-        "replaced without proof, and the group may run twice.",
+        "needs a watchdog on the servers. If this field is left out, a group with a synchronous "
+        "mirror or a SCSI reservation also accepts `expired` from a hardware watchdog. `none` "
+        "gives up this protection: an owner that is silent, has lost its session and cannot be "
+        "fenced is replaced without proof, and the group may run twice.",
         default=("released", "fenced", "confirmed"),
         min_length=1,
     )

@@ -138,6 +138,11 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         return False
 
     @property
+    def refuses_old_writer(self) -> bool:
+        """Return whether the storage is known to refuse the writes of a replaced owner."""
+        return False
+
+    @property
     def has_main_process(self) -> bool:
         """Return whether one program runs as long as the resource is active. Types with one
         override this."""

@@ -32,8 +32,10 @@ from reconciler.decide.records import (
     Phase,
 )
 from reconciler.decide.records.links import Contact, LinkReport
+from reconciler.decide.servers import promises
 from reconciler.decide.servers.reach import loss_after_s
 from reconciler.decide.snapshot import LocalFence, LocalGroup, OwnSession, Snapshot, StoreMember
+from reconciler.pulse.witnesses import unheard_at
 from specs.cluster import Timing
 
 STEP_S = 0.005
@@ -64,6 +66,12 @@ class Model:
         self._heard_at = dict.fromkeys(self.wiring.hearing, 0.0)
         self._proof_at = dict.fromkeys(self._sessions, 0.0)
         self._known = dict.fromkeys(self._sessions, self.store.tables)
+        promised = subject.records.promises if subject.records else None
+        # Files cannot tell a virtual watchdog, and a cluster does only by its promises.
+        self._hardware = {
+            name: promised is None or (name in promised and promised[name].hardware)
+            for name in self._sessions
+        }
 
     def _running_at_first(self) -> Iterator[tuple[tuple[str, str], LocalGroup]]:
         for group, stored in self.store.area("groups").items():
@@ -235,11 +243,28 @@ class Model:
             for me in servers
         }
 
+    def _unheard_since(self, me: str, peers: dict[str, PeerView]) -> dict[str, float]:
+        """Return what `pulse.witnesses` would know on this server."""
+        silence, found = self.specs.timing.silence, {}
+        for name in (name for name, peer in peers.items() if peer.silent):
+            witnesses = [n for n, p in peers.items() if not p.silent and name in p.sees_silent]
+            times = [self._heard_at.get((n, name), LONG_AGO) + silence for n in (me, *witnesses)]
+            if (since := unheard_at(times, len(peers) + 1)) is not None:
+                found[name] = since
+        return found
+
     def _snapshot(self, me: str, peers: dict[str, PeerView]) -> Snapshot:
         if self.wiring.reaches_store(me):
             self._known[me] = self.store.tables
         session, proof_at, timing = self._sessions[me], self._proof_at[me], self.specs.timing
-        pulse = PeersView(self.now, peers, pulse_alive=True, holds=True)
+        pulse = PeersView(
+            self.now,
+            peers,
+            pulse_alive=True,
+            holds=True,
+            self_fencing=True if promises.FEATURE in session.features else None,
+            unheard_since=self._unheard_since(me, peers),
+        )
         return Snapshot(
             now=self.now,
             wall=self._wall + self.now,
@@ -259,6 +284,7 @@ class Model:
             local_groups=_of(me, self._local.items()),
             dropped_epochs=_of(me, self._dropped.items()),
             local_fences=self._fenced,
+            hardware_watchdog=self._hardware[me],
             **self._known[me],
         )
 

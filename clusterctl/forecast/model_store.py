@@ -10,6 +10,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.records import Coordinator, GroupStatus, Record, Session
 from reconciler.decide.records.links import LinkReport
 from reconciler.decide.records.table import RUN, in_snapshot
+from reconciler.decide.servers import promises
 from reconciler.decide.snapshot import Specs, Stored
 
 LONG_AGO = -1e6
@@ -80,6 +81,7 @@ def _just_installed(specs: Specs) -> StoredRecords:
             boot_id=name,
             incarnation=name,
             lease=1,
+            features=(promises.FEATURE,),
             watchdog_s=specs.timing.watchdog_timeout(server.spec.watchdog.timeout)
             if server.spec.watchdog
             else 0.0,

@@ -24,6 +24,7 @@ from reconciler.decide.records import (
     MonitorStatus,
     Operation,
     Ownership,
+    Promise,
     Record,
     Release,
     ServerFacts,
@@ -67,6 +68,7 @@ class StoredRecords:
     syncers: Mapping[str, Syncer] = field(default_factory=dict)
     cordons: Mapping[str, Cordon] = field(default_factory=dict)
     holds: Mapping[str, Hold] = field(default_factory=dict)
+    promises: Mapping[str, Promise] = field(default_factory=dict)
     pauses: Mapping[str, Pause] = field(default_factory=dict)
     returns: Mapping[str, WayBack] = field(default_factory=dict)
     procedures: Mapping[str, Procedure] = field(default_factory=dict)

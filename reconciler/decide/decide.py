@@ -76,6 +76,7 @@ from reconciler.decide.servers.membership import (
     standing,
     unreadable,
 )
+from reconciler.decide.servers.promises import end_of_promises, own_promise
 from reconciler.decide.servers.proofs import proof_of_stop
 from reconciler.decide.servers.store_leader import better_leader, members_known
 from reconciler.decide.servers.store_life import doubt, forget_owner, plan_store, waiting
@@ -115,6 +116,7 @@ def decide_in_steps(snapshot: Snapshot, settled: Settled | None = None) -> Steps
     fencing = plan_fencing(snapshot, keys, mine, cold=barrier_reason(snapshot) is not None)
     local = plan_local(snapshot, keys)
     reports = own_identity(snapshot, keys) + own_preparations(snapshot, keys)
+    reports += own_promise(snapshot, keys)
     base = Decision(
         own_writes=local.releases + claims(snapshot, keys) + reports,
         effects=fencing.effects + local.effects,
@@ -196,7 +198,7 @@ def _as_coordinator(
     writes.extend(_without_specs(known, keys))
     writes.extend((*cancels.writes, *operations.writes))
     changed = {write.key for write in operations.writes}
-    cares = (end_of_cordons, end_of_holds, plan_mirror_records)
+    cares = (end_of_cordons, end_of_holds, end_of_promises, plan_mirror_records)
     ended = (write for care in cares for write in care(known, keys))
     writes.extend(w for w in ended if w.key not in changed)
     writes.extend(plan_maintenance(known, keys, barrier, writes, limit))

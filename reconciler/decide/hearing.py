@@ -58,6 +58,10 @@ class PeersView:
     know which groups still belong to this server, because no majority and this server hear each
     other, or because something is frozen here. `frozen` are the groups that the pulse keeps frozen
     until the store has confirmed them. `thawed_at` tells when others continued.
+
+    `self_fencing` means that the pulse lets the watchdog reset this server when it is cut off; it
+    is None for a pulse that cannot. `unheard_since` tells since when no majority can have
+    acknowledged a server; see `pulse.witnesses`.
     """
 
     taken_at: float
@@ -75,6 +79,8 @@ class PeersView:
     asks: bool = False
     frozen: frozenset[str] = frozenset()
     thawed_at: Mapping[str, float] = field(default_factory=dict)
+    self_fencing: bool | None = None
+    unheard_since: Mapping[str, float] = field(default_factory=dict)
 
     def was_frozen(self, since: float, group: str | None = None) -> bool:
         """Return whether the group (any group, without a name) is frozen, or was at some moment

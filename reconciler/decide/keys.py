@@ -77,6 +77,9 @@ class Keys:
     def hold(self, server: str) -> str:
         return f"{self.root}run/holds/{server}"
 
+    def promise(self, server: str) -> str:
+        return f"{self.root}run/promises/{server}"
+
     def cordon(self, server: str) -> str:
         return f"{self.root}run/cordons/{server}"
 

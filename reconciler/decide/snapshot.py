@@ -31,6 +31,7 @@ from reconciler.decide.records import (
     Operation,
     Ownership,
     Phase,
+    Promise,
     Record,
     Release,
     Session,
@@ -51,6 +52,7 @@ from specs.group import Group
 from specs.listener import Listener
 from specs.monitor import Monitor
 from specs.notifier import Notifier
+from specs.proof_rules import Expiry, can_promise, expiry_of, needs_promise
 from specs.relations import Relations, relations_of
 from specs.resource import Attachment, Resource
 from specs.server import Server
@@ -97,9 +99,30 @@ class Specs:
             found.setdefault(resource.spec.group, {})[name] = resource
         return found
 
+    @cached_property
+    def expiries(self) -> Mapping[str, Expiry]:
+        """The groups that accept the proof `expired`, and from which servers."""
+        found = (
+            (name, expiry_of(group.spec, self.resources_of(name).values()))
+            for name, group in self.groups.items()
+        )
+        return {name: expiry for name, expiry in found if expiry is not Expiry.NEVER}
+
+    @cached_property
+    def promises_needed(self) -> frozenset[tuple[str, Expiry]]:
+        """Each server that may run a group whose expiry rests on a promise, with that expiry."""
+        return frozenset(
+            (server, expiry)
+            for name, expiry in self.expiries.items()
+            if needs_promise(self.groups[name].spec, expiry)
+            and can_promise(self.cluster.spec, expiry)
+            for server in self.servers_of(name)
+        )
+
     def build_indexes(self) -> None:
         """Compute now what the first decision would, which takes long with thousands of groups."""
         _ = self.relations, self._resources, self.health_monitors, self.attachments
+        _ = self.promises_needed
 
     def resources_of(self, group: str) -> Mapping[str, Resource]:
         """Return the group's resources by name, in the order of their names."""
@@ -330,6 +353,7 @@ class Snapshot:
     store_life: Stored[StoreLife] | None = None
     cordons: Mapping[str, Stored[Cordon]] = field(default_factory=dict)
     holds: Mapping[str, Stored[Hold]] = field(default_factory=dict)
+    promises: Mapping[str, Stored[Promise]] = field(default_factory=dict)
     pauses: Mapping[str, Stored[Pause]] = field(default_factory=dict)
     returns: Mapping[str, Stored[WayBack]] = field(default_factory=dict)
     procedures: Mapping[str, Stored[Procedure]] = field(default_factory=dict)
@@ -351,4 +375,5 @@ class Snapshot:
     suspected_at: Mapping[str, float] = field(default_factory=dict)
     deaf_at: Mapping[str, float] = field(default_factory=dict)
     read_off_at: Mapping[str, float] = field(default_factory=dict)
+    hardware_watchdog: bool | None = None  # it runs on while this machine stands still
     memo: dict[object, Any] | None = field(default=None, init=False, compare=False, repr=False)

@@ -28,6 +28,7 @@ from reconciler.decide.owner_index import OwnerIndex
 from reconciler.decide.records import OLDEST_SCHEMA, Coordinator
 from reconciler.decide.servers.expiry import must_hold
 from reconciler.decide.servers.membership import common_schema
+from reconciler.decide.servers.promises import needs_self_fencing
 from reconciler.decide.settled import Settled
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.state import AgentState
@@ -112,6 +113,9 @@ class LocalLoop:
                 snapshot = with_memo(snapshot)
                 self._owners.follow(snapshot)
                 decision = decide_locally(snapshot)
+                fences_itself = snapshot.peers.self_fencing
+                if fences_itself is not None and needs_self_fencing(snapshot) != fences_itself:
+                    self._state.peers.set_self_fencing(not fences_itself)
                 if must_hold(snapshot) != snapshot.peers.holds:
                     self._state.peers.hold(not snapshot.peers.holds)
                 else:

@@ -157,7 +157,7 @@ class PulseSetup:
         snapshot, pulse = self._state.snapshot(), self._peers.view()
         if snapshot is not None:
             return longest_deadlines(snapshot)
-        return (pulse.dead_man_s, pulse.watchdog_s) if pulse.holds else None
+        return (pulse.dead_man_s, pulse.watchdog_s) if pulse.holds or pulse.self_fencing else None
 
     async def keep_watchdog(self) -> None:
         """Keep the pulse's deadline and watchdog as this server's spec wants them."""
@@ -196,6 +196,7 @@ class PulseSetup:
             self._state.events.emit("watchdog_failed", error=f"{device}: {error.strerror}")
             return
         self._armed = arm
+        self._state.hardware_watchdog = self._watchdog.is_hardware
 
     def _timeout(self, wanted: WatchdogSpec | None, timing: Timing) -> float:
         """Return the time-out that the watchdog may have now, or 0 for no watchdog.

@@ -15,6 +15,7 @@ from reconciler.decide.records import (
     maintenance,
     preparations,
 )
+from reconciler.decide.servers import promises
 from reconciler.decide.servers.membership import named_in_slot, proven_off, slot_open
 from reconciler.decide.servers.store_life import doubt, generation, left_from_before
 from reconciler.decide.snapshot import KnownStore, OwnSession, Snapshot, Stored
@@ -90,7 +91,7 @@ class SessionLoop:
         record = Session(
             schema=OLDEST_SCHEMA,
             reads_schema=SCHEMA,
-            features=(maintenance.FEATURE, preparations.FEATURE, *NEWER_FIELDS),
+            features=(maintenance.FEATURE, preparations.FEATURE, promises.FEATURE, *NEWER_FIELDS),
             vocabulary=state.vocabulary_id,
             nonce=incarnation,
             server=state.me,

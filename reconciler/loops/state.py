@@ -75,6 +75,7 @@ class AgentState:
         self.rng = rng
         self.boot_id = machine.boot_id()
         self.system_uuid = machine.system_uuid()
+        self.hardware_watchdog: bool | None = None
         self.specs: Specs | None = None
         self.own_session: OwnSession | None = None
         self.started_at = clock.now()
@@ -278,7 +279,8 @@ class AgentState:
         if self.proof_at <= max(self.stood_still_at, now - self.specs.timing.dead_man / 2):
             return None
         missed = {name: p.silent for name, p in view.peers.items() if p.suspect or p.silent}
-        pulse = view.holds, view.condemned, view.frozen, view.stretched_until, missed
+        terms = view.holds, view.self_fencing, view.dead_man_s, view.watchdog_s
+        pulse = terms, view.condemned, view.frozen, view.stretched_until, missed
         local = self.local_groups.copy(), self.dropped.copy(), self.machine_actions
         return self._woken, self.cache.changes, own.incarnation, self.specs.revision, pulse, local
 
@@ -316,5 +318,6 @@ class AgentState:
             system_uuid=self.system_uuid,
             suspected_at=self._doubts.suspected_at,
             deaf_at=self._doubts.deaf_at,
+            hardware_watchdog=self.hardware_watchdog,
             store_life=singles["store"],
         )

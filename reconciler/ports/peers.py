@@ -24,6 +24,11 @@ class Peers(Protocol):
         """
         ...
 
+    def set_self_fencing(self, wanted: bool) -> None:
+        """Tell the pulse whether something may run here that others take over by time alone, once
+        this server is cut off. It has received this once `view().self_fencing` says so."""
+        ...
+
     def stretch(self, hold: str, until: float) -> None:
         """Apply an `agent hold`: until then the pulse does not end groups with the policy `keep`.
 

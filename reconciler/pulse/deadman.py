@@ -6,6 +6,9 @@ Each entry of the kill list has the store-loss policy of its group:
   only the store, or only the other servers, ends nothing;
 * `stop`: ended if this server is unproven for longer than the deadline, whoever is heard.
 
+With self-fencing, everything is also ended if this server is unproven *and* unacknowledged by a
+majority for longer than the deadline. Not knowing who is heard does not delay that.
+
 During a hold, `keep` waits until the hold ends. `stop` does not.
 """
 
@@ -53,6 +56,7 @@ class Situation:
     armed             there is something to end
     armed_stop        some of that has the policy `stop`
     held_until        the end of an `agent hold`, 0 for none
+    acknowledged_at   with self-fencing, when a majority last acknowledged this server
     """
 
     now: float
@@ -62,6 +66,7 @@ class Situation:
     armed: bool
     armed_stop: bool = False
     held_until: float = 0.0
+    acknowledged_at: float | None = None
 
 
 def step(state: DeadManState, situation: Situation) -> tuple[DeadManState, Scope, bool]:
@@ -87,9 +92,18 @@ def step(state: DeadManState, situation: Situation) -> tuple[DeadManState, Scope
     return state, scope, again
 
 
+def must_fence_itself(situation: Situation) -> bool:
+    """Return whether other servers may soon conclude from time alone that this one has stopped."""
+    if situation.acknowledged_at is None or situation.now < situation.held_until:
+        return False
+    return situation.now - max(situation.proven_at, situation.acknowledged_at) > situation.deadline
+
+
 def _scope(state: DeadManState, situation: Situation) -> Scope:
     if situation.now - situation.proven_at <= situation.deadline:
         return Scope.NOTHING
+    if must_fence_itself(situation):
+        return Scope.EVERYTHING
     alone = (
         state.isolated_since is not None
         and situation.hears_majority is not None

@@ -29,6 +29,7 @@ from reconciler.pulse.peer_views import ManyPeers, peer_view
 from reconciler.pulse.realtime import BUSY_SHARE, Share, harden
 from reconciler.pulse.watch import DeadMan
 from reconciler.pulse.watchdog import Watchdog
+from reconciler.pulse.witnesses import Witnesses, acknowledged_at
 
 SCHEMA = 1
 _BATCHED_UP_TO_S = 0.1
@@ -87,6 +88,8 @@ class Pulse:
         self._outgoing: dict[str, list[tuple[str, Seal]]] = {}  # by path, for this summary
         self._neighbours = Neighbours()
         self._many = ManyPeers()
+        self._witnesses = Witnesses()
+        self._silent: dict[str, float | None] = {}  # with when each was last heard
         self._summary = _Summary()
         self._summed_up: object = None
         self._share = Share(now, time.thread_time())
@@ -189,7 +192,13 @@ class Pulse:
         self._summed_up, self._outgoing = basis, {}
         store, count = self._store if agent_alive else "unknown", configuration.neighbours
         self._neighbours.follow(judge, count, now, is_proven=is_fresh and store == "quorum")
-        silent = frozenset(name for name, peer in judge.peers.items() if peer.silent)
+        # A pause of ours is no sign of life: listing a silent server again would acknowledge it.
+        self._silent = {
+            name: peer.heard_at
+            for name, peer in judge.peers.items()
+            if peer.silent or (name in self._silent and self._silent[name] == peer.heard_at)
+        }
+        silent = frozenset(self._silent)
         suspect = frozenset(name for name, peer in judge.peers.items() if peer.suspect)
         may_wait = judge.settings.interval <= _BATCHED_UP_TO_S
         ticks_only = may_wait and count > 0 and len(judge.peers) > _MANY_PEERS
@@ -222,14 +231,27 @@ class Pulse:
                 except Refused as refusal:
                     self._judge.refusals[refusal.reason] += 1
                     continue
-                if self._judge.hear_again(beat, sequence, path.name, at).answer:
+                heard = self._judge.hear_again(beat, sequence, path.name, at)
+                if heard.answer:
                     answers.add(beat.sender)
+                if not heard.refused and sequence == self._judge.peers[beat.sender].newest_sequence:
+                    self._witness(beat.sender, (beat.start, sequence), beat.silent, at)
         self._judge.postpone()
         return answers
+
+    def _witness(
+        self, sender: str, beat: tuple[str, int], silent: frozenset[str], at: float
+    ) -> None:
+        if self._configuration is not None:
+            span = self._configuration.interval * self._configuration.misses
+            self._witnesses.note(sender, beat, silent, at, span)
 
     def _beat(self, now: float, only: set[str] | None = None) -> None:
         """Send one heartbeat on every path to every recipient, or to those in `only`."""
         self._sequence += 1
+        if self._configuration is not None:
+            me = self._configuration.server
+            self._witness(me, (self._start, self._sequence), self._summary.told[0], now)
         if only is None:
             self._sent = self._summary.told
         for path in self._paths.due(now):
@@ -295,6 +317,10 @@ class Pulse:
         if self._judge is None or self._configuration is None:
             return
         majority = self._summary.majority
+        if self._dead_man.needs_acknowledgement(now, self._configuration.dead_man):
+            me, peers = self._configuration.server, self._judge.peers.values()
+            arrivals = (p.heard_at or 0.0 for p in peers if me not in p.silent_there)
+            self._dead_man.acknowledge(acknowledged_at(arrivals, len(peers) + 1), now)
         outcomes = self._dead_man.judge(now, self._configuration.dead_man, majority)
         if outcomes:
             ended = [{"entry": o.entry, "error": o.error} for o in outcomes]
@@ -375,6 +401,10 @@ class Pulse:
                 self._dead_man.hold(bool(message["hold"]), now)
                 self._publish(now)
                 return {"op": "held", "hold": bool(message["hold"])}
+            if op == "self-fencing":
+                self._dead_man.set_self_fencing(bool(message["wanted"]), now)
+                self._publish(now)
+                return {"op": "self-fencing-set"}
             if op == "confirm":
                 self._freezing.confirm(message["groups"], float(message["sent_at"]), now)
                 self._watch_contact(now)
@@ -515,6 +545,10 @@ class Pulse:
         view["late_ms"] = judge.late(now) * 1000
         view["paused"] = judge.paused(now)
         view["pauses"] = judge.pauses
+        if self._silent:
+            servers = frozenset((judge.settings.server, *judge.peers))
+            heard_after = now - judge.settings.detection
+            view["unheard_since"] = self._witnesses.unheard_since(servers, heard_after)
         view["refused"] = dict(judge.refusals)
         view["path_errors"] = {path.name: dict(path.errors) for path in self._paths}
         if self._configuration is not None and self._configuration.neighbours:

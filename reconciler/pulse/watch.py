@@ -7,6 +7,7 @@ new pulse inherits the deadline.
 import json
 import os
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import asdict
 from typing import Any
 
@@ -43,6 +44,9 @@ class DeadMan:
         self._hold = False
         self._stretch, self._stretched_until = "", 0.0
         self._overdue = False
+        self.self_fencing = False
+        self._acknowledged_at = 0.0
+        self._fences_itself = False
         self._inherited = False  # inherited a state that was not judged yet
         self._proven_at = now  # nothing is known yet, so the deadline runs from now
         self._saved_at = float("-inf")
@@ -61,7 +65,7 @@ class DeadMan:
         if self._boot_id and self._boot_id != boot_id:
             self._entries, self._hold, self.condemned = [], False, False
             self._stretch, self._stretched_until = "", 0.0
-            self.promises = {}
+            self.promises, self.self_fencing = {}, False
             self._state = deadman.DeadManState()
         self._boot_id = boot_id
 
@@ -93,6 +97,27 @@ class DeadMan:
         """
         self._hold = wanted
         self._save(now)
+
+    def set_self_fencing(self, wanted: bool, now: float) -> None:
+        """While this is set, a server that is cut off for the deadline stops feeding the watchdog.
+
+        The kill list may be incomplete, so only the agent can say that nothing runs any more.
+        """
+        self.self_fencing = wanted
+        self._save(now)
+
+    def needs_acknowledgement(self, now: float, deadline: float) -> bool:
+        """Return whether the proof is so old that acknowledgements may come to matter."""
+        return self.self_fencing and now - self._proven_at > deadline / 2
+
+    def acknowledge(self, at: float | None, now: float) -> None:
+        """Note when a majority last acknowledged this server; see `witnesses`."""
+        if at is None or at <= self._acknowledged_at:
+            return
+        self._acknowledged_at = min(at, now)
+        if now - self._saved_at >= _SAVE_EVERY_S:
+            with suppress(OSError):  # the next pulse would only have an earlier deadline
+                self._save(now)
 
     def promise(self, path: str, seconds: int, read_at: float, now: float) -> None:
         """Record a mailbox's promise before it is written to the disk, and each later reading."""
@@ -148,7 +173,9 @@ class DeadMan:
             bool(self._entries),
             bool(stop) or self._hold,
             self._stretched_until,
+            self._acknowledged_at if self.self_fencing else None,
         )
+        self._fences_itself = deadman.must_fence_itself(situation)
         before = self._state
         self._state, scope, fire = deadman.step(before, situation)
         self._keep_isolation(now)
@@ -183,6 +210,8 @@ class DeadMan:
         """
         if self.condemned or self._inherited or (self._hold and self._overdue):
             return False
+        if self.self_fencing and self._fences_itself:
+            return False
         return not self._due or all(self._seen_ended(entry) for entry in self._due)
 
     def is_stretched(self, now: float) -> bool:
@@ -209,7 +238,7 @@ class DeadMan:
     @property
     def is_armed(self) -> bool:
         """Whether there is anything to end."""
-        return self._hold or bool(self._entries)
+        return self._hold or self.self_fencing or bool(self._entries)
 
     def summary(self, now: float) -> dict[str, Any]:
         """Return the fields for the view. Times are in seconds."""
@@ -218,6 +247,7 @@ class DeadMan:
             "proven_at": self._proven_at,
             "armed": len(self._entries),
             "hold": self._hold,
+            "self_fencing": self.self_fencing,
             "condemned": self.condemned,
             "stretch": self._stretch,
             "stretched_until": self._stretched_until,
@@ -241,6 +271,8 @@ class DeadMan:
             "isolated_since": self._state.isolated_since,
             "entries": self._entries,
             "hold": self._hold,
+            "self_fencing": self.self_fencing,
+            "acknowledged_at": self._acknowledged_at,
             "stretch": self._stretch,
             "stretched_until": self._stretched_until,
             "condemned": self.condemned,
@@ -271,6 +303,8 @@ class DeadMan:
         self._kept_isolation = None if since is None else min(float(since), now)
         self._state = deadman.DeadManState(self._kept_isolation)
         self._hold = bool(content.get("hold", False))
+        self.self_fencing = bool(content.get("self_fencing", False))
+        self._acknowledged_at = min(float(content.get("acknowledged_at", 0.0)), now)
         self.condemned = bool(content.get("condemned", False))
         told = content.get("promises", {}).items()
         self.promises = {str(path): (int(s), float(at)) for path, (s, at) in told}

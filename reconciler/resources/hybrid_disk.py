@@ -140,6 +140,10 @@ class HybridDisk(MirroredDisk):
     def one_writer(self) -> bool:
         return self.reservation == "none"
 
+    @property
+    def refuses_old_writer(self) -> bool:
+        return self.reservation == "scsi" and self.mode == "sync"
+
     def uses(self) -> tuple[Use, ...]:
         if self.standby_of is not None:
             return ()

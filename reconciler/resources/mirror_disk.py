@@ -129,6 +129,10 @@ class MirrorDisk(MirroredDisk):
             raise ValueError("engine drbd has no volumes: give mountPoint, or use engine: own")
         return self
 
+    @property
+    def refuses_old_writer(self) -> bool:
+        return self.mode == "sync"
+
     def uses(self) -> tuple[Use, ...]:
         points = self.mount_uses()
         if self.devices:

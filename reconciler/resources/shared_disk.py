@@ -156,6 +156,10 @@ class SharedDisk(MountedDisk):
         return self.reservation == "none"
 
     @property
+    def refuses_old_writer(self) -> bool:
+        return self.reservation == "scsi"
+
+    @property
     def lacks_consent(self) -> bool:
         return self.file_system != "none" and self.format_consent is None
 

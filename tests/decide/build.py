@@ -104,6 +104,7 @@ class Scene(Given):
             absent_since=dict(self.absent_since),
             complete_since=self.complete_since,
             system_uuid=self.system_uuid,
+            hardware_watchdog=self.hardware_watchdog,
             **{name: dict(table) for name, table in self.tables.items()},
         )
 

@@ -94,6 +94,7 @@ class Given:
         self.complete_since: float | None = NOW - 1000.0
         self.proof_at = NOW - 0.5
         self.system_uuid = ""
+        self.hardware_watchdog: bool | None = None
         for name in servers:
             self.server(name).session(name)
             if name != me:

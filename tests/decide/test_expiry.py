@@ -45,7 +45,7 @@ def test_not_a_moment_earlier_and_people_are_told_how_long() -> None:
     assert written(decision, KEYS.group("web")) is None
     verdict = written(decision, KEYS.verdict("web"))
     assert verdict.phase is Phase.STARTING
-    assert "within 1 s" in verdict.reasons[0]
+    assert "within 10 s" in verdict.reasons[0]
     assert decision.wake_at is not None
 
 
@@ -68,9 +68,11 @@ def test_an_owner_without_the_clockwork_never_expires(changed: dict[str, object]
 
 
 def test_a_group_that_does_not_list_the_proof_waits_for_another() -> None:
-    made = dead(scene(proofs=["released", "fenced", "confirmed"]), 1000.0)
+    made = dead(scene(proofs=["released", "fenced", "confirmed"]), 1000.0).challenge("n2")
     assert takeover(made) is None
     assert written(made.decide(), KEYS.verdict("web")).phase is Phase.BLOCKED
+    made.operation(OperationKind.STOP, "group/web", phase=OperationPhase.RUNNING)
+    assert takeover(made).owner == "n2", "a stop must not turn it into a proof either"
 
 
 def test_an_owner_that_also_keeps_a_group_never_expires() -> None:

@@ -281,7 +281,8 @@ def change(cluster: SimCluster, /, **changes: Any) -> None:
 
 def _repolicy(cluster: SimCluster, group: str, policy: str) -> None:
     old = cluster.specs.groups[group]
-    by_time = policy == "stop" and cluster.world.variant.expires
+    variant = cluster.world.variant
+    by_time = variant.expires if policy == "stop" else variant.promises
     proofs = tuple(proof for proof in EVERY_PROOF if by_time or proof != "expired")
     changed = {"on_store_loss": policy, "proofs": proofs}
     new = old.model_copy(update={"spec": old.spec.model_copy(update=changed)})

@@ -64,6 +64,10 @@ class SimKeeper:
     def is_open(self) -> bool:
         return self._world.hosts[self._server].hardware is not None
 
+    @property
+    def is_hardware(self) -> bool:
+        return self.is_open
+
     def forget(self) -> None:
         """The simulated device always works."""
 

@@ -17,6 +17,7 @@ from reconciler.pulse.emergency import Outcome
 from reconciler.pulse.feeding import Feeding
 from reconciler.pulse.freezing import Freezing
 from reconciler.pulse.watch import DeadMan
+from reconciler.pulse.witnesses import Witnesses, acknowledged_at
 from tests.simulation.ears import HEARTBEAT_S, MISSES, NETWORKS, NEVER
 from tests.simulation.facts import Deadline, Held
 from tests.simulation.freezing import SimHands, resource_of, situation
@@ -86,6 +87,8 @@ class SimPulse:
         self.freezing = Freezing(None, self._froze, SimHands(world, host))
         self.freezing.bind(host.boot_id)
         self.reported_at = float("-inf")
+        self.witnesses = Witnesses()
+        self._looks, self._looked_at = 0, float("-inf")
         self.publish: Callable[[], None] = lambda: None
 
     def _froze(self, event: str, names: Sequence[str]) -> None:
@@ -114,10 +117,29 @@ class SimPulse:
             return
         knows = world.loop.now >= max(host.resumed_at, host.pulse_up_since) + silence_s(world)
         majority = world.ears.hears_majority(host.name) if knows else None
+        if world.variant.promises:
+            self._listen(now)
         if self.dead_man.judge(now, self.deadline, majority):
             world.note("dead_man_fired", server=host.name)
         self.feeding.feed(now)
         self.watch_contact()
+
+    def _listen(self, now: float) -> None:
+        """As `pulse.process` does for self-fencing; a look stands for all heartbeats since."""
+        world, me = self._world, self._host.name
+        self._looks += 1 if now - self._looked_at < 2 * OFTEN_S else 2
+        self._looked_at, arrivals = now, []
+        for name in world.names:
+            if name == me or world.ears.missed(name, me) < MISSES:
+                silent, start = world.ears.silent_for(name), str(world.hosts[name].pulse_up_since)
+                self.witnesses.note(name, (start, self._looks), silent, now, SILENCE_S)
+                arrivals += [now] if name != me and me not in silent else []
+        if self.dead_man.needs_acknowledgement(now, self.deadline):
+            self.dead_man.acknowledge(acknowledged_at(arrivals, len(world.names)), now)
+
+    def unheard_since(self) -> dict[str, float]:
+        heard_after = self._host.clock.now() - 2 * OFTEN_S
+        return self.witnesses.unheard_since(frozenset(self._world.names), heard_after)
 
     def watch_contact(self) -> None:
         """As `pulse.process` does it."""
@@ -274,7 +296,7 @@ class SimPeers:
             dead_man_s, watchdog_s, holds, condemned, proven_at, stretch, until, *contact = (
                 self._said(pulse)
             )
-            asks, frozen, thawed = contact
+            asks, frozen, thawed, self_fencing = contact
             self._view = PeersView(
                 taken_at=self._clock.now(),
                 peers=peers,
@@ -290,6 +312,8 @@ class SimPeers:
                 asks=asks,
                 frozen=frozenset(frozen),
                 thawed_at=dict(thawed),
+                self_fencing=self_fencing,
+                unheard_since=pulse.unheard_since() if pulse is not None else {},
             )
             self._viewed = key
             self._rearm(watchdog_s)
@@ -310,6 +334,7 @@ class SimPeers:
                 seen.asks,
                 tuple(seen.frozen),
                 tuple(seen.thawed_at.items()),
+                seen.self_fencing,
             )
         man = pulse.dead_man
         return (
@@ -323,6 +348,7 @@ class SimPeers:
             pulse.freezing.asks,
             tuple(pulse.freezing.summary()["frozen"]),
             tuple(pulse.freezing.summary()["thawed"].items()),
+            man.self_fencing if self._world.variant.promises else None,
         )
 
     async def changed(self) -> None:
@@ -358,6 +384,11 @@ class SimPeers:
         self._hold = wanted
         if (pulse := self._connected()) is not None:
             pulse.dead_man.hold(wanted, self._clock.now())
+            self._event.set()
+
+    def set_self_fencing(self, wanted: bool) -> None:
+        if (pulse := self._connected()) is not None:
+            pulse.dead_man.set_self_fencing(wanted, self._clock.now())
             self._event.set()
 
     def register(self, entries: Sequence[dict[str, Any]]) -> None:

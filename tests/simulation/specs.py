@@ -95,6 +95,8 @@ def make_specs(
         if group in variant.stop:
             spec["onStoreLoss"] = "stop"
             spec |= {"proofs": list(EVERY_PROOF)} if variant.expires else {}
+        elif variant.promises:
+            spec["proofs"] = list(EVERY_PROOF)
         if variant.exclusive:
             spec["exclusion"] = "require"
         if variant.ask_s:

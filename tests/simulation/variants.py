@@ -42,6 +42,7 @@ class Variant:
     live: bool = False
     ask_s: float = 0.0
     tolerance_s: float = 0.0
+    promises: bool = False  # groups under `keep` accept `expired`: servers fence themselves
 
     @property
     def is_plain(self) -> bool:
@@ -99,4 +100,5 @@ def _equipment(seed: int, groups: tuple[str, ...]) -> Variant:
         deceives=rng.random() < 0.5,
         fence_s=rng.choice((0.0, 0.0, 60.0)),
         relation=relation,
+        promises=watchdog and seed % 8 == 5,
     )

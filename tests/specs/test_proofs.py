@@ -24,10 +24,8 @@ def test_expired_with_a_watchdog_everywhere_is_fine() -> None:
     assert checked(*guarded(1, 2, 3)) == []
 
 
-def test_expired_needs_stop() -> None:
-    problem = only(checked(*replaced("[n1, n2, n3]\n", "[n1]\n  proofs: [released, expired]\n")))
-    assert (problem.code, problem.path) == ("E0502", "spec.proofs[1]")
-    assert "needs onStoreLoss: stop" in problem.message
+def test_expired_works_under_keep() -> None:
+    assert checked(*(one.replace("  onStoreLoss: stop\n", "") for one in guarded(1, 2, 3))) == []
 
 
 def test_expired_needs_a_watchdog_somewhere_and_wants_it_everywhere() -> None:

@@ -18,6 +18,8 @@ _NAME = "watchdog"
 _FIRST_INHERITED = 3
 _CONNECT_S = 1.0
 _CLASS = Path("/sys/class/watchdog")
+_MISC_MAJOR = 10
+_SOFTDOG = "Software Watchdog"
 _TCO_LEAST_S = 3  # four ticks of 0.6 s; some versions need more
 
 
@@ -46,6 +48,10 @@ class WatchdogKeeper:
     @property
     def is_open(self) -> bool:
         return self._descriptor is not None
+
+    @property
+    def is_hardware(self) -> bool:
+        return self._descriptor is not None and is_hardware(self._descriptor)
 
     def forget(self) -> None:
         """Close a device that no longer works. The next `descriptor` opens it again."""
@@ -88,3 +94,24 @@ def _inherited() -> int | None:
     descriptor = _FIRST_INHERITED + names.index(_NAME)
     os.set_inheritable(descriptor, False)
     return descriptor
+
+
+def is_hardware(descriptor: int, root: Path = Path("/")) -> bool:
+    """Return whether this watchdog surely runs on while the machine stands still.
+
+    That of a virtual machine is paused with it, and `softdog` hangs with the kernel. Only x86
+    reliably reports a hypervisor. A stand-in behind a socket runs outside the machine.
+    """
+    try:
+        found = os.fstat(descriptor)
+        if stat.S_ISSOCK(found.st_mode):
+            return True
+        folder = root / f"sys/dev/char/{os.major(found.st_rdev)}:{os.minor(found.st_rdev)}"
+        if os.major(found.st_rdev) == _MISC_MAJOR:  # /dev/watchdog is another name of the first
+            folder = root / "sys/class/watchdog/watchdog0"
+        identity = (folder / "identity").read_text().strip()
+        lines = (root / "proc/cpuinfo").read_text().splitlines()
+    except OSError:
+        return False
+    flags = next((line.split() for line in lines if line.startswith("flags")), None)
+    return flags is not None and "hypervisor" not in flags and identity != _SOFTDOG

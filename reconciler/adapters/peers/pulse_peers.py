@@ -212,6 +212,10 @@ class PulsePeers:
         self._hold = wanted
         self._send({"op": "hold", "hold": wanted})
 
+    def set_self_fencing(self, wanted: bool) -> None:
+        """See `ports.peers.Peers.set_self_fencing`. Not repeated: a new pulse inherits it."""
+        self._send({"op": "self-fencing", "wanted": wanted})
+
     def status(self) -> PulseStatus:
         """Return what the pulse last reported about itself."""
         return self._status

@@ -55,6 +55,8 @@ def parse_view(message: dict[str, Any], *, pulse_alive: bool = False) -> PeersVi
         asks=contact.get("asks", False),
         frozen=frozenset(contact.get("frozen", ())),
         thawed_at=contact.get("thawed", {}),
+        self_fencing=message["dead_man"].get("self_fencing"),
+        unheard_since=message.get("unheard_since", {}),
     )
 
 
@@ -138,6 +140,6 @@ def waking_parts(view: PeersView, status: PulseStatus) -> object:
         for p in view.peers.values()
     ]
     stretched = (view.stretch, view.stretched_until)
-    kept = (view.holds, view.condemned, view.asks, view.frozen)
+    kept = (view.holds, view.self_fencing, view.condemned, view.asks, view.frozen)
     known = (view.dead_man_s, view.watchdog_s, kept, status.watchdog_error, stretched)
     return peers, status.pauses, status.paused, status.dead_man_fired, known

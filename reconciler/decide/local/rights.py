@@ -35,6 +35,7 @@ from reconciler.decide.servers.membership import (
     unreadable,
 )
 from reconciler.decide.servers.pause import pause_of_group, pause_on
+from reconciler.decide.servers.promises import broken_promise
 from reconciler.decide.servers.store_life import RESTORED, doubt, first_epoch
 from reconciler.decide.snapshot import LocalGroup, Snapshot
 
@@ -114,7 +115,7 @@ def may_activate(snapshot: Snapshot, group: str, epoch: int) -> str | None:
         return f"epoch {epoch} is no longer current"
     if record.releasing or snapshot.dropped_epochs.get(group, 0) >= epoch:
         return f"this server is giving up epoch {epoch}"
-    if (problem := broken_terms(snapshot, record)) is not None:
+    if (problem := broken_terms(snapshot, record) or broken_promise(snapshot)) is not None:
         return problem
     release = snapshot.releases.get(group)
     if release is not None and release.record.epoch >= epoch:

@@ -19,7 +19,7 @@ from reconciler.decide.mirrors.eligibility import highest_epoch
 from reconciler.decide.pairing import Pairing
 from reconciler.decide.records import Ownership, Phase
 from reconciler.decide.servers.membership import unreadable
-from reconciler.decide.servers.proofs import proof_of_stop
+from reconciler.decide.servers.proofs import is_accepted, proof_of_stop
 from reconciler.decide.snapshot import Snapshot, Specs
 from specs.document import Metadata
 from specs.group import FailoverSpec, Group
@@ -125,7 +125,7 @@ def _why_not_follow(
 def is_over(snapshot: Snapshot, record: Ownership) -> bool:
     """Return whether the owner is proven stopped by a proof that its group accepts."""
     proof, group = proof_of_stop(snapshot, record), snapshot.specs.groups.get(record.group)
-    return proof is not None and group is not None and proof.value in group.spec.proofs
+    return proof is not None and group is not None and is_accepted(group.spec, proof)
 
 
 def misplaced(snapshot: Snapshot, group: str, owner: str) -> str | None:

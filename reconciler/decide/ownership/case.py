@@ -179,6 +179,10 @@ def ownership_write(
             # Without a proof a group may leave a server whose session has not ended yet.
             lasting = snapshot.sessions.get(former) if record.proof is Proof.NONE else None
             depends.append((keys.session(former), lasting.mod_revision if lasting else 0))
+        if record.proof is Proof.EXPIRED and (promise := snapshot.promises.get(former)):
+            hold = snapshot.holds.get(former)
+            depends.append((keys.promise(former), promise.mod_revision))
+            depends.append((keys.hold(former), hold.mod_revision if hold else 0))
     return Write(
         key=keys.group(name),
         record=record,

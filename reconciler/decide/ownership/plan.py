@@ -4,6 +4,7 @@ Invariant: an owned group gets a new owner only with a proof that its group allo
 target's session and the old record are compared in the transaction.
 """
 
+import math
 from dataclasses import replace
 
 from reconciler.decide.actions import Reason, Write
@@ -43,7 +44,14 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind
 from reconciler.decide.servers.drain import cordon_of, is_leaving
-from reconciler.decide.servers.expiry import STOP, expires_at, grown_terms, wait_s
+from reconciler.decide.servers.expiry import (
+    STOP,
+    expires_at,
+    grown_terms,
+    valid_promise,
+    wait_s,
+    why_no_expiry,
+)
 from reconciler.decide.servers.membership import (
     Standing,
     agreed_silent,
@@ -54,10 +62,11 @@ from reconciler.decide.servers.membership import (
 from reconciler.decide.servers.pause import (
     pause_of_group,
 )
-from reconciler.decide.servers.proofs import proof_of_stop
+from reconciler.decide.servers.proofs import is_accepted, proof_of_stop
 from reconciler.decide.snapshot import Snapshot
 
 FAILBACK_AFTER_S = 10.0
+COUNTDOWN_S = 10.0  # each new verdict is an event
 
 
 def plan_group(case: GroupCase) -> GroupPlan:
@@ -74,7 +83,7 @@ def plan_group(case: GroupCase) -> GroupPlan:
         return _owned(case, record)
     if proof.value not in case.spec.proofs and Proof.NONE.value in case.spec.proofs:
         return take_over(case, record, Proof.NONE)  # it needs none, so any is enough
-    if proof.value not in case.spec.proofs:
+    if not is_accepted(case.spec, proof):
         text = (
             f"{record.owner} is proven stopped, but the group does not accept proof '{proof.value}'"
         )
@@ -189,14 +198,15 @@ def _owned(case: GroupCase, record: Ownership) -> GroupPlan:
         return GroupPlan(verdict=_without_the_store(case, record))
     if (at_once := _without_proof(case, record)) is not None:
         return at_once
-    due = expires_at(case.snapshot, record) if Proof.EXPIRED.value in case.spec.proofs else None
+    due = expires_at(case.snapshot, record)
     if case.blocked is None:
         return GroupPlan(keep_verdict=True, wake_at=due)
-    if due is not None:
-        left = max(0.0, due - case.snapshot.now)
-        text = f"{owner} is gone; its watchdog stops it within {left:.0f} s"
-        return GroupPlan(verdict=verdict_of(case, Phase.STARTING, (text,)), wake_at=due)
     reason = case.blocked.get(owner)
+    if due is not None and (reason is not None or owner not in case.snapshot.sessions):
+        left = max(1, math.ceil((due - case.snapshot.now) / COUNTDOWN_S)) * COUNTDOWN_S
+        text = f"{owner} is gone; its watchdog stops it within {left:.0f} s"
+        reasons: tuple[str, ...] = (text, reason) if reason else (text,)
+        return GroupPlan(verdict=verdict_of(case, Phase.STARTING, reasons), wake_at=due)
     if owner not in case.snapshot.specs.servers:
         reason = f"{owner} is no longer in the specs, so no server can fence it"
     if reason is None:
@@ -207,7 +217,8 @@ def _owned(case: GroupCase, record: Ownership) -> GroupPlan:
         return take_over(case, record, Proof.NONE)
     text = f"{owner} owns the group and is not proven stopped"
     confirm = f"clusterctl fence confirm {owner}"
-    return GroupPlan(verdict=verdict_of(case, Phase.BLOCKED, (text, reason), (), confirm))
+    reasons = (text, reason, *why_no_expiry(case.snapshot, record))
+    return GroupPlan(verdict=verdict_of(case, Phase.BLOCKED, reasons, (), confirm))
 
 
 def _without_proof(case: GroupCase, record: Ownership) -> GroupPlan | None:
@@ -218,7 +229,8 @@ def _without_proof(case: GroupCase, record: Ownership) -> GroupPlan | None:
     if Proof.NONE.value not in proofs or not snapshot.specs.timing.stall_tolerance or not server:
         return None
     has_device = server.spec.fencing is not None and bool(server.spec.fencing.levels)
-    can_expire = Proof.EXPIRED.value in proofs and wait_s(record) is not None
+    is_timed = wait_s(record) is not None or valid_promise(snapshot, record) is not None
+    can_expire = Proof.EXPIRED.value in proofs and is_timed
     if (Proof.FENCED.value in proofs and has_device) or can_expire:
         return None
     is_known = unreadable(snapshot, case.keys.session(owner), case.keys.answer(owner)) is None

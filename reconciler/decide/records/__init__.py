@@ -51,6 +51,7 @@ from reconciler.decide.records.servers import (
     Coordinator,
     Cordon,
     Hold,
+    Promise,
     Session,
     StoreLife,
 )
@@ -100,6 +101,7 @@ __all__ = [
     "OperationPhase",
     "Ownership",
     "Phase",
+    "Promise",
     "Proof",
     "Record",
     "RESTARTED",

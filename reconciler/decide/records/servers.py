@@ -98,6 +98,22 @@ class Hold(Record):
     why: str = ""
 
 
+class Promise(Record):
+    """run/promises/<server>: this boot fences itself when it is cut off; see `servers.promises`.
+
+    `dead_man_s` and `watchdog_s` are its longest D and W. `servers` is a digest of the servers
+    among which it counts a majority. `hardware` means that its watchdog runs on while it stands
+    still.
+    """
+
+    server: str
+    boot_id: str
+    dead_man_s: float
+    watchdog_s: float
+    servers: str
+    hardware: bool = False
+
+
 class Challenge(Record):
     """run/challenges/<server>: asks the server to answer through the store if it is alive (nonce).
     `deaf` means that the server is heard, and is asked because it reported that it hears no

@@ -24,6 +24,7 @@ from reconciler.decide.records.servers import (
     Coordinator,
     Cordon,
     Hold,
+    Promise,
     Session,
     StoreLife,
 )
@@ -43,6 +44,7 @@ RUN: Mapping[str, type[Record]] = {
     "preparations": Prepared,
     "cordons": Cordon,
     "holds": Hold,
+    "promises": Promise,
     "pauses": Pause,
     "returns": WayBack,
     "procedures": Procedure,

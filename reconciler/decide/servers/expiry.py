@@ -1,20 +1,27 @@
 """Proof `expired`: the time has passed by which a server must have stopped a group by itself.
 
-It rests on the owner's own clockwork, so it is narrow: the group was granted under `onStoreLoss:
-stop` to a boot with an armed hardware watchdog, the owner holds no group that it keeps, and its
-session is gone without a successor. Then its pulse stopped the group D after its last proof, or the
-watchdog reset the machine W later.
+It rests on the owner's own clockwork, and needs that its session is gone without a successor. There
+are two ways, and docs/safety.md has the argument:
+
+* the group was granted under `onStoreLoss: stop` to a boot with an armed watchdog, and the owner
+  holds no group that it keeps. Its pulse stopped the group D after its last proof, or the watchdog
+  reset the machine W later;
+* the owner has promised to fence itself (`promises`), and no majority has acknowledged it either.
 
 Invariant: the deadlines are those of the grant, held in the ownership record. An owner starts
 nothing of such a group before its pulse holds a deadline that is not longer.
 """
 
+from collections.abc import Iterator
+
 from reconciler.decide.keys import Keys
 from reconciler.decide.memo import memoized
-from reconciler.decide.records import Ownership, Phase, Session
+from reconciler.decide.records import Ownership, Phase, Promise, Session
 from reconciler.decide.servers.membership import own_groups, session_proven, unreadable
+from reconciler.decide.servers.promises import promise_of, servers_digest
 from reconciler.decide.snapshot import Snapshot
 from specs.cluster import SESSION_TTL_S
+from specs.proof_rules import Expiry, can_promise
 from specs.timing_rules import CLOCK_DRIFT, RESET_S
 
 STOP = "stop"
@@ -73,9 +80,12 @@ def longest_deadlines(snapshot: Snapshot) -> tuple[float, float] | None:
         for stored in snapshot.ownerships.values()
         if stored.record.owner == snapshot.me and wait_s(stored.record) is not None
     ]
-    if not bound:
+    terms = [(one.dead_man_s, one.watchdog_s) for one in bound]
+    if (promise := promise_of(snapshot, snapshot.me, snapshot.boot_id)) is not None:
+        terms.append((promise.dead_man_s, promise.watchdog_s))
+    if not terms:
         return None
-    return min(r.dead_man_s for r in bound), min(r.watchdog_s for r in bound)
+    return min(one[0] for one in terms), min(one[1] for one in terms)
 
 
 def wait_s(record: Ownership) -> float | None:
@@ -84,35 +94,97 @@ def wait_s(record: Ownership) -> float | None:
     certain."""
     if record.on_store_loss != STOP or record.watchdog_s <= 0 or record.dead_man_s <= 0:
         return None
-    longest = (record.dead_man_s + record.watchdog_s) * (1 + CLOCK_DRIFT) + RESET_S
+    return self_end_s(record)
+
+
+def self_end_s(terms: Ownership | Promise) -> float:
+    """Return how long a server with these deadlines needs to end itself, on our clock."""
+    longest = (terms.dead_man_s + terms.watchdog_s) * (1 + CLOCK_DRIFT) + RESET_S
     return longest / (1 - CLOCK_DRIFT)
 
 
 def expires_at(snapshot: Snapshot, record: Ownership) -> float | None:
     """Return when this ownership ends by time alone, on our monotonic clock. None means never, or
-    not while things stay as they are."""
-    owner, wait = record.owner, wait_s(record)
-    if owner is None or wait is None or owner in snapshot.sessions:
-        return None
-    keys = Keys(snapshot.specs.cluster.metadata.name)
-    since = snapshot.absent_since.get(owner, snapshot.complete_since)
-    if (
-        since is None
-        or unreadable(snapshot, keys.session(owner))
-        or _keeps_something(snapshot, owner)
-    ):
-        return None
-    return since + wait
+    not while things stay as they are. The end of a session that still lives is estimated."""
+    return min((at for at, _ in _deadlines(snapshot, record)), default=None)
 
 
 def is_expired(snapshot: Snapshot, record: Ownership) -> bool:
     """Return whether the proof holds now. Our view of the store must be younger than half a
     session's life, or a session could have come and gone unseen."""
-    at = expires_at(snapshot, record)
+    if record.owner in snapshot.sessions:
+        return False
     # Older agents know no tolerance, and have the shorter session.
     shortest = min(snapshot.specs.timing.session_ttl, SESSION_TTL_S)
     current = snapshot.now - snapshot.fresh_at < shortest / 2
-    return at is not None and current and snapshot.now >= at
+    return current and any(known >= at for at, known in _deadlines(snapshot, record))
+
+
+def _deadlines(snapshot: Snapshot, record: Ownership) -> Iterator[tuple[float, float]]:
+    """Yield each time at which the ownership ends, and until when its conditions are known."""
+    owner, specs = record.owner, snapshot.specs
+    expiry = specs.expiries.get(record.group)
+    if owner is None or (expiry is None and record.group in specs.groups):
+        return
+    since = _sessionless_since(snapshot, owner)
+    if since is None or degraded_mirror(snapshot, record.group) is not None:
+        return
+    wait, is_listed = wait_s(record), expiry is not Expiry.HARDWARE_WATCHDOG
+    if wait is not None and is_listed and not _keeps_something(snapshot, owner):
+        yield since + wait, snapshot.now
+    promise, unheard = valid_promise(snapshot, record), snapshot.peers.unheard_since.get(owner)
+    if promise is not None and unheard is not None:
+        in_transit = promise.dead_man_s  # the last acknowledgement may arrive that much later
+        yield max(since, unheard + in_transit) + self_end_s(promise), snapshot.peers.taken_at
+
+
+def _sessionless_since(snapshot: Snapshot, server: str) -> float | None:
+    if unreadable(snapshot, Keys(snapshot.specs.cluster.metadata.name).session(server)):
+        return None
+    if server not in snapshot.sessions:
+        return snapshot.absent_since.get(server, snapshot.complete_since)
+    peer = snapshot.peers.peers.get(server)
+    if peer is None or not peer.silent or peer.heard_at is None:
+        return None
+    ttl_s = snapshot.specs.timing.session_ttl
+    is_renewed = snapshot.now > peer.heard_at + 2 * ttl_s  # a new leader prolongs it once
+    return None if is_renewed else max(snapshot.now, peer.heard_at + ttl_s)
+
+
+def valid_promise(snapshot: Snapshot, record: Ownership) -> Promise | None:
+    """Return the owner's promise if this group may rely on it now."""
+    owner, expiry = record.owner or "", snapshot.specs.expiries.get(record.group)
+    promise = promise_of(snapshot, owner, record.boot_id)
+    if promise is None or expiry is None or promise.servers != servers_digest(snapshot):
+        return None
+    hold = Keys(snapshot.specs.cluster.metadata.name).hold(owner)
+    if owner in snapshot.holds or unreadable(snapshot, hold) is not None:
+        return None
+    is_enough = promise.hardware or expiry is Expiry.ANY_WATCHDOG
+    return promise if is_enough and can_promise(snapshot.specs.cluster.spec, expiry) else None
+
+
+def degraded_mirror(snapshot: Snapshot, group: str) -> str | None:
+    """Return a mirror of the group whose owner may acknowledge writes without the other side."""
+    for name, resource in snapshot.specs.resources_of(group).items():
+        stored = snapshot.mirrors.get(name)
+        is_mirror = resource.spec.side_of("", ()) is not None
+        if is_mirror and (stored is None or len(stored.record.servers) <= 1):
+            return name
+    return None
+
+
+def why_no_expiry(snapshot: Snapshot, record: Ownership) -> tuple[str, ...]:
+    """Explain why a group that counts on its owner's watchdog cannot do so now."""
+    owner, expiry = record.owner or "", snapshot.specs.expiries.get(record.group)
+    promise = promise_of(snapshot, owner, record.boot_id)
+    if expiry is None or (promise is None and wait_s(record) is None):
+        return ()
+    if (mirror := degraded_mirror(snapshot, record.group)) is not None:
+        return (f"its watchdog is no proof while mirror {mirror} is degraded",)
+    if owner in snapshot.holds:
+        return ("its watchdog is no proof while its agent is on hold",)
+    return ()
 
 
 @memoized

@@ -13,6 +13,7 @@ from reconciler.decide.servers.membership import (
     proven_off,
 )
 from reconciler.decide.snapshot import Snapshot
+from specs.group import GroupSpec
 
 
 def proof_of_stop(snapshot: Snapshot, record: Ownership) -> Proof | None:
@@ -32,3 +33,9 @@ def proof_of_stop(snapshot: Snapshot, record: Ownership) -> Proof | None:
         person = outcome is FenceOutcome.CONFIRMED_BY_PERSON
         return Proof.CONFIRMED if person else Proof.FENCED
     return Proof.EXPIRED if is_expired(snapshot, record) else None
+
+
+def is_accepted(spec: GroupSpec, proof: Proof) -> bool:
+    """Return whether the group accepts what `proof_of_stop` found. That returns `expired` only for
+    groups that accept it, which need not list it."""
+    return proof is Proof.EXPIRED or proof.value in spec.proofs

@@ -75,6 +75,11 @@ EVENTS: tuple[EventType, ...] = (
         "timeout_s",
         "The hardware watchdog resets this machine when the pulse does not feed it for so long.",
     ),
+    info(
+        "self_fencing_promised",
+        "dead_man_s watchdog_s",
+        "This server resets itself when it is cut off, so its groups can fail over without a BMC.",
+    ),
     warning(
         "watchdog_slow",
         "asked_s shortest_s",

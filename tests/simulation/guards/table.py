@@ -9,7 +9,7 @@ import pytest
 from tests.simulation import ordinary_life, scenarios, together
 from tests.simulation.chaos import run_seed
 from tests.simulation.guards import alone_stories as alone
-from tests.simulation.guards import clockwork, decisions, effects, patience, stories
+from tests.simulation.guards import clockwork, decisions, effects, patience, self_fencing, stories
 from tests.simulation.guards import clockwork_stories as own
 from tests.simulation.guards import fence_stories as fences
 from tests.simulation.guards import patience_stories as stalls
@@ -110,6 +110,7 @@ GUARDS: tuple[Guard, ...] = (
     Guard(decisions.no_pardon_for_what_never_ran, ordinary_life.program_that_nobody_installed),
     Guard(decisions.no_withholding, ordinary_life.new_script_that_cannot_be_stopped),
     Guard(decisions.no_slower_starts, ordinary_life.takes_its_server_with_it),
+    *(Guard(off, story, variant=self_fencing.PROMISING) for off, story in self_fencing.GUARDS),
     Guard(clockwork.no_expiry_arithmetic, own.gone_with_a_slow_clock, variant=own.WATCHED),
     Guard(clockwork.no_wait_for_the_watchdog, own.gone_and_unreachable, variant=own.WATCHED),
     Guard(clockwork.no_hold_of_the_pulse, own.hangs_right_after_a_start, variant=own.WATCHED),
@@ -213,6 +214,8 @@ STORIES: tuple[tuple[Story, int, Variant], ...] = (
     (fences.executor_that_hangs_before_its_command, 5, fences.CLOUD),
     (fences.well_again_behind_a_dead_device, 3, fences.CLOUD),
     (stories.sick_wherever_it_runs, 3, PLAIN),
+    *((story, 3, self_fencing.PROMISING) for story in self_fencing.STORIES),
+    (self_fencing.hears_but_is_not_heard, 5, self_fencing.PROMISING),
     (own.gone_and_unreachable, 3, own.WATCHED),
     (own.gone_with_a_slow_clock, 3, own.WATCHED),
     (own.hangs_right_after_a_start, 3, own.WATCHED),

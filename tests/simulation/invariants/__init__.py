@@ -21,6 +21,7 @@ from tests.simulation.invariants.no_stale_memory import NoStaleMemory
 from tests.simulation.invariants.no_start_without_proof import NoStartWithoutProof
 from tests.simulation.invariants.one_decider import OneDecider
 from tests.simulation.invariants.pause_kept import PauseKept
+from tests.simulation.invariants.promise_kept import PromiseKept
 from tests.simulation.invariants.proof_before_takeover import ProofBeforeTakeover
 from tests.simulation.invariants.self_stop_in_time import SelfStopInTime
 from tests.simulation.invariants.serves_on import ServesOn
@@ -43,6 +44,7 @@ ALL: tuple[type[Invariant], ...] = (
     SelfStopInTime,
     StopInTime,
     TermsHeld,
+    PromiseKept,
     ExclusionKept,
     KeptTogether,
     StartAfterOthers,

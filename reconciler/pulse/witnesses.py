@@ -1,0 +1,76 @@
+"""Tells until when a majority acknowledged a server, for self-fencing. Pure; `process` feeds it.
+
+A heartbeat acknowledges every server that it does not list as silent. A pulse sends the same list
+to all, and leaves a server off it for at least K x H after it heard that server. So whoever follows
+a sender's heartbeats without such a gap has seen every acknowledgement that the sender gave.
+"""
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+
+_SAFE_GAP = 0.8  # of K x H; the two clocks may differ
+
+
+def acknowledged_at(arrivals: Iterable[float], servers: int) -> float | None:
+    """Return when a majority last acknowledged this server, or None.
+
+    `arrivals` has the newest acknowledgement of each peer.
+    """
+    needed, newest = servers // 2, sorted(arrivals, reverse=True)
+    if not needed:
+        return float("inf")
+    return newest[needed - 1] if len(newest) >= needed else None
+
+
+def unheard_at(listed_since: Iterable[float], servers: int) -> float | None:
+    """Return since when no majority can have acknowledged a server, or None.
+
+    `listed_since` tells since when each witness has listed it as silent.
+    """
+    needed, oldest = servers - servers // 2, sorted(listed_since)
+    return oldest[needed - 1] if len(oldest) >= needed else None
+
+
+@dataclass(frozen=True, slots=True)
+class _Testimony:
+    """A sender's newest heartbeat, and since when it has listed each server without a break."""
+
+    start: str
+    sequence: int
+    at: float
+    since: Mapping[str, float]
+
+
+class Witnesses:
+    """Follows whom the servers list as silent, this one included."""
+
+    def __init__(self) -> None:
+        self._of: dict[str, _Testimony] = {}
+
+    def note(
+        self, sender: str, beat: tuple[str, int], silent: frozenset[str], at: float, span: float
+    ) -> None:
+        """Take the sender's newest heartbeat. `beat` is its start and sequence, `span` is K x H."""
+        if not silent:
+            self._of.pop(sender, None)
+            return
+        (start, sequence), known = beat, self._of.get(sender)
+        since: Mapping[str, float] = {}
+        if known is not None and known.start == start:
+            if sequence <= known.sequence:
+                return
+            if sequence == known.sequence + 1 or at - known.at <= span * _SAFE_GAP:
+                since = known.since
+        if since.keys() != silent:
+            since = {name: since.get(name, at) for name in silent}
+        self._of[sender] = _Testimony(start, sequence, at, since)
+
+    def unheard_since(self, servers: frozenset[str], heard_after: float) -> dict[str, float]:
+        """Return `unheard_at` by server, from the witnesses heard after `heard_after`."""
+        times: dict[str, list[float]] = {}
+        for sender, testimony in self._of.items():
+            if sender in servers and testimony.at >= heard_after:
+                for name, since in testimony.since.items():
+                    times.setdefault(name, []).append(since)
+        found = {name: unheard_at(since, len(servers)) for name, since in times.items()}
+        return {name: since for name, since in found.items() if since is not None}
