@@ -16,7 +16,8 @@ from specs.server import fence_devices
 
 @dataclass(frozen=True)
 class Wiring:
-    """The store's members talk on the cluster's first network.
+    """`store_addresses` has the addresses of each member in a live cluster. In files, members
+    talk on the first two networks, as after `cluster init` with `--private` and `--public`.
 
     Two fields hold what is broken already: `lost` are (server, peer, path) without heartbeats, and
     `failed_tests` say by (executor, victim, level) why a fence device fails.
@@ -29,6 +30,7 @@ class Wiring:
     unfenceable: frozenset[str] = frozenset()
     lost: frozenset[tuple[str, str, str]] = frozenset()
     failed_tests: Mapping[tuple[str, str, int], str] = field(default_factory=dict)
+    store_addresses: Mapping[str, tuple[str, ...]] | None = None
 
     @classmethod
     def of(cls, subject: Subject) -> Self:
@@ -46,6 +48,11 @@ class Wiring:
                 for path, state in paths.items()
                 if state != HEARD
             ),
+            store_addresses={
+                name: facts.store_member.peer_addresses
+                for name, facts in subject.records.server_facts.items()
+                if facts.store_member is not None
+            },
             failed_tests={
                 (seen.by, one.name, seen.test.level): seen.test.detail
                 for one in views
@@ -58,22 +65,36 @@ class Wiring:
         off, cuts = self.off | faults.killed, self.cuts | faults.cuts
         return replace(self, off=off, cuts=cuts, unfenceable=self.unfenceable | faults.unfenceable)
 
-    def _is_on_store_network(self, server: str) -> bool:
-        cut = (server, self.specs.cluster.spec.networks[0].name) in self.cuts
-        return server not in self.off and (not cut or list(self.members) == [server])
+    def _store_networks(self, member: str) -> set[str]:
+        """Return the networks on which a member listens. An older one uses only the first."""
+        names = [network.name for network in self.specs.cluster.spec.networks]
+        if self.store_addresses is None:
+            return set(names[:2])
+        used = {network_of(self.specs, each) for each in self.store_addresses.get(member, ())}
+        return used.intersection(names) or {names[0]}
+
+    def _reaches_member(self, server: str, member: str) -> bool:
+        networks = self._store_networks(member)
+        if server in self.members:
+            networks &= self._store_networks(server)
+        return server == member or any(
+            (server, name) not in self.cuts and (member, name) not in self.cuts for name in networks
+        )
 
     @cached_property
     def voters(self) -> frozenset[str]:
-        """Return the members of the store that run and reach each other."""
-        running = (name for name, runs in self.members.items() if runs)
-        return frozenset(filter(self._is_on_store_network, running))
+        """Return the running members of the store that reach the best possible leader."""
+        running = [name for name, runs in self.members.items() if runs and name not in self.off]
+        followers = ({m for m in running if self._reaches_member(m, leader)} for leader in running)
+        return frozenset(max(followers, key=len, default=()))
 
     @property
     def has_quorum(self) -> bool:
         return len(self.voters) * 2 > len(self.members)
 
     def reaches_store(self, server: str) -> bool:
-        return self.has_quorum and self._is_on_store_network(server)
+        is_linked = any(self._reaches_member(server, member) for member in self.voters)
+        return self.has_quorum and server not in self.off and is_linked
 
     @cached_property
     def _plugged(self) -> Mapping[str, set[str]]:

@@ -48,11 +48,8 @@ def _write_context(lab: plan.Plan) -> None:
         descriptor = os.open(pki.parent / name, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
         with os.fdopen(descriptor, "wb") as file:
             file.write(source.read_bytes())
-    endpoints = [
-        f"https://{node.addresses[network]}:{lab.store_ports[0]}"
-        for network in ("private", "public")
-        for node in lab.servers
-    ]
+    # This machine has no address in the lab's public network.
+    endpoints = [f"https://{n.addresses['private']}:{lab.store_ports[0]}" for n in lab.servers]
     text = context_text(lab.name, endpoints, Path("secrets/pki"))
     (lab.directory / "context.yaml").write_text(text)
 

@@ -21,8 +21,6 @@ def test_one_network_cut_is_no_reason_to_fence(cluster: ClusterUnderTest, networ
     cluster.eventually(
         lambda: cluster.paths(other, owner).get(network) == "silent", f"{other} says what is cut"
     )
-    if network == "private":  # the store runs over it: the session ends, the heartbeat goes on
-        cluster.wait_session_end(owner)
     cluster.beats_for(3.0)
     assert cluster.events("fence_requested", since=began) == []
     cluster.break_("heal")

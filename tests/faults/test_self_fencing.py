@@ -272,6 +272,6 @@ def test_an_owner_without_the_store_stops_itself_under_stop(guarded: ClusterUnde
     guarded.wait_group()
     owner = guarded.owner()
     guarded.break_("bmc", owner, "dead")
-    guarded.break_("cut", owner, "--network", "private")  # heartbeats go on over the other one
+    guarded.break_("cut", owner, "--network", "all", "--only", "store")  # heartbeats go on
     guarded.wait_group(not_on=owner, timeout_s=2 * WAIT_S)
     assert guarded.group()["proof"] == "expired"

@@ -19,10 +19,10 @@ def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabUnderTest]:
         yield made
 
 
-def owner() -> str | None:
-    """Return the server on which the group is online."""
-    done = clusterctl("get", "group/web", "-o", "json", check=False)
-    status = json.loads(done.stdout)[0]["status"] if done.returncode == 0 else {}
+def owner(lab: LabUnderTest) -> str | None:
+    """Return where the group is online. This machine is only in the private network, so ask n3."""
+    code, out, _ = lab.run("n3", "clusterctl", "get", "group/web", "-o", "json")
+    status = json.loads(out)[0]["status"] if code == 0 else {}
     return str(status["owner"]) if status.get("phase") == "online" else None
 
 
@@ -35,8 +35,8 @@ def events(lab: LabUnderTest) -> set[str]:
 def test_the_store_outlives_a_rolling_step_and_a_dead_switch(lab: LabUnderTest) -> None:
     clusterctl("apply", "examples/01-web")
     clusterctl("wait", "group/web", "--for", "online", "--timeout", "60s")
-    first = owner()
-    assert first is not None
+    first = owner(lab)
+    assert first in ("n1", "n2")
 
     clusterctl("set", "cluster/demo", "timing.profile=no-realtime", "--yes")
     for name in NAMES:
@@ -45,15 +45,20 @@ def test_the_store_outlives_a_rolling_step_and_a_dead_switch(lab: LabUnderTest) 
         config = json.loads(lab.output(name, "cat", "/etc/clusterctl/etcd.yaml"))
         assert config["election-timeout"] == 1000
 
+    def are_up_to_date() -> bool:
+        checks = json.loads(clusterctl("doctor", "-o", "json", check=False).stdout)
+        return [c["result"] for c in checks if c["id"] == "store-member"] == ["PASS"] * 3
+
+    eventually(are_up_to_date, "doctor sees the new timers", 60.0)
     for name in NAMES:
         lab.lab("cut", name, "--network", "private")
 
     def takes_a_write() -> bool:
-        return clusterctl("set", "web", "labels.switch=dead", check=False).returncode == 0
+        return lab.run("n3", "clusterctl", "set", "web", "labels.switch=dead")[0] == 0
 
     eventually(takes_a_write, "a quorum on the public network", 60.0)
-    eventually(lambda: owner() == first, "the group stays", 60.0)
+    eventually(lambda: owner(lab) == first, "the group stays", 60.0)
     assert not events(lab) & {"fence_requested", "group_stopped"}
 
     lab.lab("crash", first)
-    eventually(lambda: owner() not in (None, first), "a failover", 90.0)
+    eventually(lambda: owner(lab) not in (None, first), "a failover", 90.0)
