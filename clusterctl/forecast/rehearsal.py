@@ -24,7 +24,7 @@ from clusterctl.forecast.scenario import Faults, Subject
 from clusterctl.forecast.stand_ins import PROGRAM, StandIns
 from clusterctl.forecast.wiring import Wiring
 from clusterctl.lab import down, handover, inside, plan, up
-from clusterctl.lab.faults import Cut, cut
+from clusterctl.lab.faults import Cut, cut, spare_host
 from clusterctl.operations import finished, request, who
 from clusterctl.render.events import read_events
 from clusterctl.settings import Choice
@@ -143,6 +143,7 @@ class Rehearsal:
         dead, began = self._faults.killed | Wiring.of(self._subject).off, time.time()
         if self._cuts:
             cut(lab, self._cuts)
+            spare_host(lab)  # the store may go on in the public network, which only servers reach
         # The stand-ins' addresses are in no network of the lab, so only a lost carrier moves them.
         for one in self._cuts:
             if one.network == "public":

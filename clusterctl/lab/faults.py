@@ -45,6 +45,16 @@ def cut(lab: plan.Plan, cuts: list[Cut]) -> None:
     inside.run_in_lab(lab, ["nft", "-f", "-"], "\n".join(rules) + "\n")
 
 
+def spare_host(lab: plan.Plan) -> None:
+    """Let this machine reach all servers in spite of the cuts, which stay between the servers."""
+    port = links.host_port("private")
+    rules = [
+        f"insert rule bridge {CUT_TABLE} forward {side} {port} accept"
+        for side in ("iifname", "oifname")
+    ]
+    inside.run_in_lab(lab, ["nft", "-f", "-"], "\n".join([*_table(CUT_TABLE), *rules]) + "\n")
+
+
 def heal(lab: plan.Plan) -> None:
     """Reconnect all networks."""
     rules = [*_table(CUT_TABLE), f"delete table bridge {CUT_TABLE}"]

@@ -22,7 +22,7 @@ pytestmark = [*needs_lab, pytest.mark.long]
     ("more", "faults", "expected", "foreseen"),
     [
         pytest.param("", "--kill alpha", "moves gamma", True, id="crash"),
-        pytest.param("", "--kill alpha --cut back --for 5s", "down", True, id="no-quorum"),
+        pytest.param("", "--kill alpha --kill beta --for 5s", "down", True, id="no-quorum"),
         pytest.param("", "--cut alpha/front --for 20s", "moves gamma", True, id="cable"),
         pytest.param(PING, "--cut alpha/front", "moves gamma", False, id="monitor"),
     ],

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from clusterctl.lab.faults import spare_host
 from tests.integration.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
 
 pytestmark = [*needs_lab, pytest.mark.long]
@@ -62,3 +63,6 @@ def test_the_store_outlives_a_rolling_step_and_a_dead_switch(lab: LabUnderTest) 
 
     lab.lab("crash", first)
     eventually(lambda: owner(lab) not in (None, first), "a failover", 90.0)
+    spare_host(lab.plan)
+    assert "online" in clusterctl("get", "group/web").stdout
+    assert len(lab.lab("status")["cuts"]) == 3
