@@ -38,6 +38,7 @@ from reconciler.decide.maintenance.cluster_shutdown import (
     running_groups,
 )
 from reconciler.decide.maintenance.rolling import doubts_before, next_server
+from reconciler.decide.ownership.departures import followers_on
 from reconciler.decide.ownership.relations import online_on
 from reconciler.decide.records import Phase
 from reconciler.decide.records.maintenance import (
@@ -146,9 +147,10 @@ def _plan_of_turns(snapshot: Snapshot, procedure: Procedure) -> Iterator[str]:
         _require_none(doubts_before(snapshot, procedure, server))
         steps = [
             f"gives {group} away"
-            if doubts.destinations(snapshot, group, server)
+            if doubts.destinations(snapshot, leader, server)
             else f"stops {group}"
-            for group in doubts.leading_groups(snapshot, server)
+            for leader in doubts.leading_groups(snapshot, server)
+            for group in (leader, *followers_on(snapshot, leader, server))
         ]
         yield f"{server} {', '.join([*steps, *(work or ['powers off'])])}"
         procedure = procedure.model_copy(update={"done": (*procedure.done, server)})

@@ -32,4 +32,8 @@ def undrain(server: str, records: StoredRecords) -> str:
     procedure = records.procedures.get(CLUSTER)
     if procedure is not None and procedure.is_open and server in procedure.boots:
         return next_for(procedure)  # `undrain` would be refused
+    cordon = records.cordons.get(server)
+    is_shut_down = cordon and cordon.boot_id and cordon.requester is not Requester.FINAL_ACTION
+    if is_shut_down and server not in records.sessions:
+        return f"switch {server} on"  # this drain ends with its next boot
     return f"clusterctl undrain {server}"

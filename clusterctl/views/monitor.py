@@ -65,13 +65,18 @@ class MonitorView:
 
 
 def monitor_view(name: str, records: StoredRecords) -> MonitorView:
-    """Build the view of a monitor. The report of a server in doubt no longer counts."""
+    """Build the view of a monitor. The report of a server in doubt no longer counts, and does not
+    hide the result of a server that probes now."""
+    reports = [records.monitor_status[s, name] for s in records.servers_of_monitor.get(name, ())]
+    doubts = {status.server: doubt(status.server, records) for status in reports}
+    current = {status.state for status in reports if not doubts[status.server]}
+    is_probed = bool(current - {MonitorState.OFFLINE})
     found = tuple(
-        _silent(status, why) if (why := doubt(server, records)) else status
-        for server in records.servers_of_monitor.get(name, ())
-        if (status := records.monitor_status[server, name])
+        _silent(status, doubts[status.server]) if doubts[status.server] else status
+        for status in reports
+        if not (doubts[status.server] and current and status.state is MonitorState.OFFLINE)
     )
-    states = {status.state for status in found}
+    states = current if is_probed else {status.state for status in found}
     state = next((state for state in WORST_FIRST if state in states), MonitorState.UNKNOWN)
     return MonitorView(name, state, found)
 

@@ -105,7 +105,7 @@ REFUSED: dict[str, tuple[Any, tuple[OperationPhase, str]]] = {
     ),
     "to a server that is silent": (
         lambda: Scene().own("n1").silence("n3").operation(MOVE, "group/web", to="n3"),
-        (FAILED, "n3 cannot run group web (n2: preference 2; n3: silent)"),
+        (FAILED, "n3 cannot run group web (n3: silent)"),
     ),
     "to a server that is not listed": (
         lambda: (
@@ -114,7 +114,7 @@ REFUSED: dict[str, tuple[Any, tuple[OperationPhase, str]]] = {
             .own("n1")
             .operation(MOVE, "group/web", to="n3")
         ),
-        (FAILED, "n3 cannot run group web (n2: preference 2)"),
+        (FAILED, "n3 cannot run group web (it is not among the servers of group web)"),
     ),
     "with no other server": (
         lambda: Scene().group("web", servers=["n1"]).own("n1").operation(MOVE, "group/web"),
@@ -139,7 +139,7 @@ REFUSED: dict[str, tuple[Any, tuple[OperationPhase, str]]] = {
             .silence("n3")
             .operation(START, "group/web", to="n3")
         ),
-        (FAILED, "n3 cannot run group web (n1: preference 1; n2: preference 2; n3: silent)"),
+        (FAILED, "n3 cannot run group web (n3: silent)"),
     ),
 }
 

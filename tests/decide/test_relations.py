@@ -245,3 +245,9 @@ def test_a_grant_compares_where_the_other_group_is() -> None:
 def test_nothing_changes_for_groups_without_relations() -> None:
     made = Scene().group("db")
     assert choose(candidates(made.snapshot(), "web", Placing())).server == "n1"  # type: ignore[union-attr]
+
+
+def test_a_move_names_the_group_that_does_not_list_the_target() -> None:
+    made = online(online(scene(with_db(), {"servers": ["n2", "n3"]}), "n2", "db"), "n2", "web")
+    ended = result(made.operation(OperationKind.MOVE, "group/web", to="n1").decide())
+    assert ended[1] == "n1 cannot run group web (it is not among the servers of group db)"

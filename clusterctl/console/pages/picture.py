@@ -9,6 +9,7 @@ from clusterctl.views.group import GroupView
 from clusterctl.views.liveness import HEARD
 from clusterctl.views.mirror import MirrorView
 from clusterctl.views.server import ONLINE, ServerView
+from specs.relations import Relations, relations_of
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,16 +49,19 @@ def picture_of(now: Moment, groups: Sequence[GroupView]) -> Picture:
         missed = [name for name, state in said.items() if state not in (HEARD, None)]
         return Hearing([name for name, state in said.items() if state == HEARD], missed)
 
+    relations = relations_of(now.specs.groups)
     return Picture(
         servers,
         frozenset(one.name for one in servers if cordon_words(one.name, now.state.records)),
-        [_row(now, group) for group in groups],
+        [_row(now, group, relations) for group in groups],
         {path: [hearing(one.name, path) for one in servers] for path in sorted(paths)},
     )
 
 
-def _row(now: Moment, group: GroupView) -> Row:
+def _row(now: Moment, group: GroupView, relations: Relations) -> Row:
     allowed = now.specs.eligible_servers(group.name) if group.name in now.specs.groups else ()
+    if leader := relations.leader.get(group.name):
+        allowed = tuple(name for name in allowed if name in now.specs.eligible_servers(leader))
     mirrors = [mirror for mirror in now.mirrors.values() if mirror.group == group.name]
     unfit = {one.server for one in group.unready}
     unfit |= {

@@ -212,11 +212,16 @@ def _refusal(
     fit = [c for c in found if c.eligible and operation.to in (None, c.server) and c.server != left]
     if fit:
         return _unready(snapshot, operation, name, fit[0].server)
-    said = "; ".join(f"{c.server}: {c.reason}" for c in found if c.server != left)
+    leader = snapshot.specs.relations.leader.get(name, "")
+    for group in filter(None, (name, leader)) if operation.to else ():
+        if operation.to not in snapshot.specs.servers_of(group):
+            why = f"it is not among the servers of group {group}"
+            return False, f"{operation.to} cannot run group {name} ({why})"
+    asked = [c for c in found if c.server != left and operation.to in (None, c.server)]
+    said = "; ".join(f"{c.server}: {c.reason}" for c in asked)
     who = operation.to or "no other server"
     verb = "cannot" if operation.to else "can"
     text = f"{who} {verb} run group {name} ({said or 'the group lists no other server'})"
-    leader = snapshot.specs.relations.leader.get(name, "")
     if places.on.get(leader, operation.to) != operation.to:  # the leader chooses the server
         to = f" --to {operation.to}" if operation.to else ""
         return False, Advice(text, f"clusterctl move {leader}{to}")

@@ -3,5 +3,5 @@ scene:
 - own: n1
 - operation: [move, group/web, to: n9]
 decides: |
-  operation move group/web is failed: n9 cannot run group web (n2: preference 2; n3: preference 3)
+  operation move group/web is failed: n9 cannot run group web (it is not among the servers of group web)
   here: run group web at epoch 1 ()
