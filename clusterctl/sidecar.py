@@ -28,9 +28,14 @@ _INHERITED = "CLUSTERCTL_INHERITED_SOCKETS"
 
 
 class AgentLink:
-    """The agent as a sidecar sees it. `changed` is set when `setup` or `outlook` is new."""
+    """The agent as a sidecar sees it. `changed` is set when `setup` or `outlook` is new.
+
+    Once the agent `is_gone`, the process runs `linger`, if it has set one, and ends.
+    """
 
     setup: Setup
+    is_gone = False
+    linger: Callable[[], Awaitable[None]] | None = None
 
     def __init__(self, writer: asyncio.StreamWriter) -> None:
         self.outlook = Outlook()
@@ -53,10 +58,19 @@ class AgentLink:
                     self.changed.set()
                     self.ready.set()
 
+    def end(self) -> None:
+        """Note that the agent is gone, and answer what it was asked."""
+        self.is_gone = True
+        for waiting in self._asked:
+            if not waiting.done():
+                waiting.set_result(None)
+
     def tell(self, what: str, **details: object) -> "asyncio.Future[Any]":
         """Send a message, unless the agent has long stopped reading. The answer may be ignored."""
         answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
-        if len(self._asked) < MOST_UNANSWERED:
+        if self.is_gone:
+            answer.set_result(None)
+        elif len(self._asked) < MOST_UNANSWERED:
             self._asked.append(answer)
             self._writer.write(json_lines.encode({"ask": what, **details}))
         return answer
@@ -93,7 +107,12 @@ async def run_beside_agent(work: Callable[[AgentLink, Connection], Awaitable[Non
     async def listen() -> None:
         with suppress(ConnectionError):
             await link.listen(reader)
-        os._exit(0)  # at once, whatever hangs: the next agent's sidecar needs the ports
+        try:
+            link.end()
+            if link.linger is not None:
+                await link.linger()
+        finally:
+            os._exit(0)  # whatever hangs: the next agent's sidecar needs the ports
 
     async def show_life() -> None:
         while True:

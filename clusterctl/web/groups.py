@@ -1,21 +1,32 @@
 """Serves `GET /groups/NAME`: 200 where the group runs, for load balancers.
 
-Nothing is cached. Each answer comes from a question that the agent got after the request arrived.
-Requests share questions, so the agent's load has a bound whatever the clients do.
+Each answer comes from a question that the agent got after the request arrived. Requests share
+questions, so the agent's load has a bound whatever the clients do. Only while the agent restarts
+does its last yes count; see `decide.local.serving.valid_without_agent`.
 """
 
 import asyncio
-from typing import Any
+import time
+from collections.abc import Mapping
+from typing import Any, NamedTuple
 
 from starlette.requests import Request
 from starlette.responses import JSONResponse
 from starlette.routing import Route
 
 from clusterctl.sidecar import AgentLink
+from reconciler.adapters.linux.local_state import FileLocalState
 from specs.listener import ListenerSpec
 
 GATHER_S = 0.005
 LONGEST_NAME = 200
+
+
+class Grant(NamedTuple):
+    """A yes that outlives the agent, until a time of CLOCK_MONOTONIC."""
+
+    epoch: int
+    until: float
 
 
 class GroupsEndpoint:
@@ -23,17 +34,38 @@ class GroupsEndpoint:
         self._link = link
         self._groups: set[str] = set()
         self._next: asyncio.Task[Any] | None = None
+        self._granted: dict[str, Grant] = {}
+        self._inherited: dict[
+            str, Grant
+        ] = {}  # from the previous agent, until this one has adopted
 
     def routes(self, _listener: str, _spec: ListenerSpec) -> list[Route]:
         return [Route("/groups/{name}", self._answer, methods=("GET", "OPTIONS"))]
+
+    def inherit(self, grants: Mapping[str, Grant]) -> None:
+        self._inherited = dict(grants)
+
+    def grants(self) -> dict[str, Grant]:
+        """Return the grants that count now. An agent drops an epoch on disk before a release."""
+        now, config = time.monotonic(), self._link.setup.config
+        known = self._inherited | (self._granted if self._link.is_gone else {})
+        if not (found := {group: one for group, one in known.items() if now < one.until}):
+            return {}
+        try:
+            dropped = FileLocalState(config.state_directory, config.run_directory).dropped_epochs()
+        except (OSError, ValueError):
+            return {}
+        return {group: one for group, one in found.items() if dropped.get(group, 0) < one.epoch}
 
     async def _answer(self, request: Request) -> JSONResponse:
         group = request.path_params["name"][:LONGEST_NAME]
         self._groups.add(group)
         if self._next is None:
             self._next = asyncio.create_task(self._ask())
-        reasons = await asyncio.shield(self._next)
-        if reasons is None:
+        reasons, granted = await asyncio.shield(self._next)
+        if group in granted:
+            status, reason = 200, "the agent is restarting"
+        elif reasons is None:
             status, reason = 503, "the agent does not answer"
         elif group not in reasons:
             status, reason = 404, "there is no such group"
@@ -43,7 +75,17 @@ class GroupsEndpoint:
         body = {"group": group, "server": server, "serving": status == 200, "reason": reason}
         return JSONResponse(body, status, {"Cache-Control": "no-store"})
 
-    async def _ask(self) -> Any:
+    async def _ask(self) -> tuple[Any, Mapping[str, Grant]]:
         await asyncio.sleep(GATHER_S)
-        groups, self._groups, self._next = self._groups, set(), None
-        return await self._link.ask("serving", groups=sorted(groups))
+        groups, self._groups, self._next = sorted(self._groups), set(), None
+        reasons, later = await asyncio.gather(
+            self._link.ask("serving", groups=groups), self._link.ask("grants", groups=groups)
+        )
+        for group in groups if later is not None else ():
+            self._granted.pop(group, None)
+            if group in later["granted"]:
+                self._granted[group] = Grant(*later["granted"][group])
+            is_refused = reasons is None or reasons.get(group) is not None
+            if not (is_refused and group in later["adopting"]):
+                self._inherited.pop(group, None)
+        return reasons, self.grants()

@@ -1,15 +1,19 @@
 """Serves the Unix socket, keeps the port of each Listener open, and reports where that fails."""
 
+import asyncio
 import os
+import re
 import resource
 import socket
 import ssl
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
 from starlette.applications import Starlette
+from starlette.responses import Response
 from starlette.routing import Match, Route
 from starlette.types import ASGIApp, Receive, Scope, Send
 
@@ -22,6 +26,7 @@ from clusterctl.sidecar import (
     start_anew,
     wait,
 )
+from clusterctl.web import handover
 from clusterctl.web.events import EventsEndpoint
 from clusterctl.web.groups import GroupsEndpoint
 from clusterctl.web.metrics import MetricsEndpoint
@@ -30,6 +35,8 @@ from clusterctl.web.ports import MOST_CONNECTIONS, Port, listen, serve
 from reconciler.decide.records.notices import ListenerStatus
 from specs.listener import ListenerSpec
 
+_GROUP_PATH = re.compile("/groups/[^/]+")
+DRAIN_S = 0.2
 LOOK_S = 5.0
 UNUSED_S = 600.0
 """After this time without a request to API or console, the process gives their memory back."""
@@ -61,9 +68,10 @@ class WebService:
 
     def __init__(self, link: AgentLink, connection: Connection) -> None:
         self._link = link
+        self._groups = GroupsEndpoint(link)
         self._endpoints: Mapping[str, Endpoint] = {
             "metrics": MetricsEndpoint(link, connection),
-            "groups": GroupsEndpoint(link),
+            "groups": self._groups,
             "events": EventsEndpoint(link, connection),
         }
         config = link.setup.config
@@ -72,6 +80,8 @@ class WebService:
         self._bindings: dict[str, _Binding] = {}
         self._status: dict[str, ListenerStatus] = {}
         self._inherited = {one.getsockname()[:2]: one for one in inherited_sockets()}
+        self._has_taken_over = False
+        link.linger = self._linger
 
     async def run(self) -> None:
         _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
@@ -81,16 +91,47 @@ class WebService:
             app = self._api.app("", ListenerSpec(serve=("api",)))
             local.append(await serve(app, socket.socket(fileno=os.dup(fd))))
         try:
-            while True:
+            while not self._link.is_gone:
+                await self._take_over()
                 await self._follow_specs()
                 while self._inherited:
                     self._inherited.popitem()[1].close()
                 await wait(self._link.changed, LOOK_S)
-                if not any(port.state.connections for port in local):
+                if not self._link.is_gone and not any(port.state.connections for port in local):
                     self._rest()
+            await asyncio.Event().wait()  # `_linger` ends the process
         finally:
             for port in (*local, *self._ports.values()):
                 port.close()
+
+    async def _take_over(self) -> None:
+        if self._link.setup.listeners and not self._has_taken_over:
+            self._has_taken_over = True
+            directory = self._link.setup.config.run_directory
+            ports, grants = await asyncio.to_thread(handover.take, directory)
+            self._inherited |= {one.getsockname()[:2]: one for one in ports}
+            self._groups.inherit(grants)
+
+    async def _linger(self) -> None:
+        """Answer load balancers until the next agent's process takes over, or the grants end."""
+        if not (grants := self._groups.grants()):
+            return
+        ports = [one.fileno() for port in self._ports.values() for one in port.server.sockets]
+        with suppress(OSError):  # includes the timeout
+            async with asyncio.timeout_at(max(grant.until for grant in grants.values())):
+                await handover.offer(self._link.setup.config.run_directory, ports, grants)
+        for port in self._ports.values():
+            port.server.close()
+        await asyncio.sleep(DRAIN_S)
+
+    def _only_groups_without_agent(self, app: ASGIApp) -> ASGIApp:
+        """After an upgrade, this process would mix two releases in the API and the console."""
+
+        async def answer(scope: Scope, receive: Receive, send: Send) -> None:
+            is_served = not self._link.is_gone or _GROUP_PATH.fullmatch(scope.get("path", ""))
+            await (app if is_served else Response(status_code=503))(scope, receive, send)
+
+        return answer
 
     def _rest(self) -> None:
         """End if nothing is left to serve. Start anew if only the API is no longer used."""
@@ -157,6 +198,7 @@ class WebService:
         app: ASGIApp = Starlette(routes=routes)
         if spec.serves_api:
             app = _either(routes, app, self._api.app(name, spec))
+        app = self._only_groups_without_agent(app)
         place = (binding.address, spec.port)
         listening = self._inherited.pop(place, None) or listen(*place)
         self._ports[name], self._bindings[name] = await serve(app, listening, context), binding

@@ -1,11 +1,13 @@
 """Runs the processes for HTTP and for notices, each only while there is work for it.
 
-They run at normal priority and end with the agent. Whatever a client or a receiver does happens to
-them, never to the agent, which only answers their questions.
+They run at normal priority and end with the agent; the HTTP process first bridges its restart for
+load balancers. Whatever a client or a receiver does happens to them, never to the agent, which only
+answers their questions.
 """
 
 import asyncio
 import socket
+import subprocess
 import sys
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import ExitStack, asynccontextmanager, suppress
@@ -14,7 +16,7 @@ from typing import Any
 from reconciler import json_lines
 from reconciler.adapters.journal import Journal
 from reconciler.config import AgentConfig
-from reconciler.decide.local.serving import why_not_serving
+from reconciler.decide.local.serving import is_being_adopted, valid_without_agent, why_not_serving
 from reconciler.decide.records.notices import ListenerStatus
 from reconciler.decide.servers.drain import is_leaving
 from reconciler.decide.servers.health import illness_of
@@ -133,10 +135,9 @@ class Sidecars:
         ours, theirs = socket.socketpair()
         with ours:
             with theirs:
-                process = await asyncio.create_subprocess_exec(
-                    sys.executable,
-                    "-m",
-                    module,
+                # Not asyncio's: that kills the process when the agent ends.
+                process = subprocess.Popen(  # noqa: ASYNC220
+                    (sys.executable, "-m", module),
                     stdin=theirs.fileno(),
                     start_new_session=True,
                     pass_fds=() if fd is None else (fd,),
@@ -150,10 +151,14 @@ class Sidecars:
                         informing.cancel()
                 finally:
                     writer.transport.abort()
-            finally:
-                with suppress(ProcessLookupError, TimeoutError):
-                    process.kill()
-                    await asyncio.wait_for(process.wait(), 1.0)
+            except asyncio.CancelledError:
+                if module != WEB:  # that one ends by itself once its socket is closed
+                    await _kill(process)
+                raise
+            except BaseException:
+                await _kill(process)
+                raise
+            await _kill(process)
 
     async def _inform(
         self, module: str, fd: int | None, writer: asyncio.StreamWriter, wake: asyncio.Event
@@ -241,6 +246,7 @@ class Sidecars:
             "emit": self._emit,
             "notified": self._journal.mark_notified,
             "serving": self._serving,
+            "grants": self._grants,
             "gauges": self._gauges,
         }
         while True:
@@ -260,6 +266,16 @@ class Sidecars:
             return None
         return {g: why_not_serving(snapshot, g) for g in groups if g in snapshot.specs.groups}
 
+    def _grants(self, groups: list[str]) -> dict[str, Any] | None:
+        if (snapshot := self._state.snapshot()) is None:
+            return None
+        known = [group for group in groups if group in snapshot.specs.groups]
+        until = {group: valid_without_agent(snapshot, group) for group in known}
+        return {
+            "granted": {g: (snapshot.local_groups[g].epoch, at) for g, at in until.items() if at},
+            "adopting": [group for group in known if is_being_adopted(snapshot, group)],
+        }
+
     def _gauges(self) -> dict[str, Any] | None:
         if (snapshot := self._state.snapshot()) is None:
             return None
@@ -277,3 +293,9 @@ class Sidecars:
             serving={g: why_not_serving(snapshot, g) is None for g in snapshot.specs.groups},
             events=self._journal.counts,
         ).model_dump()
+
+
+async def _kill(process: "subprocess.Popen[bytes]") -> None:
+    process.kill()
+    with suppress(subprocess.TimeoutExpired):
+        await asyncio.to_thread(process.wait, 1.0)

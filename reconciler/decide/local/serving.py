@@ -16,6 +16,8 @@ from reconciler.decide.servers.membership import (
 )
 from reconciler.decide.snapshot import Snapshot
 
+AGENT_RESTART_S = 30.0
+
 
 def why_not_serving(snapshot: Snapshot, group: str) -> str | None:
     """Explain why the group's clients should not come here; None if they should."""
@@ -24,6 +26,34 @@ def why_not_serving(snapshot: Snapshot, group: str) -> str | None:
         return f"the group is {local.phase if local else Phase.OFFLINE} here"
     refused = may_activate(snapshot, group, local.epoch)
     return None if refused is None or _is_kept(snapshot, group, local.epoch) else refused
+
+
+def valid_without_agent(snapshot: Snapshot, group: str) -> float | None:
+    """Return until when a yes may be repeated if the agent ends now; None if it may not.
+
+    Without an agent the group leaves only by a fence, which ends the answering process too, or at
+    the dead-man deadline. The next agent gives the epoch up on disk before it releases the group.
+    """
+    if why_not_serving(snapshot, group) is not None:
+        return None
+    if Proof.NONE.value in snapshot.specs.groups[group].spec.proofs:
+        return None
+    if snapshot.ownerships[group].record.on_store_loss == STOP:
+        return snapshot.proof_at + snapshot.specs.timing.dead_man
+    return max(snapshot.now + AGENT_RESTART_S, snapshot.peers.stretched_until)
+
+
+def is_being_adopted(snapshot: Snapshot, group: str) -> bool:
+    """Return whether a new agent knows nothing yet that contradicts its predecessor's yes."""
+    local, stored = snapshot.local_groups.get(group), snapshot.ownerships.get(group)
+    if local is None or local.phase not in (Phase.STARTING, Phase.ONLINE):
+        return False
+    is_mine = stored is None or (stored.record.owner, stored.record.epoch) == (
+        snapshot.me,
+        local.epoch,
+    )
+    is_ended = group in snapshot.peers.frozen or proven_off(snapshot, snapshot.me, snapshot.boot_id)
+    return is_mine and not is_ended
 
 
 def _is_kept(snapshot: Snapshot, group: str, epoch: int) -> bool:
