@@ -1,6 +1,6 @@
 """Judges the whole cluster: what needs attention, worst first. Pure; `status` prints it."""
 
-from collections.abc import Sequence, Set
+from collections.abc import Iterable, Sequence, Set
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from enum import IntEnum
@@ -9,8 +9,9 @@ from typing import Any
 from clusterctl.cluster_state import ClusterState
 from clusterctl.views.cordon import cordon_words, undrain
 from clusterctl.views.group import GroupView, has_stopped, owner_lives
+from clusterctl.views.incidents import Incident, recent_incidents
 from clusterctl.views.jobs import job_json, job_notes
-from clusterctl.views.liveness import HEARD
+from clusterctl.views.liveness import HEARD, doubt
 from clusterctl.views.maintenance import (
     maintenance_json,
     maintenance_notes,
@@ -46,7 +47,8 @@ WORDS = {Severity.OK: "ok", Severity.WARNING: "degraded", Severity.CRITICAL: "cr
 class Attention:
     """One problem: what it is, and what to type.
 
-    `held_by` is the server whose missing proof blocks this group.
+    `held_by` is the server whose missing proof blocks this group. `is_aftermath` marks what any
+    failover leaves behind: a fenced server, or a mirror with one copy.
     """
 
     severity: Severity
@@ -54,6 +56,7 @@ class Attention:
     text: str
     next_command: str = ""
     held_by: str = ""
+    is_aftermath: bool = False
 
     def to_json(self) -> dict[str, Any]:
         return {
@@ -73,6 +76,7 @@ class Health:
     coordinator: str | None
     revision: int
     records: StoredRecords = field(default_factory=StoredRecords)
+    incidents: Sequence[Incident] = ()
 
     @property
     def severity(self) -> Severity:
@@ -80,7 +84,8 @@ class Health:
 
     @property
     def alarms(self) -> tuple[Attention, ...]:
-        """Return the problems as people read them: a server that blocks several groups is one."""
+        """Return the problems as people read them: a server that blocks several groups is one, and
+        so is a failover with what it has left degraded."""
         held: dict[str, list[Attention]] = {}
         for item in self.attention:
             held.setdefault(item.held_by, []).append(item)
@@ -91,7 +96,7 @@ class Health:
         }
         said = {item.subject for item in causes.values()}
         rest = (i for i in self.attention if i.held_by not in causes and i.subject not in said)
-        return (*causes.values(), *rest)
+        return (*causes.values(), *_with_incidents(rest, self.incidents))
 
     @property
     def leader(self) -> str | None:
@@ -120,6 +125,7 @@ class Health:
             "groups": [{"name": view.name, **view.to_json()} for view in self.groups],
             "jobs": [job_json(job, self.records) for _, job in sorted(self.records.jobs.items())],
             **maintenance_json(self.records),
+            "incidents": [incident.to_json() for incident in self.incidents],
             "attention": [item.to_json() for item in self.attention],
         }
 
@@ -133,10 +139,12 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
     groups = tuple(cluster.group(name) for name in sorted(in_specs | owned))
     servers = tuple(cluster.server(ref.name) for ref in cluster.refs("Server"))
     away = {view.name for view in servers if view.state != "online"}
+    on = {member.server for member in members if member.reachable}
+    on |= {view.name for view in servers if view.heard_by}
     found = [
         *_of_cluster(cluster, members),
         *(item for view in groups for item in _of_group(view, view.name in in_specs, records)),
-        *(item for view in servers for item in _of_server(view, away)),
+        *(item for view in servers for item in _of_server(view, away, is_on=view.name in on)),
         *_of_cordons(cluster),
         *(Attention(Severity.WARNING, *note) for note in maintenance_notes(records)),
         *(Attention(Severity.WARNING, *note) for note in job_notes(records, cluster.wall)),
@@ -158,7 +166,24 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
         coordinator=records.coordinator.server if records.coordinator else None,
         revision=cluster.revision,
         records=records,
+        incidents=recent_incidents(records, cluster.wall),
     )
+
+
+def _with_incidents(items: Iterable[Attention], incidents: Sequence[Incident]) -> list[Attention]:
+    """Replace the warnings that only follow from a failover by its one sentence."""
+    found = list(items)
+    for incident in incidents:
+        subjects = {f"resource/{name}" for name in incident.single_copies}
+        subjects.add(f"server/{incident.report.previous_owner}")
+        if folded := [item for item in found if item.is_aftermath and item.subject in subjects]:
+            steps = (item.next_command for item in reversed(folded) if item.next_command)
+            subject = f"group/{incident.group}"
+            found[found.index(folded[0])] = Attention(
+                Severity.WARNING, subject, incident.text, next(steps, "")
+            )
+            found = [item for item in found if item not in folded]
+    return found
 
 
 def _of_cluster(cluster: ClusterState, members: Sequence[MemberHealth]) -> list[Attention]:
@@ -305,7 +330,9 @@ def _of_mirror(cluster: ClusterState, name: str) -> list[Attention]:
     text = "; ".join((view.state.value.replace("-", " "), *view.reasons))
     if view.progress is not None:
         text = f"copying to the other side: {view.progress.percent:.0f} %"
-    return [Attention(severity, f"resource/{name}", text, view.next_command)]
+    # If the other server is up, the mirror has a problem of its own.
+    waits = view.state is MirrorState.ALONE and any(doubt(server, records) for server in sides)
+    return [Attention(severity, f"resource/{name}", text, view.next_command, is_aftermath=waits)]
 
 
 def _of_cordons(cluster: ClusterState) -> list[Attention]:
@@ -318,7 +345,7 @@ def _of_cordons(cluster: ClusterState) -> list[Attention]:
     ]
 
 
-def _of_server(view: ServerView, away: Set[str]) -> list[Attention]:
+def _of_server(view: ServerView, away: Set[str], *, is_on: bool) -> list[Attention]:
     """Return the problems of a server. Peers that are `away` are not reported as unheard: that is
     reported once, with the peer itself."""
     subject = f"server/{view.name}"
@@ -330,8 +357,8 @@ def _of_server(view: ServerView, away: Set[str]) -> list[Attention]:
         severe = view.state == "unknown" and view.groups
         severity = Severity.CRITICAL if severe else Severity.WARNING
         stays_off = view.state == "fenced" and view.last_fence and not view.last_fence.power_on_due
-        step = f"clusterctl fence on {view.name}" if stays_off else look
-        found.append(Attention(severity, subject, text, step))
+        step = f"clusterctl fence on {view.name}" if stays_off and not is_on else look
+        found.append(Attention(severity, subject, text, step, is_aftermath=view.state == "fenced"))
     found += [Attention(Severity.WARNING, subject, text, look) for text in view.warnings]
     if view.hold is not None:
         until = datetime.fromtimestamp(view.hold.until_wall, UTC).strftime("%H:%M:%S UTC")

@@ -58,6 +58,7 @@ from reconciler.loops.crm_tools import CrmTools
 from reconciler.loops.decision_log import DecisionLog
 from reconciler.loops.facts import FactsLoop
 from reconciler.loops.followers import Follow
+from reconciler.loops.incidents import IncidentLoop
 from reconciler.loops.job_records import StoreJobRecords
 from reconciler.loops.links import LinkLoop
 from reconciler.loops.logs import LogsLoop
@@ -202,6 +203,7 @@ class Agent:
                 tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())
                 tasks.create_task(LinkLoop(self.state, self.host.network).run())
                 tasks.create_task(self.strays.run())
+                tasks.create_task(IncidentLoop(self.state).run())
                 tasks.create_task(self.loops.run())
 
     async def _take_part_in_procedures(self) -> None:

@@ -30,6 +30,10 @@ _CHECK = {
 }
 
 
+SLOW_MEMBERS_S = 8.0
+MAX_INCIDENTS = 5
+
+
 @click.command(cls=ClusterCommand)
 @click.option(
     "--check", is_flag=True, help="One line; exit 0 ok, 1 warning, 2 critical, 3 unknown."
@@ -58,6 +62,9 @@ async def _read(cli: CliContext) -> tuple[str, ClusterState, Health]:
         cluster, members = await asyncio.gather(
             read_cluster_state(connection), connection.store.members()
         )
+        if 2 * sum(member.reachable for member in members) <= len(members):
+            # A majority has just answered the read, so the members are slow, not down.
+            members = await connection.store.members(timeout_s=SLOW_MEMBERS_S)
     return connection.settings.cluster, cluster, cluster_health(cluster, members)
 
 
@@ -100,6 +107,7 @@ def status_lines(name: str, cluster: ClusterState, found: Health, style: Style) 
     return [
         _headline(name, found, style),
         *_attention(found, style),
+        *_incidents(cluster, found),
         "",
         *_servers(cluster, found, style),
         "",
@@ -132,6 +140,16 @@ def _attention(found: Health, style: Style) -> list[str]:
         if item.next_command:
             lines.append(f"      next: {clean(item.next_command)}")
     return lines
+
+
+def _incidents(cluster: ClusterState, found: Health) -> list[str]:
+    """Return the recent failovers that no warning tells."""
+    told = {item.text for item in found.alarms}
+    return [
+        f"  {since(one.report.at_wall, cluster.wall)} ago: {clean(one.text)}"
+        for one in found.incidents[:MAX_INCIDENTS]
+        if one.text not in told
+    ]
 
 
 def _servers(cluster: ClusterState, found: Health, style: Style) -> list[str]:

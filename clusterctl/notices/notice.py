@@ -13,7 +13,8 @@ from reconciler.decide.records import EventRecord
 from reconciler.events import CATALOGUE, Severity
 
 RANK = {Severity.INFO: 0, Severity.WARNING: 1, Severity.ERROR: 2}
-LINE_LIMIT = 400
+LINE_LIMIT, TITLE_LIMIT = 400, 120
+FAILOVER = "failover_completed"
 _LEADING = ("message", "phase", "reason", "reasons", "detail", "error")
 _NOT_SHOWN = (WHOLE_OUTPUT, "candidates", "epoch", "notified")
 
@@ -48,6 +49,8 @@ class Item:
     @property
     def line(self) -> str:
         """Return the event as one line of printable text."""
+        if summary := self.event.fields.get("summary"):
+            return _shorten("; ".join(map(str, summary)), LINE_LIMIT)
         fields = {
             key: "; ".join(map(str, value)) if isinstance(value, list) else str(value)
             for key, value in self.event.fields.items()
@@ -56,9 +59,10 @@ class Item:
         }
         said = [fields.pop(key) for key in _LEADING if key in fields]
         rest = [f"{key} {value}" for key, value in fields.items()]
-        rest.append(f"from {self.event.server}" if self.count == 1 else f"{self.count} times")
+        reporter = f"reported by {self.event.server}"
+        rest.append(reporter if self.count == 1 else f"{self.count} times")
         text = ": ".join((self.subject, self.event.name.replace("_", " "), *said))
-        return " ".join(clean(f"{text} ({', '.join(rest)})").split())[:LINE_LIMIT]
+        return _shorten(f"{text} ({', '.join(rest)})", LINE_LIMIT)
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,8 +89,15 @@ class Notice:
 
     @property
     def title(self) -> str:
-        others = len(self.items) + self.more - 1
-        title = f"[{self.cluster}] {_word(self.worst)} {self.worst.line[:120]}"
+        """Name a failover if there is one; the events that led to it are not counted."""
+        head, others = self.worst, len(self.items) + self.more - 1
+        if failovers := [item for item in self.items if item.event.name == FAILOVER]:
+            head = failovers[0]
+            lost = {f"server/{item.event.fields.get('previous_owner')}" for item in failovers}
+            told = lost | {item.subject for item in failovers}
+            severe = (item for item in self.items if item.severity is Severity.ERROR)
+            others = len(failovers) - 1 + sum(item.subject not in told for item in severe)
+        title = f"[{self.cluster}] {_word(head)} {_shorten(head.line, TITLE_LIMIT)}"
         return f"{title} and {others} more" if others else title
 
     @property
@@ -100,11 +111,11 @@ class Notice:
     @property
     def text(self) -> str:
         lines, advised = [], {""}
-        for item in self.items:
+        for item in sorted(self.items, key=lambda item: item.event.name != FAILOVER):
             lines.append(f"{iso(item.event.at_wall)} {_word(item)} {item.line}")
             if item.advice not in advised:
                 advised.add(item.advice)
-                lines.append(f"    {item.advice}")
+                lines.append(f"    To do: {item.advice}")
         return "\n".join((*lines, "", f"Sent by {self.sender}. {self.remark}".strip()))
 
     def lines(self) -> Iterator[tuple[Item, str]]:
@@ -142,3 +153,12 @@ class Notice:
 
 def _word(item: Item) -> str:
     return "RESOLVED" if item.resolves else item.severity.name
+
+
+def _shorten(text: str, limit: int) -> str:
+    """Return one printable line that is cut between words, where it has any."""
+    line = " ".join(clean(text).split())
+    if len(line) <= limit:
+        return line
+    words = line[: limit - 3].rpartition(" ")[0]
+    return f"{words if len(words) > limit // 2 else line[: limit - 4]} ..."

@@ -12,6 +12,7 @@ from clusterctl.connection import Connection
 from clusterctl.notices import deferred
 from clusterctl.notices.channels import LoginRefused, PartlySent, SendError, send
 from clusterctl.notices.delivery import Waiting, after_failure, after_success, digest, patience
+from clusterctl.notices.incidents import ready_at
 from clusterctl.notices.notice import Notice
 from clusterctl.notices.routing import ENDS, is_selected, item_of
 from clusterctl.sidecar import AgentLink, wait
@@ -117,7 +118,7 @@ class Outbox:
             return math.inf
         ready = self._record_at + CATCH_UP_S
         if self._queue:
-            ready = self._queue[0].seen_at + self.spec.group_wait
+            ready = ready_at(self._queue, self.spec)
         turn = patience(self._record, self.spec, self._me, self._link.outlook.online)
         return max(ready, self._record_at + self._record.pause_s) + turn
 

@@ -28,6 +28,7 @@ ENDS: Mapping[str, tuple[str, ...]] = {
     "failure_cleared": ("failure_posted",),
     "server_heard": ("server_s*", "server_challenged", "fence_requested", "fence_confirmed"),
     "session_created": ("session_*", "store_watch_stale", "machine_*", "dead_man_fired"),
+    "heartbeat_path_restored": ("heartbeat_path_lost",),
     "fence_test_passed": ("fence_test_failed",),
     "pulse_heard": ("pulse_lost", "pulse_hung", "pulse_unreachable"),
     "notifier_recovered": ("notifier_failed",),
@@ -41,6 +42,8 @@ _DISTINCT = (
     *("script", "process", "key"),
 )
 """Fields that make two events of one name and object different news."""
+_RETRIED = ("group_failed", "resource_start_failed")
+"""Each retry has a new epoch, but is no news until the group was online in between."""
 
 
 def item_of(event: EventRecord) -> Item:
@@ -69,13 +72,18 @@ def scope_of(item: Item) -> str:
     """Return whose trouble it is. A monitor that is well on n2 may still fail on n1."""
     if item.event.name.startswith("fence_test_"):  # each server tests each level by itself
         return f"{item.subject}@{item.event.server}/{item.event.fields.get('level')}"
+    if item.event.name.startswith("heartbeat_path_"):
+        return f"{item.subject}@{item.event.fields.get('peer')}/{item.event.fields.get('path')}"
     moves = item.subject.startswith(("group/", "notifier/"))
     return item.subject if moves else f"{item.subject}@{server_of(item.event)}"
 
 
 def fingerprint(item: Item) -> str:
     """Return `SCOPE NAME DIGEST`, which is equal for events that say the same."""
-    details = repr([server_of(item.event), *map(item.event.fields.get, _DISTINCT)])
+    is_retried = item.event.name in _RETRIED
+    distinct = (name for name in _DISTINCT if not (is_retried and name == "epoch"))
+    details = repr([server_of(item.event), *map(item.event.fields.get, distinct)])
+    details += str(item.event.fields.get("certificate", ""))
     if item.event.name == "monitor_warned":
         # A monitor says each warning once, so one that is held back here would never be heard.
         details += re.sub(r"\d+", "", str(item.event.fields.get("reason")))

@@ -12,6 +12,8 @@ AGAIN_S = 30.0
 EVERY_S = 300.0
 MEMBER_LOOK_S = 10.0
 STORE_TRIES = 5
+DAY_S = 86400.0
+EXPIRY_WARNING_DAYS = 30
 
 
 class FactsLoop:
@@ -23,6 +25,7 @@ class FactsLoop:
 
     def __init__(self, state: AgentState, gauges: Gauges) -> None:
         self._state, self._gauges = state, gauges
+        self._warned: dict[str, int] = {}
 
     async def run(self) -> None:
         state = self._state
@@ -30,6 +33,7 @@ class FactsLoop:
         pause = AGAIN_S
         while True:
             member = self._gauges.store_member()
+            self.warn_of_expiry()
             if state.specs is not None and state.own_session is not None:
                 try:
                     await self._publish(state.specs)
@@ -41,6 +45,13 @@ class FactsLoop:
             end = state.clock.now() + state.jitter(pause)
             while (left := end - state.clock.now()) > 0 and member == self._gauges.store_member():
                 await state.clock.sleep(min(left, MEMBER_LOOK_S))
+
+    def warn_of_expiry(self) -> None:
+        for name, until_wall in self._gauges.certificates().items():
+            days = max(0, int((until_wall - self._state.clock.wall()) // DAY_S))
+            if days < EXPIRY_WARNING_DAYS and self._warned.get(name) != days:
+                self._warned[name] = days
+                self._state.events.emit("certificate_expires", certificate=name, days=days)
 
     async def _publish(self, specs: Specs) -> None:
         state, gauges = self._state, self._gauges

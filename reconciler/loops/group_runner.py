@@ -669,6 +669,7 @@ class GroupRunner:
             "proven": dict(self._start.came_up),
             "stuck": self.stuck,
             "stray_hold": self._gate.hold or None,
+            "failover": self._state.failovers.get(self.group),
         }
         # This is called at each change on this server, so return the same record while nothing
         # changed.

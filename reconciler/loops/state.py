@@ -11,7 +11,7 @@ from typing import Any
 
 from reconciler.decide.hearing import PeersView
 from reconciler.decide.keys import Keys
-from reconciler.decide.records import MonitorStatus
+from reconciler.decide.records import FailoverReport, MonitorStatus
 from reconciler.decide.records.links import LinkReport
 from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.readiness import ServerReadiness
@@ -108,6 +108,7 @@ class AgentState:
         self.check_system_disk: Callable[[], Awaitable[tuple[str, ...]]] | None = None
         self.links: LinkReport | None = None
         self.strays: StrayReport | None = None
+        self.failovers: dict[str, FailoverReport] = {}
         self.finds_instance: Callable[[str], Awaitable[bool]] | None = None
         self.local_fences: dict[str, LocalFence] = {}
         self.local_probes: dict[str, LocalProbe] = {}

@@ -25,6 +25,7 @@ pytestmark = [
 EXAMPLES = ("01-web", "23-notices", "24-load-balancer", "25-server-health")
 BALANCER = SOURCE / "examples/24-load-balancer"
 TOKEN = "0123456789abcdef"
+PORT = 7480
 MORE = document("Listener", "local", "{serve: [events], tokenFrom: {file: /srv/token}}") + document(
     "Notifier", "all", r'{groupInterval: 1s, script: {text: "#!/bin/sh\ncat >>/srv/all\n"}}'
 )
@@ -180,6 +181,11 @@ def test_when_owner_and_sender_dies_others_serve_tell_and_light_it(lab: LabUnder
     lab.lab("crash", victim)
     eventually(lambda: balanced(lab) not in ("", victim), "HAProxy follows a failover", 60)
     eventually(lambda: notices(lab, f"server/{victim}: fence confirmed"), "another server tells")
+    eventually(lambda: notices(lab, f" s; {victim} was fenced"), "the outcome is told")
+    told = notices(lab, f" s; {victim} was fenced")[0]
+    assert f"failed over from {victim} to " in told["title"]
+    assert f" s; {victim} was fenced" in told["title"]
+    assert f"shop failed over from {victim}" in ctl("status")
     eventually(lambda: light.read_text().startswith("0"), "its light was on, and is off", 90)
     second = owner("shop")
     lab.lab("pause", second)
@@ -189,6 +195,24 @@ def test_when_owner_and_sender_dies_others_serve_tell_and_light_it(lab: LabUnder
     turns = shared(lab, "answers").read_text().split()
     assert turns[-3:] == [victim, second, owner("shop")]
     assert len(turns) <= 4
+
+
+def test_load_balancers_are_answered_while_the_agent_restarts(lab: LabUnderTest) -> None:
+    eventually(lambda: owner("shop"), "shop is online")
+    server = owner("shop")
+    url = f"https://{lab.plan.server(server).addresses['public']}:{PORT}/groups/shop"
+    eventually(lambda: '"serving":true' in get(lab, url), "it answers")
+    before, reasons = set(sidecars(lab, server)), []
+
+    def is_replaced() -> bool:
+        answer = json.loads(get(lab, url) or "{}")
+        assert answer.get("serving"), (answer, reasons)
+        reasons.append(answer["reason"])
+        return not answer["reason"] and not before & set(sidecars(lab, server))
+
+    lab.lab("kill", f"{server}/agent")
+    eventually(is_replaced, "the next agent answers", 90)
+    assert "the agent is restarting" in reasons
 
 
 def test_sidecars_come_back_and_end_with_their_objects(lab: LabUnderTest) -> None:

@@ -57,6 +57,7 @@ from reconciler.decide.records.servers import (
 )
 from reconciler.decide.records.status import (
     EventRecord,
+    FailoverReport,
     FencingTest,
     FinalActionTaken,
     GroupStatus,
@@ -87,6 +88,7 @@ __all__ = [
     "FenceReason",
     "FenceRecord",
     "FencingTest",
+    "FailoverReport",
     "FinalActionTaken",
     "GroupStatus",
     "Hold",

@@ -34,6 +34,18 @@ class Retry(Record):
     next_wall: float = 0.0
 
 
+class FailoverReport(Record):
+    """How a group came to its owner after a fault. `seconds` counts from the last heartbeat of a
+    previous owner that was lost until the group was online."""
+
+    previous_owner: str
+    epoch: int
+    proof: str
+    reason: str = ""
+    seconds: float | None = None
+    at_wall: float = 0.0
+
+
 class GroupStatus(Record):
     """status/<server>/groups/<group>: what the owner observes. Status is never a proof.
 
@@ -56,6 +68,7 @@ class GroupStatus(Record):
     proven: dict[str, str] = Field(default_factory=dict)
     stuck: str = ""
     stray_hold: str | None = None
+    failover: FailoverReport | None = None
 
 
 class FencingTest(Record):

@@ -20,6 +20,12 @@ EVENTS: tuple[EventType, ...] = (
         "group epoch duration_ms",
         "All wanted resources of the group run on its owner.",
     ),
+    error(
+        "failover_completed",
+        "group epoch previous_owner server proof seconds summary",
+        "After a fault, the group is online on another server.",
+        "Repair the previous owner. `clusterctl status` shows what is still degraded.",
+    ),
     info(
         "group_release_requested",
         "group server epoch reason",

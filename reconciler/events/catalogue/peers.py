@@ -19,6 +19,13 @@ EVENTS: tuple[EventType, ...] = (
     ),
     info("server_heard", "server", "The server's heartbeats arrive again."),
     warning(
+        "heartbeat_path_lost",
+        "peer path",
+        "A server is no longer heard on one path, but still on another.",
+        "Check the cables and switches of that path.",
+    ),
+    info("heartbeat_path_restored", "peer path", "A server is heard on that path again."),
+    warning(
         "server_challenged",
         "server",
         "A suspected server was asked to answer through the store.",

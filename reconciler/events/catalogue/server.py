@@ -24,6 +24,12 @@ EVENTS: tuple[EventType, ...] = (
         "Free some space, or repair the disk.",
     ),
     info("system_disk_writable", "", "The system disks can be written again."),
+    warning(
+        "certificate_expires",
+        "certificate days",
+        "A certificate of this server expires within 30 days. It is reported once a day.",
+        "`clusterctl cert status` shows how to renew it.",
+    ),
     info("pulse_started", "pid", "The agent started the process that sends heartbeats."),
     info("pulse_heard", "", "The pulse reports again."),
     error(

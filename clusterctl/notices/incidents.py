@@ -1,0 +1,46 @@
+"""Holds back the first events of an incident, so that one notice tells its outcome. Pure."""
+
+from collections.abc import Sequence
+
+from clusterctl.notices.delivery import Waiting
+from clusterctl.notices.routing import server_of
+from reconciler.events import Severity
+from specs.notifier import NotifierSpec
+
+MAX_HOLD_S = 30.0
+_SILENCE = ("server_suspected", "server_silent", "server_challenged")
+_EXPECTED_ERRORS = ("server_silent", "group_failed", "resource_start_failed", "failover_completed")
+"""Any other error means that the cluster may not recover by itself, and is sent at once."""
+
+
+def ready_at(queue: Sequence[Waiting], spec: NotifierSpec) -> float:
+    """Return when the queue is sent, on the clock of `Waiting.seen_at`."""
+    first = queue[0].seen_at
+    is_for_machines = spec.lamp or spec.snmp or spec.syslog or any(r.events for r in spec.routes)
+    if is_for_machines or not spec.group_wait:
+        return first + spec.group_wait
+    pending: set[str] = set()
+    ready = first
+    for one in queue:
+        if one.seen_at > first + MAX_HOLD_S or (
+            not pending and one.seen_at > ready + spec.group_wait
+        ):
+            break
+        was_pending, event = bool(pending), one.item.event
+        is_error = one.selected and one.item.severity is Severity.ERROR
+        if is_error and event.name not in _EXPECTED_ERRORS:
+            return (one.seen_at if was_pending else ready) + spec.group_wait
+        if event.name in _SILENCE and one.selected:
+            pending.add(f"server/{server_of(event)}")
+        elif event.name == "group_failed" and one.selected:
+            pending.add(one.item.subject)
+        elif event.name == "server_heard":
+            pending.discard(f"server/{server_of(event)}")
+        elif event.name == "group_granted" and pending:
+            pending.discard(f"server/{event.fields.get('previous_owner')}")
+            pending.add(one.item.subject)
+        elif event.name in ("group_online", "failover_completed"):
+            pending -= {one.item.subject, f"server/{event.fields.get('previous_owner')}"}
+        if was_pending:
+            ready = one.seen_at
+    return first + max(MAX_HOLD_S, spec.group_wait) if pending else ready + spec.group_wait
