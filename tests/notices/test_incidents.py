@@ -72,6 +72,7 @@ def test_the_new_owner_reports_a_failover_once():
         (CauseCode.DRAINED, []),
         (CauseCode.OTHER, []),
         (CauseCode.FAILED, [["web failed over from n2 to n1", "why"]]),
+        (CauseCode.CUT_OFF, [["web failed over from n2 to n1", "why"]]),
     ],
 )
 def test_a_release_is_a_failover_only_after_a_fault(code, told):

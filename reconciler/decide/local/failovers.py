@@ -6,7 +6,7 @@ from reconciler.decide.records import CauseCode, FailoverReport, Proof
 from reconciler.decide.snapshot import Snapshot
 
 _OWNER_LOST = (Proof.FENCED, Proof.CONFIRMED, Proof.EXPIRED, Proof.NONE)
-_FAULTS = (CauseCode.FAILED, CauseCode.RESTARTED, CauseCode.UNHEALTHY)
+_FAULTS = (CauseCode.FAILED, CauseCode.RESTARTED, CauseCode.UNHEALTHY, CauseCode.CUT_OFF)
 
 
 def failover_to_here(

@@ -15,7 +15,7 @@ from reconciler.decide.ownership.placement import candidates, choose
 from reconciler.decide.ownership.readiness import lacking
 from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.ownership.waits import runs
-from reconciler.decide.records import Candidate, Cause, Ownership, Phase, Verdict
+from reconciler.decide.records import Candidate, Cause, CauseCode, Ownership, Phase, Verdict
 from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.servers.reach import losses
 
@@ -29,7 +29,7 @@ def escape(case: GroupCase) -> Cause | None:
     best = choose(_candidates(case))
     if best is None or not _is_better(case, best.server):
         return None
-    return Cause(addresses.why_cut_off(snapshot, owner, lost[0]))
+    return Cause(addresses.why_cut_off(snapshot, owner, lost[0]), CauseCode.CUT_OFF)
 
 
 def _candidates(case: GroupCase) -> tuple[Candidate, ...]:

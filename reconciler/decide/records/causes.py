@@ -25,6 +25,7 @@ class CauseCode(StrEnum):
     DELETED = "deleted"
     DRAINED = "drained"
     UNHEALTHY = "unhealthy"
+    CUT_OFF = "cut-off"
 
 
 class Requester(StrEnum):
