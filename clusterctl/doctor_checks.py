@@ -460,8 +460,29 @@ def _certificates(context: CheckContext) -> Iterator[Check]:
         result = (
             Result.FAIL if days <= 0 else Result.WARN if days < CERTIFICATE_DAYS else Result.PASS
         )
-        renew = "" if result is Result.PASS else "clusterctl cert renew"
+        renew = "clusterctl cluster rotate-ca" if first == "ca" else "clusterctl cert renew"
+        renew = "" if result is Result.PASS else renew
         yield Check("certificates", name, result, text, renew)
+
+
+def _ca_key(context: CheckContext) -> Iterator[Check]:
+    """Check that no single loss takes the CA key away, and that no rotation was left unfinished."""
+    reports = context.records.server_keys
+    holders = [name for name, report in sorted(reports.items()) if report.can_sign]
+    holders = [name for name in holders if name in context.records.sessions]
+    if any(len(report.trusts) > 1 for report in reports.values()):
+        text = "a CA rotation is in progress: the old keys still work"
+        yield Check("ca-key", "cluster", Result.WARN, text, "clusterctl cluster rotate-ca")
+    elif len(holders) > 1:
+        yield Check("ca-key", "cluster", Result.PASS, f"the CA key is on {', '.join(holders)}")
+    elif holders:
+        text = f"the CA key is only on {holders[0]}: without it no server can join"
+        yield Check("ca-key", "cluster", Result.WARN, text, "clusterctl cluster refresh")
+    else:
+        text = (
+            "no running server reports the CA key; if it is lost: clusterctl cert restore-ca FILE"
+        )
+        yield Check("ca-key", "cluster", Result.WARN, text, "clusterctl cluster refresh")
 
 
 def _watchdogs(context: CheckContext) -> Iterator[Check]:
@@ -615,6 +636,7 @@ CHECKS: tuple[Callable[[CheckContext], Iterator[Check]], ...] = (
     _paths,
     _clocks,
     _certificates,
+    _ca_key,
     _watchdogs,
     _real_time,
     _boot_time,

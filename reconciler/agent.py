@@ -24,6 +24,7 @@ import structlog
 from reconciler import __version__
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd import EtcdStore, TlsFiles
+from reconciler.adapters.etcd.endpoint_file import follow_endpoints
 from reconciler.adapters.journal import Journal
 from reconciler.adapters.linux.diagnostics import answers
 from reconciler.adapters.linux.emergency import AddressProber
@@ -374,7 +375,7 @@ class Agent:
         return Resource.model_validate({**dumped, "spec": model.model_validate(spec)})
 
 
-async def _main(config: AgentConfig) -> int:
+async def _main(config: AgentConfig, path: Path) -> int:
     agent = Agent(config)
     build_models(Record, Model)
     # What was loaded stays for good: a collection that looks through it would delay an answer.
@@ -389,6 +390,7 @@ async def _main(config: AgentConfig) -> int:
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stop.set)
     run = asyncio.create_task(agent.run())
+    follower = asyncio.create_task(follow_endpoints(path, config, agent.store.use_endpoints))
     unheard = notify(READY, f"STATUS=agent of {config.server} in cluster {config.cluster}")
     if unheard:
         structlog.get_logger("reconciler").warning("service_manager_not_told", reason=unheard)
@@ -396,7 +398,7 @@ async def _main(config: AgentConfig) -> int:
     ended = asyncio.create_task(agent.state.ended.wait())
     await asyncio.wait({run, waiter, ended}, return_when=asyncio.FIRST_COMPLETED)
     notify(STOPPING)
-    for task in (run, waiter, ended):
+    for task in (run, waiter, ended, follower):
         task.cancel()
     results = await asyncio.gather(run, waiter, ended, return_exceptions=True)
     orderly = stop.is_set() or agent.state.ended.is_set()
@@ -433,7 +435,7 @@ def main() -> int:
     if options.check:
         sys.stdout.write(f"{options.config}: ok\n")
         return 0
-    return asyncio.run(_main(config))
+    return asyncio.run(_main(config, options.config))
 
 
 if __name__ == "__main__":

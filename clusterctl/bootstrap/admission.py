@@ -10,7 +10,7 @@ import ipaddress
 import logging
 import secrets
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Protocol
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
@@ -62,7 +62,7 @@ class RenewRequest(BaseModel):
 
 
 class KeyRequest(BaseModel):
-    """A request for the keys of the heartbeats.
+    """A request for the keys of the heartbeats, or of the CA.
 
     `request` carries the public key of the server's agent.
     """
@@ -111,8 +111,14 @@ class Enrolment:
         read_cluster_key: Callable[[], bytes],
         store: Store,
         admin: Admin,
+        *,
+        trusted: bytes | None = None,
+        held: Sequence[certificates.Authority] = (),
     ) -> None:
+        """`trusted` is the content of ca.crt, and `held` are the CAs whose keys are here."""
         self._authority = authority
+        self._trusted = trusted or authority.pem
+        self._ca_keys = [certificates.key_to_pem(each.key).decode() for each in held or [authority]]
         self._facts = facts
         self._read_cluster_key = read_cluster_key
         self._store = store
@@ -122,8 +128,11 @@ class Enrolment:
         self.joining = asyncio.Event()
         self.replaced = asyncio.Event()  # behind the endpoints is another, restored store
 
-    async def answer(self, ask: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the answer to one request. A refusal is an answer with an `error`."""
+    async def answer(self, ask: Mapping[str, Any], user: str = "") -> dict[str, Any]:
+        """Return the answer to one request. A refusal is an answer with an `error`.
+
+        `user` is the name in the client's TLS certificate, if it has shown one.
+        """
         try:
             if ask.get("ask") == "ca":
                 return {"ca": self._authority.pem.decode(), "ports": self._facts.ports}
@@ -131,6 +140,8 @@ class Enrolment:
                 return await self._renew(ask)
             if ask.get("ask") == "cluster-key":
                 return await self._hand_out_key(ask)
+            if ask.get("ask") == "ca-key":
+                return await self._hand_out_ca_key(ask, user)
             request = EnrolRequest.model_validate(ask)
             async with self._one_at_a_time:
                 return await self._enrol(request)
@@ -179,6 +190,8 @@ class Enrolment:
             "certificates": {name: pem.decode() for name, pem in signed.items()},
             "endpoints": endpoints,
             "initial_cluster": initial,
+            "authorities": self._trusted.decode(),
+            "ca_keys": self._ca_keys if "admin" in signed and initial is not None else [],
         }
 
     async def _renew(self, ask: Mapping[str, Any]) -> dict[str, Any]:
@@ -208,7 +221,8 @@ class Enrolment:
             "agent": certificates.sign_client(self._authority, wanted["agent"], user),
         }
         if "admin" in wanted:
-            renewal.require_former_admin(self._authority, wanted["admin"], request.admin)
+            trusted = certificates.by_fingerprint(self._trusted).values()
+            renewal.require_former_admin(trusted, wanted["admin"], request.admin)
             signed["admin"] = certificates.sign_client(
                 self._authority, wanted["admin"], certificates.ADMIN_USER
             )
@@ -216,10 +230,27 @@ class Enrolment:
         return {"certificates": {name: pem.decode() for name, pem in signed.items()}}
 
     async def _hand_out_key(self, ask: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the keys of the heartbeats to a server that joined.
+        """Return the keys of the heartbeats to a server that joined."""
+        log.info("server %s fetched the cluster key", await self._joined_server(ask))
+        return {"cluster_key": self._read_cluster_key().decode()}
 
-        The server proves this by a signature with its agent's key.
+    async def _hand_out_ca_key(self, ask: Mapping[str, Any], user: str) -> dict[str, Any]:
+        """Return the CA's keys to a member of the store that may administer the cluster.
+
+        The administrator's key is proven by the connection itself, because a signed request could
+        be passed on by any server that received it.
         """
+        server = await self._joined_server(ask)
+        members = {each.name for each in await self._admin.members()}
+        if user != certificates.ADMIN_USER or server not in members:
+            raise BootstrapError(
+                "only a store member with the administrator's certificate gets the CA key"
+            )
+        log.info("server %s fetched the CA key", server)
+        return {"ca_keys": self._ca_keys}
+
+    async def _joined_server(self, ask: Mapping[str, Any]) -> str:
+        """Return the server that has signed the request with the key that it joined with."""
         request = KeyRequest.model_validate(ask)
         key = certificates.request_key(request.request.encode())
         renewal.verify_request(key, ask, time.time())
@@ -230,8 +261,7 @@ class Enrolment:
             raise BootstrapError(
                 f"no server {request.server} has joined with this key; join it again with a token"
             )
-        log.info("server %s fetched the cluster key", request.server)
-        return {"cluster_key": self._read_cluster_key().decode()}
+        return request.server
 
     async def _admit(self, request: EnrolRequest, digest: str) -> tokens.StoredToken:
         """Check the token, and bind it to the joiner's key.

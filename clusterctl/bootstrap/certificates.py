@@ -2,12 +2,14 @@
 
 Used by init, join and the enrolment service.
 
-A private key is made where it is used and never leaves that server. A joiner sends a signing
-request, but the signer decides what the certificate says.
+The private key of a certificate is made where it is used and never leaves that server. A joiner
+sends a signing request, but the signer decides what the certificate says. Only the CA key is
+copied, to the voting servers. ca.crt has two CAs during a rotation, the signing one first.
 """
 
 import hashlib
 import ipaddress
+import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
@@ -18,7 +20,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
+from clusterctl.bootstrap.layout import BootstrapError, Layout, read_file, write_file
 
 CA_DAYS = 3650
 CERTIFICATE_DAYS = 1825
@@ -26,6 +28,11 @@ CERTIFICATE_DAYS = 1825
 BACKDATED = timedelta(hours=1)
 
 ADMIN_USER = "root"
+CA_KEYS = ("ca", "ca-next")
+NO_CA_KEY = (
+    "this server has no CA key: fetch it from another server with `clusterctl cluster refresh`, or "
+    "take it from a backup with `clusterctl cert restore-ca FILE`"
+)
 
 
 def agent_user(server: str) -> str:
@@ -42,7 +49,15 @@ class Authority:
 
     @property
     def pem(self) -> bytes:
-        return self.certificate.public_bytes(serialization.Encoding.PEM)
+        return to_pem(self.certificate)
+
+    @property
+    def fingerprint(self) -> str:
+        return fingerprint(self.pem)
+
+
+def to_pem(certificate: x509.Certificate) -> bytes:
+    return certificate.public_bytes(serialization.Encoding.PEM)
 
 
 def new_key() -> ec.EllipticCurvePrivateKey:
@@ -81,10 +96,15 @@ def public_key_digest(public_key: ec.EllipticCurvePublicKey) -> str:
     return hashlib.sha256(data).hexdigest()
 
 
-def make_authority(cluster: str) -> Authority:
-    """Create a new self-signed CA for `cluster`."""
+def make_authority(cluster: str, identity: str | None = None) -> Authority:
+    """Create a new self-signed CA for `cluster`. A successor inherits the cluster's `identity`."""
     key = new_key()
-    name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, f"{cluster} cluster CA")])
+    parts = [x509.NameAttribute(NameOID.COMMON_NAME, f"{cluster} cluster CA")]
+    if identity is not None:
+        parts.append(x509.NameAttribute(NameOID.SERIAL_NUMBER, identity))
+        # TLS libraries find an issuer by its name, so two trusted CAs must not share one.
+        parts.append(x509.NameAttribute(NameOID.ORGANIZATIONAL_UNIT_NAME, secrets.token_hex(8)))
+    name = x509.Name(parts)
     now = datetime.now(UTC)
     certificate = (
         x509.CertificateBuilder()
@@ -200,13 +220,70 @@ def stored_key(layout: Layout, name: str) -> ec.EllipticCurvePrivateKey:
     return key
 
 
+def by_fingerprint(authorities: bytes) -> dict[str, x509.Certificate]:
+    """Return the CAs of a PEM text, in its order."""
+    try:
+        found = x509.load_pem_x509_certificates(authorities)
+    except ValueError as error:
+        raise BootstrapError("ca.crt is damaged: copy it from another server") from error
+    return {fingerprint(to_pem(each)): each for each in found}
+
+
+def trusted(layout: Layout) -> dict[str, x509.Certificate]:
+    """Return the CAs that this server trusts, the signing one first."""
+    return by_fingerprint(read_file(layout.certificate("ca"), "the CA's certificate"))
+
+
+def _key_file(layout: Layout, name: str) -> ec.EllipticCurvePrivateKey | None:
+    try:
+        return key_from_pem(layout.key(name).read_bytes(), name)
+    except (FileNotFoundError, BootstrapError):
+        return None  # a damaged copy is fetched again, like a missing one
+
+
+def held_authorities(layout: Layout) -> list[Authority]:
+    """Return the trusted CAs whose key is on this server, the signing one first."""
+    keys = [key for name in CA_KEYS if (key := _key_file(layout, name)) is not None]
+    found = {
+        name: Authority(certificate, key)
+        for name, certificate in (trusted(layout) if keys else {}).items()
+        for key in keys
+        if key.public_key() == certificate.public_key()
+    }
+    return list(found.values())
+
+
+def can_sign(layout: Layout) -> bool:
+    """Return whether this server has the key of the signing CA."""
+    held = held_authorities(layout)
+    return bool(held) and held[0].fingerprint == next(iter(trusted(layout)))
+
+
 def stored_authority(layout: Layout) -> Authority:
-    """Return the CA of this server. Raises `BootstrapError` if only its certificate is here."""
-    key_path, certificate_path = layout.key("ca"), layout.certificate("ca")
-    if not key_path.exists() or not certificate_path.exists():
-        raise BootstrapError(
-            f"this server has no CA key ({key_path}); run this on the server that ran "
-            "`clusterctl cluster init`"
-        )
-    key = key_from_pem(key_path.read_bytes(), str(key_path))
-    return Authority(x509.load_pem_x509_certificate(certificate_path.read_bytes()), key)
+    """Return the signing CA. Raises `BootstrapError` if its key is not on this server."""
+    if not can_sign(layout):
+        raise BootstrapError(NO_CA_KEY)
+    return held_authorities(layout)[0]
+
+
+def keep_keys(layout: Layout, offered: Sequence[bytes]) -> int:
+    """Store those of the keys that belong to a trusted CA, and return their number."""
+    public = [each.public_key() for each in trusted(layout).values()]
+    keys = [key_from_pem(each, "what was received") for each in offered]
+    useful = [key for key in keys if key.public_key() in public]
+    for key in useful:
+        name = "ca" if key.public_key() == public[0] else "ca-next"
+        write_file(layout.key(name), key_to_pem(key))
+    return len(useful)
+
+
+def settle_keys(layout: Layout) -> None:
+    """Make the next CA's key the present one once that CA signs. Drop it if it is not trusted."""
+    key = _key_file(layout, "ca-next")
+    if key is None:
+        return
+    public = [each.public_key() for each in trusted(layout).values()]
+    if key.public_key() == public[0]:
+        write_file(layout.key("ca"), key_to_pem(key))
+    if key.public_key() not in public[1:]:
+        layout.key("ca-next").unlink()

@@ -1,10 +1,10 @@
 """Replaces the key that signs heartbeats, without interrupting them. Called by commands/cluster.py.
 
 Meanwhile two keys are valid, newest first; each server signs for each other one with the newest key
-that both have. The server that holds the CA's key makes the new one. The others fetch the file from
-its enrolment service over TLS, with a request that only they can sign. The store never sees a key:
-servers publish the public names of the keys that their pulse uses, and no step is taken before all
-have published them.
+that both have. Any server that holds the CA's key makes the new one. The others fetch the file from
+an enrolment service over TLS, with a request that only they can sign (`upkeep`). The store never
+sees a key: servers publish the public names of the keys that their pulse uses, and no step is taken
+before all have published them.
 """
 
 import json
@@ -50,27 +50,16 @@ def behind(wanted: Sequence[str], published: Mapping[str, Sequence[str]]) -> lis
     return sorted(name for name, has in published.items() if list(has) != list(wanted))
 
 
-def step(layout: Layout, published: Mapping[str, Sequence[str]]) -> tuple[str, list[str]]:
-    """Take the next step of the exchange if that is safe.
+def next_keys(keys: Sequence[str], published: Mapping[str, Sequence[str]]) -> list[str]:
+    """Return the keys after the next step of the exchange: a new one is added, or the old one goes.
 
-    Return (what was done, servers that must fetch).
-
-    `published` maps every server of the specs to the names of its keys. The step can be repeated,
-    because the file shows what was done. Raises `BootstrapError` while a server has not published
-    the present keys.
+    `published` maps every server of the specs to the names of its keys. Raises `BootstrapError`
+    while a server has not published the present keys.
     """
-    if not layout.key("ca").exists():
-        raise BootstrapError("this server has no CA key: run this on the first server")
-    keys = read_keys(layout)
     late = behind(names(keys), published)
     if late:
         raise BootstrapError(
             f"the present keys are not in use yet on {', '.join(late)}: run {FETCH} there (the "
             f"agent must be running), then {AGAIN} here"
         )
-    others = sorted(published)
-    if len(keys) == 1:
-        write_keys(layout, [secrets.token_hex(32), *keys])
-        return "the new key is now valid beside the old one", others
-    write_keys(layout, keys[:1])
-    return "the old key is no longer valid on this server", others
+    return [secrets.token_hex(32), *keys] if len(keys) == 1 else [keys[0]]

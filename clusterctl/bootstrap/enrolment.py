@@ -1,9 +1,9 @@
 """Runs the enrolment service, which lets servers with a token into the cluster.
 
-`python -m clusterctl.bootstrap.enrolment` runs on each server that holds the CA key, started by a
-supervisor. A request and its answer are one JSON line each, over TLS; `admission` decides. A joiner
-does not know the CA yet, so `{"ask": "ca"}` needs no trust: the joiner compares the CA with its
-token.
+`python -m clusterctl.bootstrap.enrolment` runs on each server, started by a supervisor. It keeps
+its files up to date (`upkeep`), and listens while the server holds the CA key. A request and
+its answer are one JSON line each, over TLS; `admission` decides. A joiner does not know the CA yet,
+so `{"ask": "ca"}` needs no trust: the joiner compares the CA with its token.
 """
 
 import argparse
@@ -11,10 +11,11 @@ import asyncio
 import logging
 import signal
 import ssl
+from collections.abc import Callable, Coroutine
 from pathlib import Path
-from typing import Literal
+from typing import Any
 
-from clusterctl.bootstrap import certificates
+from clusterctl.bootstrap import certificates, upkeep
 from clusterctl.bootstrap.admission import Enrolment
 from clusterctl.bootstrap.facts import read_facts
 from clusterctl.bootstrap.first_server import open_admin, open_store
@@ -40,9 +41,15 @@ class Service:
     def __init__(self, enrolment: Enrolment) -> None:
         self._enrolment = enrolment
         self._slots = asyncio.Semaphore(CONNECTION_LIMIT)
+        self._open = 0
+
+    @property
+    def is_busy(self) -> bool:
+        return self._open > 0
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Answer the one request of a connection."""
+        self._open += 1
         try:
             if not self._slots.locked():
                 async with self._slots, asyncio.timeout(REQUEST_TIMEOUT_S):
@@ -50,66 +57,91 @@ class Service:
         except (OSError, TimeoutError, ValueError) as error:
             log.info("a connection ended early: %s", error)
         finally:
+            self._open -= 1
             writer.close()
 
     async def _one(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        answer = await self._enrolment.answer(await json_lines.receive(reader))
+        subject = (writer.get_extra_info("peercert") or {}).get("subject", ())
+        user = dict(pair for part in subject for pair in part).get("commonName", "")
+        answer = await self._enrolment.answer(await json_lines.receive(reader), user)
         writer.write(json_lines.encode(answer))
         await writer.drain()
 
 
 async def run(layout: Layout) -> None:
-    """Serve until SIGTERM. Raises `BootstrapError` if this server cannot."""
-    authority = certificates.stored_authority(layout)
+    """Work until SIGTERM. Raises `BootstrapError` if this server cannot."""
+    stop = asyncio.Event()
+    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
+    await _first_of(stop.wait(), upkeep.Upkeep(layout).run(), _serve(layout))
+
+
+async def _first_of(*works: Coroutine[Any, Any, object]) -> None:
+    """Run all until one ends, and raise its error."""
+    tasks = [asyncio.create_task(work) for work in works]
+    try:
+        done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
+    finally:
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+    for task in done:
+        task.result()
+
+
+async def _serve(layout: Layout) -> None:
+    """Listen while a CA key is here, and start over whenever the files or the store change."""
+    joining = asyncio.Event()  # outlives each start, so that a learner gets its vote without delay
+    while True:
+        opened = upkeep.file_state(layout)
+        held = certificates.held_authorities(layout)
+        if held and layout.certificate("admin").exists():
+            await _listen(layout, held, opened, joining)
+        else:
+            await _until_files_change(layout, opened, lambda: False)
+
+
+async def _listen(
+    layout: Layout, held: list[certificates.Authority], opened: list[int], joining: asyncio.Event
+) -> None:
     facts = read_facts(layout.cluster_facts)
     config = load_config(layout.agent_config)
     store = open_store(layout, facts.cluster, config.endpoints)
     admin: EtcdAdmin = open_admin(layout, config.endpoints)
-    enrolment = Enrolment(authority, facts, layout.cluster_key.read_bytes, store, admin)
+    trusted = layout.certificate("ca").read_bytes()
+    enrolment = Enrolment(
+        held[0], facts, layout.cluster_key.read_bytes, store, admin, trusted=trusted, held=held
+    )
+    enrolment.joining = joining
+    service = Service(enrolment)
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     context.load_cert_chain(layout.certificate("server"), layout.key("server"))
+    context.load_verify_locations(cadata=trusted.decode())
+    context.verify_mode = ssl.CERT_OPTIONAL
     server = await asyncio.start_server(
-        Service(enrolment).serve, port=ENROLMENT_PORT, ssl=context, limit=LINE_LIMIT
+        service.serve, port=ENROLMENT_PORT, ssl=context, limit=LINE_LIMIT
     )
-    stop = asyncio.Event()
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
-    beside = [
-        asyncio.create_task(enrolment.promote_learners()),
-        asyncio.create_task(StoreLead(store, Keys(facts.cluster)).run()),
-    ]
     log.info("enrolment for cluster %s on port %d", facts.cluster, ENROLMENT_PORT)
     try:
-        async with server:
-            waits = [asyncio.create_task(e.wait()) for e in (stop, enrolment.replaced)]
-            waits.append(asyncio.create_task(_until_files_change(layout)))
-            await asyncio.wait(waits, return_when=asyncio.FIRST_COMPLETED)
-            for wait in waits:
-                wait.cancel()
-        if not stop.is_set():
-            raise BootstrapError("the store or the certificates have changed; restarting with them")
+        await _first_of(
+            enrolment.promote_learners(),
+            StoreLead(store, Keys(facts.cluster)).run(),
+            enrolment.replaced.wait(),
+            _until_files_change(layout, opened, lambda: service.is_busy),
+        )
     finally:
-        for task in beside:
-            task.cancel()
+        server.close()
         await store.close()
         await admin.close()
 
 
-async def _until_files_change(layout: Layout) -> Literal[True]:
-    """Wait until certificates change.
-
-    They are read at the start, so a new process must follow.
-    """
-    paths = [layout.certificate(name) for name in ("server", "admin")]
-
-    def state() -> list[int]:
-        return [path.stat().st_mtime_ns if path.exists() else 0 for path in paths]
-
-    begun = state()
-    while True:
+async def _until_files_change(layout: Layout, opened: list[int], busy: Callable[[], bool]) -> None:
+    """Wait until the files differ. Requests in progress get some time to end."""
+    while upkeep.file_state(layout) == opened:  # noqa: ASYNC110 (files give no event)
         await asyncio.sleep(FILES_LOOK_S)
-        if state() != begun:
-            return True
+    deadline = asyncio.get_running_loop().time() + REQUEST_TIMEOUT_S
+    while busy() and asyncio.get_running_loop().time() < deadline:  # noqa: ASYNC110
+        await asyncio.sleep(0.1)
 
 
 def main() -> int:

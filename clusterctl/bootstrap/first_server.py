@@ -4,13 +4,14 @@ It writes files, and secures etcd once a supervisor has started it. Each step ke
 already, so an interrupted init can be repeated with the same command.
 """
 
+import ipaddress
 import json
 import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from clusterctl.bootstrap import certificates, etcd_member
+from clusterctl.bootstrap import certificates, etcd_member, renewal
 from clusterctl.bootstrap.facts import Facts, by_network, read_facts, require_local
 from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
 from clusterctl.connection import open_etcd
@@ -49,6 +50,13 @@ def write_first_server(layout: Layout, facts: Facts, server: str, given: Sequenc
     first = placed[next(iter(facts.networks))]
     identity = Identity(server, (first, *(each for each in given if each != first)))
     _refuse_other_name(layout, server)
+    if layout.cluster_facts.exists() and has_identity(layout, identity):
+        return identity
+    if layout.agent_config.exists() and len(load_config(layout.agent_config).endpoints) > 1:
+        raise BootstrapError(
+            f"this server belongs to cluster {facts.cluster}, which has other servers: join it "
+            "again with a token of `clusterctl cluster token --replace`"
+        )
     authority = _authority(layout, facts.cluster)
     write_certificates(layout, authority, identity)
     if not layout.cluster_key.exists():
@@ -62,6 +70,18 @@ def write_first_server(layout: Layout, facts: Facts, server: str, given: Sequenc
     # last: its presence says that the files above are complete
     write_file(layout.cluster_facts, facts.to_text())
     return identity
+
+
+def has_identity(layout: Layout, identity: Identity) -> bool:
+    """Return whether the files of this server are complete, and made for that name and address."""
+    needed = (layout.agent_config, layout.cluster_key, layout.certificate("server"))
+    if not all(path.exists() for path in needed):
+        return False
+    if (layout.etcd_data / "member").exists() != layout.etcd_config.exists():
+        return False
+    given = {str(ipaddress.ip_address(each)) for each in identity.addresses}
+    same = given - {"127.0.0.1", "::1"} == set(renewal.addresses_of(layout))
+    return same and load_config(layout.agent_config).server == identity.server
 
 
 def write_access(
@@ -128,12 +148,14 @@ def open_admin(layout: Layout, endpoints: Sequence[str], name: str = "admin") ->
     )
 
 
-def open_store(layout: Layout, cluster: str, endpoints: Sequence[str]) -> Store:
-    """Open the store's data with this server's admin certificate. Raises `StoreError`."""
+def open_store(
+    layout: Layout, cluster: str, endpoints: Sequence[str], name: str = "admin"
+) -> Store:
+    """Open the store's data with this server's certificate of that name. Raises `StoreError`."""
     tls = Tls(
         str(layout.certificate("ca")),
-        str(layout.certificate("admin")),
-        str(layout.key("admin")),
+        str(layout.certificate(name)),
+        str(layout.key(name)),
     )
     return open_etcd(Settings(cluster, tuple(endpoints), tls, 5.0), MonotonicClock())
 

@@ -8,17 +8,26 @@ that was interrupted anywhere can be repeated with the same command and the same
 
 import asyncio
 import hmac
-import json
 import random
 import ssl
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
-from clusterctl.bootstrap import certificates, cluster_key, etcd_member, renewal, restoring
+from cryptography import x509
+
+from clusterctl.bootstrap import certificates, etcd_member, restoring
+from clusterctl.bootstrap.certificates import CA_KEYS
 from clusterctl.bootstrap.facts import Facts, read_facts, require_local
-from clusterctl.bootstrap.first_server import Identity, context_text, open_admin, write_access
+from clusterctl.bootstrap.first_server import (
+    Identity,
+    context_text,
+    has_identity,
+    open_admin,
+    open_store,
+    write_access,
+)
 from clusterctl.bootstrap.layout import (
     CLIENT_PORT,
     ENROLMENT_PORT,
@@ -29,15 +38,19 @@ from clusterctl.bootstrap.layout import (
 )
 from clusterctl.bootstrap.tokens import JoinToken
 from reconciler import json_lines
-from reconciler.adapters.etcd.admin import EtcdAdmin
+from reconciler.adapters.etcd.admin import EtcdAdmin, EtcdMember
+from reconciler.cluster_identity import cluster_identity
 from reconciler.config import dump_config, load_config
-from reconciler.config_sync.encryption import files_keys
+from reconciler.decide.keys import Keys
 from reconciler.ports.store import StoreError
 from reconciler.tls_trust import client_context
 
 ASK_TIMEOUT_S = 30.0
 BUSY_WAIT_S = 60.0
-ASK_TRIES = 5
+KNOWN_TIMEOUT_S = 10.0
+START_WAIT_S = 20.0
+
+T = TypeVar("T")
 
 
 async def join(
@@ -53,16 +66,13 @@ async def join(
     Return its identity, and whether it has a store member.
     """
     layout.prepare()
+    require_local(addresses)
+    ca, ports = await _fetch_ca(token)
+    _refuse_other_cluster(layout, ca)
     if discard_store:
         restoring.set_aside(layout)
-    require_local(addresses)
-    if layout.key("ca").exists():
-        raise BootstrapError(
-            "this server started a cluster itself (it has a CA key), so it cannot join one"
-        )
-    keys = {name: certificates.stored_key(layout, name) for name in ("server", "agent", "admin")}
-    ca, ports = await _fetch_ca(token)
     etcd_member.require_free_ports(layout, addresses, ports)
+    keys = {name: certificates.stored_key(layout, name) for name in ("server", "agent", "admin")}
     answer = await _enrol(
         token,
         ca,
@@ -83,16 +93,59 @@ async def join(
     return identity, answer["initial_cluster"] is not None
 
 
+def _refuse_other_cluster(layout: Layout, ca: bytes) -> None:
+    if not layout.key("ca").exists() or not layout.certificate("ca").exists():
+        return
+    if _identity(layout) != cluster_identity(ca):
+        raise BootstrapError(
+            "this server holds the CA key of another cluster; to start afresh, first remove "
+            f"{layout.configuration} and {layout.state}"
+        )
+
+
+def _identity(layout: Layout) -> str:
+    return cluster_identity(certificates.to_pem(next(iter(certificates.trusted(layout).values()))))
+
+
+async def has_joined(
+    layout: Layout, token: JoinToken, identity: Identity, *, discard_store: bool = False
+) -> bool:
+    """Return whether this server is a working part of the token's cluster already.
+
+    The token need not be valid any more, unless the server is to discard its store: then only the
+    token tells the new store from the old one.
+    """
+    require_local(identity.addresses)
+    if not has_identity(layout, identity):
+        return False
+    if token.ca_sha256 not in (*certificates.trusted(layout), _identity(layout)):
+        return False
+    config = load_config(layout.agent_config)
+    keys, member = Keys(config.cluster), layout.etcd_config.exists()
+    endpoints = config.endpoints[:1] if member else config.endpoints
+    user = _reader_name(layout) if discard_store else "agent"
+    store = open_store(layout, config.cluster, endpoints, user)
+    try:
+        found = await store.get(keys.token(token.token_id) if discard_store else keys.head)
+    except StoreError:
+        return False
+    finally:
+        await store.close()
+    return found is not None or not discard_store
+
+
 def _write(layout: Layout, ca: bytes, identity: Identity, answer: Mapping[str, Any]) -> None:
     facts = Facts.model_validate(answer["facts"])
-    write_file(layout.certificate("ca"), ca)
+    write_file(layout.certificate("ca"), answer.get("authorities", ca))
+    certificates.keep_keys(layout, [each.encode() for each in answer.get("ca_keys", ())])
     for name, text in answer["certificates"].items():
         if name not in ("server", "agent", "admin"):
             raise BootstrapError(f"the enrolment service sent an unknown certificate {name!r}")
         write_file(layout.certificate(name), text)
     admin = "admin" in answer["certificates"]
     if not admin:
-        layout.key("admin").unlink(missing_ok=True)
+        for path in (layout.certificate("admin"), *map(layout.key, ("admin", *CA_KEYS))):
+            path.unlink(missing_ok=True)
     write_file(layout.cluster_key, answer["cluster_key"])
     write_file(layout.cluster_facts, facts.to_text())
     initial = answer["initial_cluster"]
@@ -110,7 +163,7 @@ def _write(layout: Layout, ca: bytes, identity: Identity, answer: Mapping[str, A
 
 async def wait_for_vote(layout: Layout, endpoints: Sequence[str], url: str, wait_s: float) -> bool:
     """Return whether this server's store member got its vote within `wait_s`."""
-    admin = _open_reader(layout, endpoints)
+    admin = open_reader(layout, endpoints)
     deadline = asyncio.get_running_loop().time() + wait_s
     try:
         while asyncio.get_running_loop().time() < deadline:
@@ -132,11 +185,17 @@ async def refresh(layout: Layout) -> tuple[tuple[str, ...], bool]:
     Return the endpoints, this server's own first, and whether anything changed.
     """
     config = load_config(layout.agent_config)
-    admin = _open_reader(layout, config.endpoints)
+    admin = open_reader(layout, config.endpoints)
     try:
         members = await admin.members()
     finally:
         await admin.close()
+    return write_endpoints(layout, members)
+
+
+def write_endpoints(layout: Layout, members: Sequence[EtcdMember]) -> tuple[tuple[str, ...], bool]:
+    """Write the endpoints of these members, and return the same as `refresh`."""
+    config = load_config(layout.agent_config)
     voting = [each for each in members if each.name and not each.learner]
     endpoints = etcd_member.endpoints_of(voting, config.server, read_facts(layout.cluster_facts))
     changed = bool(endpoints) and endpoints != config.endpoints
@@ -149,38 +208,18 @@ async def refresh(layout: Layout) -> tuple[tuple[str, ...], bool]:
     return endpoints or config.endpoints, changed
 
 
-async def fetch_cluster_key(layout: Layout) -> bool:
-    """Fetch the present keys of the heartbeats from the first server.
-
-    Return whether anything changed. Raises `BootstrapError`.
-    """
-    if layout.key("ca").exists():
-        return False
-    config = load_config(layout.agent_config)
-    key = certificates.stored_key(layout, "agent")
-    request = certificates.make_request(key).decode()
-    ask = renewal.make_ask(layout, config.server, "cluster-key", request=request)
-    answer = await ask_known(layout, config.endpoints, ask)
-    try:
-        keys = json.loads(answer["cluster_key"])["keys"]
-        cluster_key.names(keys)
-    except (ValueError, KeyError, TypeError) as error:
-        raise BootstrapError("the enrolment service sent no cluster key") from error
-    if layout.cluster_key.exists() and keys == cluster_key.read_keys(layout):
-        return False
-    cluster_key.write_keys(layout, keys, files_keys(answer["cluster_key"]))
-    return True
-
-
-def _open_reader(layout: Layout, endpoints: Sequence[str]) -> EtcdAdmin:
+def open_reader(layout: Layout, endpoints: Sequence[str]) -> EtcdAdmin:
     """Open a connection that can list the store's members.
 
     Some versions of etcd, such as 3.5.28, do not list them for agents. So this uses the
     administrator's certificate if the server has it.
     """
+    return open_admin(layout, endpoints, _reader_name(layout))
+
+
+def _reader_name(layout: Layout) -> str:
     files = layout.certificate("admin"), layout.key("admin")
-    name = "admin" if all(path.exists() for path in files) else "agent"
-    return open_admin(layout, endpoints, name)
+    return "admin" if all(path.exists() for path in files) else "agent"
 
 
 async def _fetch_ca(token: JoinToken) -> tuple[bytes, list[int]]:
@@ -193,7 +232,8 @@ async def _fetch_ca(token: JoinToken) -> tuple[bytes, list[int]]:
     context.verify_mode = ssl.CERT_NONE  # nothing but the CA is read, and that is verified below
     answer = await _ask_any(token.endpoints, context, {"ask": "ca"})
     try:
-        ca = str(answer["ca"]).encode()
+        # The fingerprint covers one certificate, so nothing that follows it is trusted.
+        ca = certificates.to_pem(x509.load_pem_x509_certificate(str(answer["ca"]).encode()))
         digest = certificates.fingerprint(ca)
         ports = [int(port) & 0xFFFF for port in answer.get("ports", (CLIENT_PORT, PEER_PORT))[:2]]
     except (KeyError, ValueError, TypeError) as error:
@@ -225,47 +265,72 @@ async def _enrol(token: JoinToken, ca: bytes, request: dict[str, Any]) -> dict[s
 async def _ask_any(
     endpoints: Sequence[str], context: ssl.SSLContext, request: Mapping[str, Any]
 ) -> dict[str, Any]:
-    failures = []
-    for endpoint in endpoints:
-        parts = urlsplit(endpoint)
-        try:
-            async with asyncio.timeout(ASK_TIMEOUT_S):
-                return await _ask(parts.hostname or "", parts.port or 0, context, request)
-        except TimeoutError:
-            failures.append(f"{endpoint}: no answer within {ASK_TIMEOUT_S:.0f} s")
-        except (OSError, ValueError) as error:
-            failures.append(f"{endpoint}: {error}")
-    raise BootstrapError(
-        f"no enrolment service answers ({'; '.join(failures)}): is it running on the server that "
-        "made the token, and is the network open?"
-    )
+    """Return the first answer. A service that is just starting gets `START_WAIT_S` to listen."""
+    deadline = asyncio.get_running_loop().time() + START_WAIT_S
+    while True:
+        failures = []
+        for endpoint in endpoints:
+            try:
+                return await _ask_one(endpoint, context, request, ASK_TIMEOUT_S)
+            except BootstrapError as error:
+                failures.append(f"{endpoint}: {error}")
+        if asyncio.get_running_loop().time() > deadline:
+            raise BootstrapError(
+                f"no enrolment service answers ({'; '.join(failures)}): is it running on the "
+                "server that made the token, and is the network open?"
+            )
+        await asyncio.sleep(0.5)
 
 
 async def ask_known(
-    layout: Layout, endpoints: Sequence[str], ask: Mapping[str, Any]
-) -> dict[str, Any]:
-    """Ask the enrolment service of this server's cluster.
+    layout: Layout,
+    endpoints: Sequence[str],
+    ask: Mapping[str, Any],
+    accept: Callable[[Mapping[str, Any]], T],
+    *,
+    as_admin: bool = False,
+    tries: int = 1,
+) -> T:
+    """Ask the enrolment services beside these store members until `accept` takes an answer.
 
-    It runs beside one of the store's members. Raises `BootstrapError`, also for a refusal.
+    `accept` refuses one by raising `BootstrapError`. So does this function if none is left.
     """
     context = client_context(str(layout.certificate("ca")))
     context.minimum_version = ssl.TLSVersion.TLSv1_3
+    if as_admin:
+        context.load_cert_chain(layout.certificate("admin"), layout.key("admin"))
     hosts = [urlsplit(endpoint).hostname or "" for endpoint in endpoints]
-    services = [f"https://{etcd_member.host(host)}:{ENROLMENT_PORT}" for host in hosts]
-    for left in reversed(range(ASK_TRIES)):
-        try:
-            answer = await _ask_any(services, context, ask)
-        except BootstrapError:
-            if not left:
-                raise
-        else:
-            if "error" not in answer:
-                return answer
-            if not left or not answer.get("retry"):
-                raise BootstrapError(str(answer["error"]))
-        # it begins anew when its own certificates were renewed
-        await asyncio.sleep(1.0 + random.random())  # noqa: S311 (jitter, not a secret)
-    raise BootstrapError("no enrolment service answers")
+    failures: dict[str, str] = {}
+    for attempt in range(tries):
+        if attempt:
+            await asyncio.sleep(1.0 + random.random())  # noqa: S311 (jitter, not a secret)
+        for host in hosts:
+            service = f"https://{etcd_member.host(host)}:{ENROLMENT_PORT}"
+            try:
+                answer = await _ask_one(service, context, ask, KNOWN_TIMEOUT_S)
+                if "error" not in answer:
+                    return accept(answer)
+                failures[service] = str(answer["error"])
+            except BootstrapError as error:
+                failures[service] = str(error)
+    reasons = "; ".join(f"{service}: {reason}" for service, reason in failures.items())
+    raise BootstrapError(
+        f"no enrolment service could help ({reasons or 'there is no other member'}); if no server "
+        "has the CA key any more, take it from a backup: clusterctl cert restore-ca FILE"
+    )
+
+
+async def _ask_one(
+    service: str, context: ssl.SSLContext, request: Mapping[str, Any], timeout_s: float
+) -> dict[str, Any]:
+    parts = urlsplit(service)
+    try:
+        async with asyncio.timeout(timeout_s):
+            return await _ask(parts.hostname or "", parts.port or 0, context, request)
+    except TimeoutError:
+        raise BootstrapError(f"no answer within {timeout_s:.0f} s") from None
+    except (OSError, ValueError) as error:
+        raise BootstrapError(str(error)) from error
 
 
 async def _ask(

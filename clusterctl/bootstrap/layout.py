@@ -68,6 +68,11 @@ class Layout:
     def etcd_data(self) -> Path:
         return self.state / "etcd"
 
+    @property
+    def retired_certificate(self) -> Path:
+        """The agent's certificate from before a CA rotation, to test that it is refused."""
+        return self.pki / "agent.retired"
+
     def certificate(self, name: str) -> Path:
         return self.pki / f"{name}.crt"
 

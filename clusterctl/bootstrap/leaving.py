@@ -53,13 +53,12 @@ async def leave(
     names = {member.name for member in await admin.members()}
     _, stored = await read_stored_specs(connection)
     ref = Ref("Server", server)
-    if joined is None:
-        if not names & {server} and str(ref) not in stored.objects:
-            raise Failure(f"there is no server {server}", ExitCode.USAGE, "clusterctl get servers")
-        text = f"refused: {server} started the cluster and holds the CA's key"
-        raise Failure(text, ExitCode.REFUSED, "clusterctl cluster --help")
-    refuse_needed(server, await read_run(connection))
+    if joined is None and server not in names and str(ref) not in stored.objects:
+        raise Failure(f"there is no server {server}", ExitCode.USAGE, "clusterctl get servers")
+    records = await read_run(connection)
+    refuse_needed(server, records)
     health = await connection.store.members(timeout_s=connection.settings.timeout_s)
+    refuse_last_ca_key(server, records, health, joined=joined is not None)
     left = members_left(server, names, health)
     if str(ref) in stored.objects:
         await _forget_spec(connection, types, ref)
@@ -91,6 +90,21 @@ def refuse_needed(server: str, records: StoredRecords) -> None:
     if server in records.sessions:
         text = f"refused: {server} has a session, which ends some seconds after its agent stops"
         raise Failure(text, ExitCode.REFUSED, f"on {server}: {STOP}; then repeat this command")
+
+
+def refuse_last_ca_key(
+    server: str, records: StoredRecords, health: tuple[MemberHealth, ...], *, joined: bool
+) -> None:
+    """Raise `Failure` (5) if the only CA key would leave while it can still be copied.
+
+    Before 0.3.0 servers do not report their keys, and the one that never joined has the CA key.
+    """
+    holders = {name for name, report in records.server_keys.items() if report.can_sign}
+    answering = {member.server for member in health if member.reachable}
+    holds = server in holders or (not joined and server not in records.server_keys)
+    if holds and server in answering and not (holders & answering) - {server}:
+        text = f"refused: only {server} holds the CA key"
+        raise Failure(text, ExitCode.REFUSED, "on the other servers: clusterctl cluster refresh")
 
 
 def _owned(server: str, records: StoredRecords) -> list[str]:

@@ -2,19 +2,20 @@
 
 Used by commands/cert.py and the enrolment service.
 
-The server that holds the CA's key signs for itself. The others ask the enrolment service, and prove
+A server that holds the CA's key signs for itself. The others ask an enrolment service, and prove
 their identity with the private key that they joined with, which does not expire. etcd reads its
-files at each handshake and agents reconnect, so nothing is restarted. The CA itself is not renewed
-here.
+certificate at each handshake and agents reconnect, so nothing is restarted. `rotation` replaces the
+CA itself.
 """
 
-import asyncio
 import json
 import secrets
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
 from typing import Any
 
 from cryptography import x509
@@ -25,6 +26,7 @@ from cryptography.x509.oid import NameOID
 
 from clusterctl.bootstrap import certificates
 from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
+from reconciler.config import load_config
 
 NAMES = ("ca", "server", "agent", "admin")
 WARN_DAYS = 30
@@ -80,6 +82,29 @@ def inspect(layout: Layout) -> list[Validity]:
     return found
 
 
+def issuer(layout: Layout, name: str) -> str:
+    """Return the fingerprint of the trusted CA that signed this certificate, or "" if none did."""
+    try:
+        parsed = x509.load_pem_x509_certificate(layout.certificate(name).read_bytes())
+    except ValueError:
+        return ""
+    known = certificates.trusted(layout).items()
+    return next((each for each, authority in known if _issued_by(parsed, authority)), "")
+
+
+def issuers(layout: Layout) -> set[str]:
+    """Return the issuers of all certificates of this server."""
+    return {issuer(layout, name) for name in NAMES[1:] if layout.certificate(name).exists()}
+
+
+def _issued_by(certificate: x509.Certificate, authority: x509.Certificate) -> bool:
+    try:
+        certificate.verify_directly_issued_by(authority)
+    except (ValueError, TypeError, InvalidSignature):
+        return False
+    return True
+
+
 def renew_here(layout: Layout, server: str) -> list[str]:
     """Sign new certificates with this server's CA key, and return their names."""
     authority = certificates.stored_authority(layout)
@@ -98,6 +123,24 @@ def renew_here(layout: Layout, server: str) -> list[str]:
     return list(renewed)
 
 
+def restore_ca_key(layout: Layout, key: bytes) -> None:
+    """Keep the CA key of a backup. Raises `BootstrapError` if it is not this cluster's."""
+    from clusterctl.bootstrap.first_server import context_text
+
+    if not certificates.keep_keys(layout, [key]):
+        raise BootstrapError(
+            "the backup's CA key is not this cluster's present one: use a newer backup, or make a "
+            "new CA with `clusterctl cluster rotate-ca`"
+        )
+    config = load_config(layout.agent_config)
+    if not layout.certificate("admin").exists():  # it joined with --no-admin
+        public = certificates.stored_key(layout, "admin").public_key()
+        authority = certificates.stored_authority(layout)
+        write_file(layout.context, context_text(config.cluster, config.endpoints, Path("pki")))
+        signed = certificates.sign_client(authority, public, certificates.ADMIN_USER)
+        write_file(layout.certificate("admin"), signed)
+
+
 def require_living_authority(authority: certificates.Authority) -> None:
     """Raise `BootstrapError` if the CA has expired.
 
@@ -105,13 +148,13 @@ def require_living_authority(authority: certificates.Authority) -> None:
     """
     if authority.certificate.not_valid_after_utc <= datetime.now(UTC):
         raise BootstrapError(
-            "the CA itself has expired, and clusterctl cannot replace its key: create a new "
-            "cluster, and apply the specs there with `clusterctl apply`"
+            "the CA has expired before it was rotated: create a new cluster, and apply the specs "
+            "there with `clusterctl apply`"
         )
 
 
 def require_former_admin(
-    authority: certificates.Authority, key: ec.EllipticCurvePublicKey, shown: str | None
+    trusted: Iterable[x509.Certificate], key: ec.EllipticCurvePublicKey, shown: str | None
 ) -> None:
     """Raise `BootstrapError` unless the request shows an administrator's certificate.
 
@@ -119,10 +162,11 @@ def require_former_admin(
     """
     try:
         former = x509.load_pem_x509_certificate((shown or "").encode())
-        former.verify_directly_issued_by(authority.certificate)
         names = former.subject.get_attributes_for_oid(NameOID.COMMON_NAME)
     except (ValueError, TypeError, InvalidSignature) as error:
         raise BootstrapError("the request has no administrator's certificate") from error
+    if not any(_issued_by(former, authority) for authority in trusted):
+        raise BootstrapError("the request has no administrator's certificate")
     same = certificates.public_key_digest(key) == _digest(former)
     if [each.value for each in names] != [certificates.ADMIN_USER] or not same:
         raise BootstrapError("the certificate in the request is not an administrator's")
@@ -218,9 +262,9 @@ def requests(layout: Layout) -> dict[str, str]:
 
 
 async def renew_through_service(
-    layout: Layout, server: str, endpoints: Sequence[str], timeout_s: float
+    layout: Layout, server: str, endpoints: Sequence[str], tries: int = 1
 ) -> list[str]:
-    """Ask the servers of the store, one of which runs the enrolment service.
+    """Ask the enrolment services beside these members of the store.
 
     Return the names of the renewed certificates.
     """
@@ -230,6 +274,4 @@ async def renew_through_service(
     if layout.certificate("admin").exists() and layout.key("admin").exists():
         more["admin"] = layout.certificate("admin").read_text()
     ask = make_ask(layout, server, "renew", **more)
-    async with asyncio.timeout(timeout_s):
-        answer = await ask_known(layout, endpoints, ask)
-    return write_renewed(layout, answer)
+    return await ask_known(layout, endpoints, ask, partial(write_renewed, layout), tries=tries)

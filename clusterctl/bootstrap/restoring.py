@@ -130,8 +130,8 @@ def plan(
 def _bring_secrets(layout: Layout, backup: Backup) -> None:
     if not backup.manifest.has_secrets:
         raise BootstrapError(
-            "this server has no CA key, and the backup has no secrets: restore on the server "
-            "that ran `clusterctl cluster init`"
+            "this server has no CA key, and the backup has no secrets: restore on a server "
+            "that has /etc/clusterctl/pki/ca.key"
         )
     for name, data in backup.files.items():
         if name.startswith("secrets/"):

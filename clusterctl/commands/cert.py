@@ -3,6 +3,7 @@
 import asyncio
 import json
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 import click
@@ -115,28 +116,17 @@ async def _others(cli: CliContext, own: str, now: datetime) -> tuple[list[dict[s
 def renew(timeout_s: float, output: str) -> ExitCode:
     """Renew this server's certificates, even if they have expired.
 
-    Begin on the server that holds the CA's key: the other servers ask it for their certificates.
-    Nothing is restarted, because etcd and the agent use the new files for their next connection.
-    The CA itself (10 years) cannot be renewed.
+    A server without the CA key asks one that has it, so begin with the voting servers. Nothing is
+    restarted. `clusterctl cluster rotate-ca` replaces the CA itself.
     """
-    from clusterctl.bootstrap import renewal
     from clusterctl.bootstrap.layout import BootstrapError, Layout
-    from reconciler.config import load_config
 
     layout = Layout()
     try:
-        if not layout.agent_config.exists():
-            raise BootstrapError(f"{layout.agent_config} is not there: this is no server")
-        config = load_config(layout.agent_config)
-        if layout.key("ca").exists():
-            names = renewal.renew_here(layout, config.server)
-        else:
-            names = asyncio.run(
-                renewal.renew_through_service(layout, config.server, config.endpoints, timeout_s)
-            )
+        names = asyncio.run(asyncio.wait_for(_renew(layout), timeout_s))
     except TimeoutError:
         text = f"no enrolment service answered within {timeout_s:.0f} s"
-        raise Failure(text, ExitCode.TIMEOUT, f"{RENEW} on the first server, then here") from None
+        raise Failure(text, ExitCode.TIMEOUT, f"{RENEW} on a voting server, then here") from None
     except BootstrapError as error:
         raise Failure(str(error), ExitCode.FAILED) from error
     rows = [row for row in _own(layout, datetime.now(UTC)) if row["name"] in names]
@@ -146,3 +136,46 @@ def renew(timeout_s: float, output: str) -> ExitCode:
         for row in rows:
             click.echo(f"{row['name']}: until {row['until']}")
     return ExitCode.DONE
+
+
+async def _renew(layout: Any) -> list[str]:
+    from clusterctl.bootstrap import certificates, renewal, upkeep
+
+    config = _config(layout)
+    async with upkeep.locked(layout):
+        if certificates.can_sign(layout):
+            return renewal.renew_here(layout, config.server)
+        return await renewal.renew_through_service(layout, config.server, config.endpoints, tries=5)
+
+
+def _config(layout: Any) -> Any:
+    from clusterctl.bootstrap.layout import BootstrapError
+    from reconciler.config import load_config
+
+    if not layout.agent_config.exists():
+        raise BootstrapError(f"{layout.agent_config} is not there: this is no server")
+    return load_config(layout.agent_config)
+
+
+@command.command("restore-ca", cls=ClusterCommand)
+@click.argument("file", type=click.Path(path_type=Path))
+def restore_ca(file: Path) -> None:
+    """Take the CA key from FILE, a backup with secrets, if no server has it any more.
+
+    The store and the groups are not touched.
+    """
+    from clusterctl.bootstrap import backup, renewal, units
+    from clusterctl.bootstrap.layout import BootstrapError, Layout
+
+    layout = Layout()
+    try:
+        _config(layout)
+        key = backup.read(file).files.get("secrets/pki/ca.key")
+        if key is None:
+            raise BootstrapError(f"{file} was saved without --with-secrets, so it has no CA key")
+        renewal.restore_ca_key(layout, key)
+        if units.are_installed():
+            units.start([units.ENROLMENT])
+    except BootstrapError as error:
+        raise Failure(str(error), ExitCode.FAILED) from error
+    click.echo("this server has the CA key\nnext: on the other servers: clusterctl cluster refresh")

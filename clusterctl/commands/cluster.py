@@ -27,7 +27,7 @@ R = TypeVar("R")
 
 START = (
     "started by a supervisor on this server: etcd --config-file /etc/clusterctl/etcd.yaml; "
-    "reconciler; and where /etc/clusterctl/pki/ca.key is: python -m clusterctl.bootstrap.enrolment"
+    "reconciler; python -m clusterctl.bootstrap.enrolment"
 )
 TOKEN_LIMIT = 16 * 1024
 
@@ -115,6 +115,7 @@ def init(
     installed = units.are_installed()
     if installed:
         units.refuse_foreign_etcd()
+    changed = not layout.cluster_facts.exists()
     identity = first_server.write_first_server(layout, facts, server, addresses)
     if installed:
         units.start([units.ETCD])
@@ -126,7 +127,12 @@ def init(
         units.start([units.AGENT, units.ENROLMENT, units.DRAIN])
     _report(
         output,
-        {"cluster": name, "server": server, "addresses": list(identity.addresses)},
+        {
+            "cluster": name,
+            "server": server,
+            "addresses": list(identity.addresses),
+            "changed": changed,
+        },
         f"cluster {name} begins on {server}\n"
         "next: clusterctl cluster token, then on each other server: clusterctl cluster join -",
     )
@@ -227,9 +233,10 @@ def join(
 ) -> None:
     """Join this server to a cluster. TOKEN is read from standard input by default.
 
+    If the server has joined already, nothing is changed.
     Other users of this machine can see the arguments of a command, so do not give the token there.
     """
-    from clusterctl.bootstrap import joining, tokens, units
+    from clusterctl.bootstrap import first_server, joining, tokens, units
     from clusterctl.bootstrap.layout import Layout
 
     _checked_name(server, "--server")
@@ -240,24 +247,33 @@ def join(
     if installed:
         units.refuse_foreign_etcd()
     decoded = tokens.decode(token)
-    if discard_store and installed:
-        units.stop([units.ETCD])
-    identity, member = _run(
-        joining.join(layout, decoded, server, addresses, discard_store=discard_store)
-    )
-    if discard_store and installed:
-        units.restart([units.AGENT])
+    identity = first_server.Identity(server, addresses)
+    changed = not _run(joining.has_joined(layout, decoded, identity, discard_store=discard_store))
+    member = layout.etcd_config.exists()
+    if changed:
+        if discard_store and installed:
+            units.stop([units.ETCD])
+        identity, member = _run(
+            joining.join(layout, decoded, server, addresses, discard_store=discard_store)
+        )
+        if discard_store and installed:
+            units.restart([units.AGENT])
     if installed:
-        units.start([*([units.ETCD] if member else []), units.AGENT, units.DRAIN])
+        units.start([*([units.ETCD] if member else []), units.AGENT, units.ENROLMENT, units.DRAIN])
     voting = False
-    if member and wait_s > 0:
+    if member and changed and wait_s > 0:
         if output == "text":
             _say_waiting(layout.configuration, installed)
         _wait_for_vote(layout, identity, wait_s, installed=installed)
         voting = True
     _report(
         output,
-        {"server": server, "addresses": list(identity.addresses), "storeMember": member},
+        {
+            "server": server,
+            "addresses": list(identity.addresses),
+            "storeMember": member,
+            "changed": changed,
+        },
         f"{server} has joined" + (", its etcd has a vote" if voting else ""),
     )
 
@@ -293,13 +309,19 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
                 await admin.close()
 
     left = _run(work())
-    wipe = "systemctl disable --now clusterctl-etcd, then remove /etc/clusterctl/pki"
+    wipe = "systemctl disable --now clusterctl-etcd clusterctl-enrolment"
     todo = [
-        f"on {name}: {wipe}; an administrator's key there still opens the store",
-        "on the others: clusterctl cluster refresh; on the first: clusterctl cluster rotate-key",
+        f"on {name}: {wipe}, then remove /etc/clusterctl",
+        "to make its keys useless: clusterctl cluster rotate-ca",
     ]
-    text = "\n".join([*steps, *(f"next: {line}" for line in todo)])
-    _report(output, {"server": name, "done": steps, "membersLeft": left, "next": todo}, text)
+    valid = (
+        f"until the CA is rotated, these keys of {name} still work: its administrator's key and "
+        "its copy of the CA key, if it had them (full access to the store); its member's key (the "
+        "store's peer port); the heartbeat key (heartbeats and mirrors)"
+    )
+    text = "\n".join([*steps, valid, *(f"next: {line}" for line in todo)])
+    data = {"server": name, "done": steps, "membersLeft": left, "next": todo, "stillValid": valid}
+    _report(output, data, text)
 
 
 @command.command(cls=ClusterCommand)
@@ -313,72 +335,93 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
 def refresh(allow_outage: bool, output: str) -> None:
     """Update this server's list of store members, its keys, and the settings of its etcd.
 
-    Run this on every server after an upgrade or a change of the timing profile. etcd is restarted
-    only if its settings changed, one member at a time, and only if the store keeps its quorum.
+    Run this on every server after an upgrade or a change of the timing profile, and when another
+    command asks for it. etcd is restarted only if it needs that, one member at a time, and only if
+    the store keeps its quorum.
     """
-    from clusterctl.bootstrap import joining, member_restart
-    from clusterctl.bootstrap.layout import BootstrapError, Layout
+    from clusterctl.bootstrap import joining, member_restart, units, upkeep
+    from clusterctl.bootstrap.layout import Layout
 
     layout = Layout()
     endpoints, changed = _run(joining.refresh(layout))
-    text = "restart the agent to use them" if changed else "nothing has changed"
-    new_key = False
-    try:
-        new_key = _run(joining.fetch_cluster_key(layout))
-    except BootstrapError as error:
-        click.echo(f"the keys of the heartbeats could not be fetched: {error}", err=True)
+    keys = _run(upkeep.once(layout))
+    if units.are_installed():
+        units.start([units.ENROLMENT])
+    for problem in keys.problems:
+        click.echo(problem, err=True)
+    new_key = keys.heartbeat_key
+    text = "the list has changed" if changed else "the list is unchanged"
     text += "; the keys of the heartbeats are new" if new_key else ""
+    text += "; this server has the CA key" if keys.ca_key else ""
     member = _run(member_restart.roll(layout, allow_outage=allow_outage))
     if member.state == "postponed":
         click.echo(f"etcd needs a restart, which was postponed: {member.detail}", err=True)
     elif member.state == "restarted":
-        text = f"{text if changed or new_key else 'unchanged'}\netcd was restarted"
+        text = f"{text}\netcd was restarted"
         text += f" with new settings: {member.detail}" if member.detail else ""
     _report(
         output,
-        {"endpoints": list(endpoints), "changed": changed, "newKey": new_key, "etcd": member.state},
+        {
+            "endpoints": list(endpoints),
+            "changed": changed,
+            "newKey": new_key,
+            "newCaKey": keys.ca_key,
+            "etcd": member.state,
+        },
         f"endpoints of the store: {', '.join(endpoints)}; {text}",
     )
 
 
 @command.command("rotate-key", cls=ClusterCommand)
 @output_option("text", "json")
-@click.pass_obj
 @_explained
-def rotate_key(cli: CliContext, output: str) -> None:
+def rotate_key(output: str) -> None:
     """Replace the key that signs heartbeats, in two steps that do not interrupt them.
 
-    For each step, run this on the first server, then `clusterctl cluster refresh` on each other
-    server. A step is refused until every server uses the keys of the step before.
+    Run this twice, on any server with the CA key; the other servers fetch the keys by themselves. A
+    step is refused until every server uses the keys of the step before.
     """
-    from clusterctl.bootstrap import cluster_key
+    from clusterctl.bootstrap import certificates, cluster_key, rotation
     from clusterctl.bootstrap.layout import Layout
 
-    layout = Layout()
-    done, others = cluster_key.step(layout, _run(_reported_keys(cli)))
-    left = len(cluster_key.read_keys(layout)) - 1
-    again = f", then here {cluster_key.AGAIN}" if left else ""
+    async def work() -> tuple[int, tuple[str, ...]]:
+        certificates.stored_authority(Layout())
+        async with rotation.opened(Layout()) as rotating:
+            view = await rotating.view()
+            return len(await rotating.exchange_heartbeat_key(view)), view.specified
+
+    count, others = _run(work())
+    done = "the old key is no longer valid on this server"
+    if count > 1:
+        done = "the new key is now valid beside the old one"
+    again = f"\nnext: {cluster_key.AGAIN}" if count > 1 else ""
+    _report(output, {"done": done, "fetchOn": list(others), "keys": count}, done + again)
+
+
+@command.command("rotate-ca", cls=ClusterCommand)
+@click.option("--yes-i-mean", "said", metavar="CLUSTER", help="Repeat the cluster's name.")
+@click.option(
+    "--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for the other servers."
+)
+@output_option("text", "json")
+@_explained
+def rotate_ca(said: str | None, wait_s: float, output: str) -> None:
+    """Replace the CA, all certificates and the heartbeat key, so that all former keys stop working.
+
+    Begin with --yes-i-mean. Twice this stops with exit 5 and names the servers whose store member
+    must be restarted. Then repeat it without that option, on any voting server.
+    """
+    from clusterctl.bootstrap import rotation
+    from clusterctl.bootstrap.layout import Layout
+
+    _run(rotation.rotate_ca(Layout(), said, wait_s))
     _report(
         output,
-        {"done": done, "fetchOn": others, "keys": 1 + left},
-        f"{done}\nnext: on each other server {cluster_key.FETCH}{again}",
+        {"done": True},
+        "the CA, all certificates and the heartbeat key are new; former keys no longer work\n"
+        "next: copy ca.crt and admin.crt to clients outside the cluster, and save a backup with "
+        "--with-secrets",
     )
-
-
-async def _reported_keys(cli: CliContext) -> dict[str, tuple[str, ...]]:
-    """Map each server of the specs to the names of the keys that it reports to use."""
-    from clusterctl.cluster_state import read_run
-
-    async with connected(cli) as connection:
-        objects = (await connection.repository.read()).objects
-        records = await read_run(connection)
-    specified = [name.split("/", 1)[1] for name in objects if name.startswith("Server/")]
-    reported = {}
-    for name in specified:
-        status, session = records.server_status.get(name), records.sessions.get(name)
-        alive = status is not None and session is not None and session.boot_id == status.boot_id
-        reported[name] = status.cluster_keys if status is not None and alive else ()
-    return reported
 
 
 def _wait_for_vote(layout: Any, identity: Any, wait_s: float, *, installed: bool) -> None:

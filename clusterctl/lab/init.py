@@ -1,7 +1,7 @@
 """Runs as PID 1 of a lab server without systemd: mounts, addresses, boot id, then a supervisor.
 
 Forked by board.py into fresh namespaces. Standard library only. The supervisor starts what systemd
-starts on a real server: etcd, the agent, and the enrolment service where the CA key is. Those
+starts on a real server: etcd, the agent, and the enrolment service. Those
 programs cannot tell that they are in a lab.
 """
 
@@ -106,7 +106,7 @@ def _services(lab: plan.Plan, node: plan.Node) -> list[Service]:
         Service(
             "enrolment",
             [lab.python, "-m", "clusterctl.bootstrap.enrolment"],
-            [configuration / "pki/ca.key", configuration / "cluster.json"],
+            [configuration / "agent.yaml", configuration / "cluster.json"],
         ),
         Service(
             "agent",

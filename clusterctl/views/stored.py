@@ -41,6 +41,7 @@ from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.decide.records.notices import Delivery, ListenerStatus, PostedFailure
 from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, Lack, ReadinessWarning, ServerReadiness
+from reconciler.decide.records.server_keys import ServerKeys
 from reconciler.decide.records.strays import StrayReport
 from reconciler.decide.records.sync import SyncControl, Syncer, SyncStatus
 from reconciler.decide.records.table import OF_SERVERS, ON_SERVERS, RUN
@@ -91,6 +92,7 @@ class StoredRecords:
     answers: Mapping[str, Answer] = field(default_factory=dict)
     server_status: Mapping[str, ServerStatus] = field(default_factory=dict)
     server_facts: Mapping[str, ServerFacts] = field(default_factory=dict)
+    server_keys: Mapping[str, ServerKeys] = field(default_factory=dict)
     server_vocabulary: Mapping[str, PublishedVocabulary] = field(default_factory=dict)
     server_readiness: Mapping[str, ServerReadiness] = field(default_factory=dict)
     server_links: Mapping[str, LinkReport] = field(default_factory=dict)

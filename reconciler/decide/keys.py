@@ -100,6 +100,10 @@ class Keys:
     def protection(self) -> str:
         return f"{self.root}spec/protection"
 
+    @property
+    def key_plan(self) -> str:
+        return f"{self.root}spec/keys"
+
     def job(self, resource: str) -> str:
         return f"{self.root}run/jobs/{resource}"
 
@@ -168,6 +172,9 @@ class Keys:
 
     def server_vocabulary(self, server: str) -> str:
         return f"{self.root}status/{server}/vocabulary"
+
+    def server_keys(self, server: str) -> str:
+        return f"{self.root}status/{server}/keys"
 
     def server_facts(self, server: str) -> str:
         return f"{self.root}status/{server}/facts"

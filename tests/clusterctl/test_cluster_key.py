@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from clusterctl.bootstrap import certificates, cluster_key
-from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
+from clusterctl.bootstrap import cluster_key
+from clusterctl.bootstrap.layout import BootstrapError, Layout
 
 OLD = "11" * 32
 
@@ -16,7 +16,6 @@ OLD = "11" * 32
 def first(tmp_path: Path) -> Layout:
     layout = Layout(tmp_path)
     layout.prepare()
-    write_file(layout.key("ca"), certificates.key_to_pem(certificates.new_key()))
     cluster_key.write_keys(layout, [OLD])
     return layout
 
@@ -25,34 +24,22 @@ def told(*servers: list[str]) -> dict[str, list[str]]:
     return {f"n{number}": cluster_key.names(keys) for number, keys in enumerate(servers, 1)}
 
 
-def test_the_whole_exchange(first: Layout) -> None:
-    done, others = cluster_key.step(first, told([OLD], [OLD], [OLD]))
-    assert "beside the old one" in done
-    assert others == ["n1", "n2", "n3"]
-    new, old = cluster_key.read_keys(first)
+def test_the_whole_exchange() -> None:
+    new, old = cluster_key.next_keys([OLD], told([OLD], [OLD], [OLD]))
     assert old == OLD
     assert new != OLD
     for late in ([[new, old], [OLD], [new, old]], [[OLD], [new, old], [new, old]]):
         with pytest.raises(BootstrapError, match="the present keys are not in use yet"):
-            cluster_key.step(first, told(*late))
-        assert cluster_key.read_keys(first) == [new, OLD]
-    cluster_key.step(first, told(*[[new, old]] * 3))
-    assert cluster_key.read_keys(first) == [new]
+            cluster_key.next_keys([new, old], told(*late))
+    assert cluster_key.next_keys([new, old], told(*[[new, old]] * 3)) == [new]
     with pytest.raises(BootstrapError, match="n2, n3"):  # the next exchange waits for the last
-        cluster_key.step(first, told([new], [new, old], [new, old]))
+        cluster_key.next_keys([new], told([new], [new, old], [new, old]))
 
 
-def test_a_server_that_says_nothing_holds_the_exchange(first: Layout) -> None:
+def test_a_server_that_says_nothing_holds_the_exchange() -> None:
     silent = {**told([OLD], [OLD]), "n3": []}
     with pytest.raises(BootstrapError, match="not in use yet on n3"):
-        cluster_key.step(first, silent)
-    assert cluster_key.read_keys(first) == [OLD]
-
-
-def test_only_where_the_ca_is(first: Layout) -> None:
-    first.key("ca").unlink()
-    with pytest.raises(BootstrapError, match="first server"):
-        cluster_key.step(first, told([OLD]))
+        cluster_key.next_keys([OLD], silent)
 
 
 @pytest.mark.parametrize("text", ["", "{}", '{"keys": ["zz"]}', '{"keys": 7}'])

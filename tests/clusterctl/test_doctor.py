@@ -13,6 +13,7 @@ from reconciler.decide.records import (
     Session,
 )
 from reconciler.decide.records.member_facts import MemberFacts
+from reconciler.decide.records.server_keys import ServerKeys
 from reconciler.decide.records.strays import StrayReport
 from reconciler.plugin import Registry
 from reconciler.ports.store import MemberHealth
@@ -73,6 +74,9 @@ def healthy(cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch) -> FakeCluste
         cluster.put(KEYS.server_status(server), status(server))
         cluster.put(KEYS.server_facts(server), facts(server))
         cluster.put(KEYS.server_strays(server), strays(server))
+        cluster.put(
+            KEYS.server_keys(server), ServerKeys(server=server, trusts=("a",), holds=("a",))
+        )
     members(monkeypatch, away=())
     return cluster
 
@@ -246,6 +250,18 @@ def test_a_cut_heartbeat_path(healthy: FakeCluster) -> None:
     check = found(healthy, "ports", "n2")
     assert check["result"] == "FAIL"
     assert "n1 on private" in check["reason"]
+
+
+def test_a_ca_key_that_exists_once_or_not_at_all_is_a_warning(healthy: FakeCluster) -> None:
+    assert found(healthy, "ca-key", "cluster")["result"] == "PASS"
+    for server in ("n2", "n3"):
+        healthy.remove(KEYS.server_keys(server))
+    check = found(healthy, "ca-key", "cluster")
+    assert (check["result"], "only on n1" in check["reason"]) == ("WARN", True)
+    healthy.remove(KEYS.session("n1"))
+    assert "cert restore-ca" in found(healthy, "ca-key", "cluster")["reason"]
+    healthy.put(KEYS.server_keys("n2"), ServerKeys(server="n2", trusts=("a", "b"), holds=("a",)))
+    assert found(healthy, "ca-key", "cluster")["next"] == "clusterctl cluster rotate-ca"
 
 
 def test_certificates_that_end(healthy: FakeCluster) -> None:

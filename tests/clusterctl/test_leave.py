@@ -2,7 +2,7 @@
 
 import pytest
 
-from clusterctl.bootstrap.leaving import members_left, refuse_needed
+from clusterctl.bootstrap.leaving import members_left, refuse_last_ca_key, refuse_needed
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.views.stored import StoredRecords
@@ -14,6 +14,7 @@ from reconciler.decide.records import (
     Session,
     StoreLife,
 )
+from reconciler.decide.records.server_keys import ServerKeys
 from reconciler.ports.store import MemberHealth
 from tests.clusterctl.conftest import FakeCluster
 
@@ -65,6 +66,25 @@ def test_the_others_must_keep_the_stores_quorum() -> None:
         members_left("n1", {"n1"}, (member("n1"),))
     # one without a vote takes none away
     assert members_left("n4", names, (whole[0], member("n2", False), whole[2])) == 3
+
+
+def holding(*names: str) -> StoredRecords:
+    reports = {name: ServerKeys(server=name, trusts=("a",), holds=("a",)) for name in names}
+    return StoredRecords(server_keys=reports)
+
+
+def test_the_only_ca_key_does_not_leave_while_it_can_be_copied() -> None:
+    whole = (member("n1"), member("n2"), member("n3"))
+    refuse_last_ca_key("n1", holding("n1", "n2"), whole, joined=True)
+    refuse_last_ca_key("n3", holding(), whole, joined=True)
+    refuse_last_ca_key("n1", holding("n1"), (member("n1", False), *whole[1:]), joined=True)
+    for records, health, joined in (
+        (holding("n1"), whole, True),
+        (holding(), whole, False),  # the first server of an older version
+        (holding("n1", "n3"), (*whole[:2], member("n3", False)), True),
+    ):
+        with pytest.raises(Failure, match="only n1 holds the CA key"):
+            refuse_last_ca_key("n1", records, health, joined=joined)
 
 
 def test_the_name_is_wanted_twice(cluster: FakeCluster) -> None:

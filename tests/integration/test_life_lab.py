@@ -63,17 +63,9 @@ def expired_certificates(lab: LabUnderTest) -> None:
     assert "expired" in out
     assert "expired on n1" in error
     assert "clusterctl cert renew" in error
-    # another server can not ask n1, and is told why
-    code, _, error = lab.run("n2", "clusterctl", "cert", "renew")
-    assert code == 6
-    assert "certificate" in error
+    lab.output("n2", "clusterctl", "cert", "renew")  # it does not need n1
     lab.output("n1", "clusterctl", "cert", "renew")
     assert lab.run("n1", "clusterctl", "cert", "status")[0] == 0
-
-    def renewed() -> bool:
-        return lab.run("n2", "clusterctl", "cert", "renew")[0] == 0
-
-    eventually(renewed, "n1 signs for n2", 60.0)
     eventually(lambda: clusterctl("status", "--check", check=False).returncode == 0, "all is well")
     assert pids(lab, "n1") == service
 
@@ -87,15 +79,11 @@ def another_heartbeat_key(lab: LabUnderTest) -> None:
         return lab.run("n1", "clusterctl", "cluster", "rotate-key")[0] == 0
 
     eventually(step, "the first step", 60.0)
-    code, _, error = lab.run("n1", "clusterctl", "cluster", "rotate-key")
-    assert code == 6, error
-    assert "clusterctl cluster refresh" in error
     for _ in range(2):
         wanted = json.loads(lab.output("n1", "cat", "/etc/clusterctl/cluster.key"))
         for name in ("n2", "n3"):
 
             def fetched(name: str = name, keys: object = wanted) -> bool:
-                lab.run(name, "clusterctl", "cluster", "refresh")
                 return keys == json.loads(lab.output(name, "cat", "/etc/clusterctl/cluster.key"))
 
             eventually(fetched, f"{name} has the keys of n1", 60.0)

@@ -77,11 +77,10 @@ def make_cluster(walk: Walk) -> None:
         number = name[1:]
         addresses = f"--address 10.77.1.1{number} --address 10.77.2.1{number}"
         walk(name, f"clusterctl cluster join - --server {name} {addresses}", token)
-    walk("each", "clusterctl cluster refresh")
-    walk("each", "systemctl restart clusterctl-agent")
     active = walk("each", "systemctl is-active clusterctl-etcd clusterctl-agent")
     assert active.split() == ["active"] * 6
-    assert servers.run("n1", "systemctl", "is-active", "clusterctl-enrolment").stdout == "active\n"
+    for name in NAMES:
+        assert walk.on(name, "systemctl is-active clusterctl-enrolment") == "active\n"
     for words, priority in (("etcd --config", 5), ("bin/reconciler", 10), ("reconciler.pulse", 50)):
         (pid,) = pid_of(servers, "n1", words).split()
         policy = servers.run("n1", "chrt", "-p", pid).stdout

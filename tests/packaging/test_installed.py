@@ -179,7 +179,6 @@ def fetch_keys(walk: Walk) -> None:
     for name in ("n2", "n3"):
 
         def fetched(name: str = name) -> bool:
-            walk(name, "clusterctl cluster refresh")
             return walk.servers.run(name, "cat", "/etc/clusterctl/cluster.key").stdout == wanted
 
         eventually(fetched, f"{name} has the keys of n1")
@@ -199,8 +198,7 @@ def one_leaves(walk: Walk) -> None:
 
     eventually(agent_is_gone, "the session of n3 has ended")
     walk("n1", "clusterctl cluster leave n3 --yes-i-mean n3")
-    walk("n3", "systemctl disable --now clusterctl-etcd")
-    walk("n2", "clusterctl cluster refresh")
+    walk("n3", "systemctl disable --now clusterctl-etcd clusterctl-enrolment")
     eventually(lambda: rotate(servers), "another key for the others")
     assert servers.run("n1", "clusterctl", "get", "server/n3", check=False).returncode != 0
     eventually(lambda: healthy(walk) == "ok", "all is well without n3")

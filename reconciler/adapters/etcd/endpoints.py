@@ -113,6 +113,13 @@ class Endpoints:
     def configured(self) -> list[Endpoint]:
         return list(self._known)
 
+    def use(self, urls: Sequence[str]) -> None:
+        """Replace the configured members. Channels stay open, so calls in progress go on."""
+        former, self._known = self._known, [self.endpoint(url) for url in dict.fromkeys(urls)]
+        for endpoint in former:
+            if endpoint not in self._known:
+                self._learned[endpoint.url] = endpoint
+
     def endpoint(self, url: str) -> Endpoint:
         """Return the endpoint of one member, to ask only this one. It may be unconfigured."""
         for endpoint in self._known:
@@ -140,7 +147,8 @@ class Endpoints:
                 # majority.
                 await endpoint.wire().follows(self.known_key, _PROBE_TIMEOUT_S)
             except AttemptFailed:
-                continue  # still missing, which the callers have reported already
+                if endpoint in self._known:
+                    continue  # still missing, which the callers have reported already
             endpoint.down_since = None
             del self._probes[endpoint.url]
             return

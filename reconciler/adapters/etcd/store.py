@@ -244,5 +244,9 @@ class EtcdStore:
         """
         return self._watermark.is_foreign
 
+    def use_endpoints(self, endpoints: Sequence[str]) -> None:
+        """Use these members from now on. Raises `ValueError` for a malformed endpoint."""
+        self._endpoints.use(endpoints)
+
     async def close(self) -> None:
         await self._endpoints.close()

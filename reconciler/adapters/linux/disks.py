@@ -4,10 +4,8 @@ Each request has its own process. A process that waits for a dead disk is killed
 and the agent continues.
 """
 
-import hashlib
 import json
 import os
-import ssl
 import sys
 from collections.abc import Mapping
 from pathlib import Path
@@ -15,6 +13,7 @@ from typing import Any
 
 from reconciler.adapters.linux.atomic_file import json_files, read_json, write_json
 from reconciler.adapters.linux.command import run
+from reconciler.cluster_identity import cluster_identity
 from reconciler.mirror.header import Header
 from reconciler.ports.disks import Claim, DiskView, IdleMirror
 from reconciler.ports.driver import Permit
@@ -105,10 +104,9 @@ class LinuxDisks:
         if self._ca is None:
             return resource
         try:
-            certificate = ssl.PEM_cert_to_DER_cert(self._ca.read_text().strip())
+            return f"{cluster_identity(self._ca.read_bytes())}/{resource}"
         except (OSError, ValueError) as error:
             raise HostError(f"{self._ca} cannot be read: {error}") from None
-        return f"{hashlib.sha256(certificate).hexdigest()}/{resource}"
 
     def paths(self, device: str) -> tuple[int, int]:
         return self._paths.get(device, (0, 0))

@@ -18,6 +18,7 @@ from reconciler.decide.records.notices import Delivery, PostedFailure
 from reconciler.decide.records.operations import Operation
 from reconciler.decide.records.preparations import Prepared
 from reconciler.decide.records.readiness import Inquiry, ServerReadiness
+from reconciler.decide.records.server_keys import ServerKeys
 from reconciler.decide.records.servers import (
     Answer,
     Challenge,
@@ -69,6 +70,7 @@ SINGLES: Mapping[str, type[Record]] = {
 OF_SERVERS: Mapping[str, type[Record]] = {
     "server": ServerStatus,
     "facts": ServerFacts,
+    "keys": ServerKeys,
     "readiness": ServerReadiness,
     "links": LinkReport,
     "strays": StrayReport,

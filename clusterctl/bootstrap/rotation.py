@@ -1,0 +1,279 @@
+"""Rotates the CA and the heartbeat key without an outage: `cluster rotate-ca` and `rotate-key`.
+
+The stage is kept in the store (`key_plan`), so any server with the CA key can go on. Servers follow
+each stage by themselves (`upkeep`). A stage ends only when every server has reported it and, since
+etcd reads ca.crt only at its start, when every member has shown in a handshake what it trusts.
+"""
+
+import asyncio
+import ssl
+import tempfile
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from clusterctl.bootstrap import certificates, cluster_key, key_plan, upkeep
+from clusterctl.bootstrap.first_server import open_admin, open_store
+from clusterctl.bootstrap.key_plan import KeyPlan, Stage
+from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
+from clusterctl.views.stored import StoredRecords, read_records
+from reconciler.adapters.etcd.admin import EtcdMember
+from reconciler.cluster_identity import cluster_identity
+from reconciler.config import load_config
+from reconciler.decide.keys import Keys
+from reconciler.decide.records.server_keys import ServerKeys
+from reconciler.ports.store import Store
+from reconciler.repository import SpecRepository
+
+PROBE_TIMEOUT_S = 10.0
+PROBE_USER = "probe"  # the store has no such user
+POLL_S = 1.0
+REFRESH = "there: clusterctl cluster refresh; then clusterctl cluster rotate-ca"
+UPGRADE = "upgrade or start the agent there, or remove the server with clusterctl cluster leave"
+
+Members = Callable[[], Awaitable[tuple[EtcdMember, ...]]]
+
+
+@dataclass(frozen=True, slots=True)
+class Waiting:
+    """Why a rotation cannot go on. `passes` is true if that normally ends by itself."""
+
+    reason: str
+    servers: tuple[str, ...]
+    passes: bool = True
+    then: str = REFRESH
+
+    def __str__(self) -> str:
+        return f"{self.reason}: {', '.join(self.servers)}"
+
+
+@dataclass(frozen=True, slots=True)
+class View:
+    """The cluster at one moment. `servers` are all that joined, vote or have a spec."""
+
+    known: tuple[KeyPlan, int]
+    records: StoredRecords
+    specified: tuple[str, ...]
+    servers: tuple[str, ...]
+    members: tuple[EtcdMember, ...]
+
+    @property
+    def plan(self) -> KeyPlan:
+        return self.known[0]
+
+    def lacking(self, has: Callable[[ServerKeys], bool]) -> tuple[str, ...]:
+        """Return the servers that have not reported this."""
+        reports = self.records.server_keys
+        return tuple(name for name in self.servers if name not in reports or not has(reports[name]))
+
+    def heartbeat_keys(self) -> dict[str, tuple[str, ...]]:
+        """Map each server of the specs to the names of the keys that its running agent reports."""
+        found = {}
+        for name in self.specified:
+            status, session = self.records.server_status.get(name), self.records.sessions.get(name)
+            alive = status is not None and session is not None and session.boot_id == status.boot_id
+            found[name] = status.cluster_keys if status is not None and alive else ()
+        return found
+
+
+class Rotation:
+    """Takes the steps on this server. `store` is opened as the administrator."""
+
+    def __init__(self, layout: Layout, store: Store, members: Members) -> None:
+        self._layout, self._store, self._members = layout, store, members
+        self._config = load_config(layout.agent_config)
+        self._keys = Keys(self._config.cluster)
+
+    async def view(self) -> View:
+        """Read the plan first, so that nothing is decided from records that are older than it."""
+        store, keys = self._store, self._keys
+        known = await key_plan.read(store, keys)
+        members = await self._members()
+        items = [*(await store.list(keys.run)).items, *(await store.list(keys.status)).items]
+        objects = (await SpecRepository(store, keys).read()).objects
+        specified = {name.split("/", 1)[1] for name in objects if name.startswith("Server/")}
+        prefix = keys.token("server-")
+        joined = {item.key.removeprefix(prefix) for item in (await store.list(prefix)).items}
+        servers = specified | joined | {each.name for each in members if each.name}
+        records = read_records(keys, ((item.key, item.value) for item in items))
+        return View(known, records, tuple(sorted(specified)), tuple(sorted(servers)), members)
+
+    async def exchange_heartbeat_key(self, view: View) -> list[str]:
+        """Take the next step of the exchange, and return the keys. Raises `BootstrapError`."""
+        certificates.stored_authority(self._layout)  # only then can the others fetch from here
+        async with upkeep.locked(self._layout):
+            keys = cluster_key.next_keys(cluster_key.read_keys(self._layout), view.heartbeat_keys())
+            # The plan first: a key that nobody has is harmless, and the next attempt replaces it.
+            await self._write(view, heartbeats=tuple(cluster_key.names(keys)))
+            cluster_key.write_keys(self._layout, keys)
+        return keys
+
+    async def begin(self, view: View) -> Waiting | None:
+        """Make a new CA, and have all servers trust it. The old CA's key is not needed."""
+        layout, sessions = self._layout, view.records.sessions
+        # Agents before 0.3.0 have no vocabulary. They would reserve disks under another key.
+        old = tuple(s for s in view.servers if s not in sessions or not sessions[s].vocabulary)
+        if old:
+            return Waiting(
+                "no agent of this version is running on", old, passes=False, then=UPGRADE
+            )
+        if silent := view.lacking(lambda _: True):
+            return Waiting("no keys are reported by", silent)
+        async with upkeep.locked(layout):
+            present = certificates.to_pem(next(iter(certificates.trusted(layout).values())))
+            new = certificates.make_authority(self._keys.cluster, cluster_identity(present))
+            write_file(layout.key("ca-next"), certificates.key_to_pem(new.key))
+            await self._write(view, stage=Stage.TRUST, authorities=(present + new.pem).decode())
+        return None
+
+    async def advance(self, view: View) -> Waiting | None:
+        """Take the next step, or return what it waits for. Raises `BootstrapError`."""
+        await upkeep.follow(self._layout, self._config, self._store, asked=False)
+        if view.plan.stage is Stage.HEARTBEATS:
+            return await self._replace_heartbeat_key(view)
+        wanted = certificates.by_fingerprint(view.plan.authorities.encode())
+        if late := view.lacking(lambda report: report.trusts == tuple(wanted)):
+            return Waiting("the new list of CAs is not yet on", late)
+        pems = {name: certificates.to_pem(each).decode() for name, each in wanted.items()}
+        if view.plan.stage is Stage.TRUST:
+            return await self._begin_signing(view, pems)
+        if view.plan.stage is Stage.SIGN:
+            return await self._drop_old(view, pems)
+        return await self._confirm_dropped(view)
+
+    async def _begin_signing(self, view: View, pems: Mapping[str, str]) -> Waiting | None:
+        old, new = pems
+        held = {each.fingerprint: each for each in certificates.held_authorities(self._layout)}
+        if new not in held and view.lacking(lambda report: new in report.holds) == view.servers:
+            return await self.begin(view)  # its key was lost with the server that made it
+        if late := view.lacking(lambda report: new in report.holds or not report.wants_ca_key):
+            return Waiting("the new CA key is not yet on", late)
+        if new not in held:
+            raise BootstrapError(certificates.NO_CA_KEY)
+        key = certificates.stored_key(self._layout, "agent").public_key()
+        with tempfile.NamedTemporaryFile() as file:
+            file.write(certificates.sign_client(held[new], key, PROBE_USER))
+            file.flush()
+            waiting = await self._probe(view, Path(file.name), accepted=True)
+        if waiting is None:
+            await self._write(view, stage=Stage.SIGN, authorities=pems[new] + pems[old])
+        return waiting
+
+    async def _drop_old(self, view: View, pems: Mapping[str, str]) -> Waiting | None:
+        new = next(iter(pems))
+        if late := view.lacking(lambda report: report.signed_by == (new,)):
+            return Waiting("certificates of the old CA are still in use on", late)
+        await self._write(view, stage=Stage.DROP, authorities=pems[new])
+        return None
+
+    async def _confirm_dropped(self, view: View) -> Waiting | None:
+        layout = self._layout
+        if not layout.retired_certificate.exists():
+            raise BootstrapError("run this on a server that had joined before the rotation began")
+        waiting = await self._probe(view, layout.retired_certificate, accepted=False)
+        if waiting is None:
+            retired = (*cluster_key.names(cluster_key.read_keys(layout)), *view.plan.heartbeats)
+            await self._write(view, stage=Stage.HEARTBEATS, retired=retired)
+        return waiting
+
+    async def _replace_heartbeat_key(self, view: View) -> Waiting | None:
+        names = cluster_key.names(cluster_key.read_keys(self._layout))
+        if late := cluster_key.behind(names, view.heartbeat_keys()):
+            return Waiting("the present heartbeat keys are not yet in use on", tuple(late))
+        if set(names) & set(view.plan.retired):
+            await self.exchange_heartbeat_key(view)
+        else:
+            await self._write(view, stage=Stage.DONE, retired=())
+        return None
+
+    async def _probe(self, view: View, certificate: Path, *, accepted: bool) -> Waiting | None:
+        """Check that every member accepts the certificate, or that every member refuses it."""
+        layout, silent, stale = self._layout, [], []
+        for member in sorted(view.members, key=lambda each: each.name):
+            if not member.name:
+                continue  # it has never run, and reads ca.crt at its start
+            for url in member.client_urls:
+                # A refusal counts only from a member that accepts the present certificate.
+                if await accepts(layout, url, layout.certificate("agent")):
+                    found = await accepts(layout, url, certificate)
+                    if found is not None:
+                        stale += [] if found is accepted else [member.name]
+                        break
+            else:
+                silent.append(member.name)
+        if silent:
+            return Waiting("the store member does not answer on", tuple(silent))
+        if stale:
+            return Waiting("the store member must be restarted on", tuple(stale), passes=False)
+        return None
+
+    async def _write(self, view: View, **changes: object) -> None:
+        await key_plan.write(self._store, self._keys, view.known, **changes)
+
+
+@asynccontextmanager
+async def opened(layout: Layout) -> AsyncIterator[Rotation]:
+    """Connect with the certificates that this server has now."""
+    config = load_config(layout.agent_config)
+    store = open_store(layout, config.cluster, config.endpoints)
+    admin = open_admin(layout, config.endpoints)
+    try:
+        yield Rotation(layout, store, admin.members)
+    finally:
+        await store.close()
+        await admin.close()
+
+
+async def rotate_ca(layout: Layout, said: str | None, wait_s: float) -> None:
+    """Begin a rotation if `said` is the cluster's name, or go on with one; return when it is done.
+
+    Raises `Failure` with the next command when the operator has to act.
+    """
+    cluster, under_way = load_config(layout.agent_config).cluster, False
+    if not upkeep.wants_ca_key(layout):
+        raise BootstrapError("run this on a store member with the administrator's certificate")
+    clock = asyncio.get_running_loop().time
+    deadline = clock() + wait_s
+    while True:
+        async with opened(layout) as rotation:
+            view = await rotation.view()
+            if view.plan.stage is not Stage.DONE:
+                under_way, waiting = True, await rotation.advance(view)
+            elif under_way:
+                return
+            elif said == cluster:
+                waiting = await rotation.begin(view)
+            else:
+                text = (
+                    "refused: no rotation is in progress. To begin one, repeat the cluster's name"
+                )
+                raise Failure(text, ExitCode.REFUSED, f"--yes-i-mean {cluster}")
+        if waiting is None:
+            deadline = clock() + wait_s
+        elif waiting.passes and clock() < deadline:
+            await asyncio.sleep(POLL_S)
+        else:
+            code = ExitCode.TIMEOUT if waiting.passes else ExitCode.REFUSED
+            raise Failure(f"the rotation has to wait; {waiting}", code, waiting.then)
+
+
+async def accepts(layout: Layout, url: str, certificate: Path) -> bool | None:
+    """Return whether a member accepts a certificate for the agent's key; None if unknown."""
+    context = ssl.create_default_context(cafile=str(layout.certificate("ca")))
+    context.load_cert_chain(certificate, layout.key("agent"))
+    # In TLS 1.3 the client's handshake ends before the server has judged its certificate.
+    context.maximum_version = ssl.TLSVersion.TLSv1_2
+    parts = urlsplit(url)
+    try:
+        async with asyncio.timeout(PROBE_TIMEOUT_S):
+            _, writer = await asyncio.open_connection(parts.hostname, parts.port, ssl=context)
+    except ssl.SSLError as error:
+        return False if "ALERT" in (error.reason or "") else None
+    except (OSError, TimeoutError):
+        return None
+    writer.transport.abort()
+    return True
