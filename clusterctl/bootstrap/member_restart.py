@@ -101,7 +101,10 @@ class _Step:
 
     async def run(self, *, allow_outage: bool) -> Outcome:
         layout = self.layout
-        present = etcd_member.read_config(layout)
+        try:
+            present = etcd_member.read_config(layout)
+        except BootstrapError as error:  # rewritten by hand, and no reason to fail the rest
+            return Outcome("postponed", str(error))
         wanted = etcd_member.updated(present, await self._timed_facts())
         changed = sorted(key for key in {*present, *wanted} if present.get(key) != wanted.get(key))
         if not changed and not is_requested(layout):
@@ -142,6 +145,8 @@ class _Step:
         if slot is not None and not FenceIntent.from_bytes(slot.value).closed:
             return "a server is being fenced"
         voters = await self.store.voters_following(timeout_s=ASK_S)
+        if self.server not in voters:
+            return "this member has no vote yet"
         others = {name: follows for name, follows in voters.items() if name != self.server}
         if 2 * sum(others.values()) > len(voters):
             return ""

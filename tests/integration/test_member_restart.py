@@ -19,7 +19,9 @@ from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.bootstrap.member_restart import roll
 from reconciler.adapters.etcd.admin import EtcdAdmin, EtcdMember
 from reconciler.adapters.etcd.member_files import member_facts
-from reconciler.ports.store import Unavailable
+from reconciler.decide.keys import Keys
+from reconciler.decide.records import FenceIntent
+from reconciler.ports.store import Put, Transaction, Unavailable
 from tests.integration.etcd_cluster import RELEASES
 
 pytestmark = [pytest.mark.integration, pytest.mark.long, pytest.mark.timeout(300)]
@@ -182,6 +184,30 @@ async def test_a_member_that_the_quorum_needs_is_left_alone(site: Site) -> None:
     assert outcome.state == "postponed"
     assert "n3 does not answer" in outcome.detail
     assert (site.pids(), layout.etcd_config.read_text()) == before
+
+
+async def test_no_restart_during_a_fence_or_of_a_foreign_configuration(site: Site) -> None:
+    layout, pids = site.layout("n1"), site.pids()
+    store = first_server.open_store(layout, "demo", site.endpoints())
+    intent = FenceIntent(
+        victim="n3",
+        covers=(),
+        executor="n2",
+        executor_incarnation="i",
+        level=0,
+        attempt=1,
+        valid_for_s=60.0,
+        requested_by="n2",
+        reason="silent",
+    )
+    try:
+        await store.commit(Transaction((), (Put(Keys("demo").fence_slot, intent.to_bytes()),)))
+    finally:
+        await store.close()
+    assert await roll(layout) == member_restart.Outcome("postponed", "a server is being fenced")
+    layout.etcd_config.write_text("name: n1")
+    assert "not the JSON" in (await roll(layout)).detail
+    assert site.pids() == pids
 
 
 async def until_the_store_answers(layout: Layout) -> member_restart.Outcome:

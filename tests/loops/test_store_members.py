@@ -44,6 +44,16 @@ async def test_members_whose_names_are_hidden_are_known_by_their_addresses() -> 
     assert [m.server for m in fences._state.store_members] == ["n1", "10.9.9.9"]
 
 
+async def test_a_nameless_member_on_two_networks_has_one_vote() -> None:
+    async def members(*, timeout_s: float) -> list[MemberHealth]:
+        seen = (("10.0.0.1", False), ("n1", True), ("10.0.0.1", False))
+        return [MemberHealth(host, f"https://{host}:2379", up, False, 1.0) for host, up in seen]
+
+    fences: Any = loop(Recorder())
+    fences._state.store.members = members
+    assert [(m.server, m.answered_at) for m in await fences._members(1.0)] == [("n1", 1.0)]
+
+
 async def test_a_refused_move_of_the_lead_is_told_once() -> None:
     events = Recorder()
     fences, effect = loop(events), MoveStoreLeader("n2")
