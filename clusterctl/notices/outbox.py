@@ -12,7 +12,7 @@ from clusterctl.connection import Connection
 from clusterctl.notices import deferred
 from clusterctl.notices.channels import LoginRefused, PartlySent, SendError, send
 from clusterctl.notices.delivery import Waiting, after_failure, after_success, digest, patience
-from clusterctl.notices.incidents import ready_at
+from clusterctl.notices.incidents import LEAVING, ready_at
 from clusterctl.notices.notice import Notice
 from clusterctl.notices.routing import ENDS, is_selected, item_of
 from clusterctl.sidecar import AgentLink, wait
@@ -80,7 +80,7 @@ class Outbox:
             return None
         item = item_of(event)
         selected = is_selected(item, self.spec, self._link.setup.groups)
-        if not selected and event.name not in ENDS:
+        if not selected and event.name not in ENDS and event.name != LEAVING:
             return None
         notified = event.id in self._sent_alone or self.name in event.fields.get("notified", ())
         return Waiting(item, selected, revision, self._clock.now(), notified)

@@ -108,6 +108,9 @@ def test_a_certificate_is_reported_once_a_day_in_its_last_month():
 
 
 SILENT = (0.0, event("server_silent", server="n2"))
+SUSPECTED = (0.0, event("server_suspected", server="n2"))
+CUT_OFF = (0.0, event("address_cut_off", group="web"))
+LEAVES = (0.0, event("group_release_requested", group="web", server="n2"))
 GRANTED = (4.0, event("group_granted", group="web", previous_owner="n2", proof="fenced"))
 DONE = (
     9.0,
@@ -121,6 +124,11 @@ DONE = (
         ([SILENT], {}, MAX_HOLD_S - 1),
         ([SILENT, GRANTED, (5.0, event("server_heard", server="n2"))], {}, MAX_HOLD_S - 1),
         ([SILENT, GRANTED, DONE], {}, 9),
+        ([SUSPECTED], {}, MAX_HOLD_S - 1),
+        ([SUSPECTED, (28.0, SILENT[1]), (29.0, GRANTED[1]), (40.0, DONE[1])], {}, 40),
+        ([SILENT, (28.0, event("server_silent", server="n3"))], {}, MAX_HOLD_S - 1),
+        ([LEAVES, CUT_OFF, DONE], {}, 9),
+        ([CUT_OFF], {}, 0),
         ([SILENT, DONE], {"routes": [{"severity": "error"}]}, 9),
         ([SILENT, (2.0, event("server_heard", server="n2"))], {}, 2),
         ([SILENT, (5.0, event("fence_failed", server="n2"))], {}, 5),
