@@ -35,9 +35,7 @@ class GroupsEndpoint:
         self._groups: set[str] = set()
         self._next: asyncio.Task[Any] | None = None
         self._granted: dict[str, Grant] = {}
-        self._inherited: dict[
-            str, Grant
-        ] = {}  # from the previous agent, until this one has adopted
+        self._inherited: dict[str, Grant] = {}  # the previous agent's, until adoption
 
     def routes(self, _listener: str, _spec: ListenerSpec) -> list[Route]:
         return [Route("/groups/{name}", self._answer, methods=("GET", "OPTIONS"))]
@@ -46,16 +44,21 @@ class GroupsEndpoint:
         self._inherited = dict(grants)
 
     def grants(self) -> dict[str, Grant]:
-        """Return the grants that count now. An agent drops an epoch on disk before a release."""
+        """Return the grants that count now. The next agent notes a release or a stop on disk."""
         now, config = time.monotonic(), self._link.setup.config
         known = self._inherited | (self._granted if self._link.is_gone else {})
         if not (found := {group: one for group, one in known.items() if now < one.until}):
             return {}
         try:
-            dropped = FileLocalState(config.state_directory, config.run_directory).dropped_epochs()
+            local = FileLocalState(config.state_directory, config.run_directory)
+            dropped, started = local.dropped_epochs(), local.started_groups()
         except (OSError, ValueError):
             return {}
-        return {group: one for group, one in found.items() if dropped.get(group, 0) < one.epoch}
+        return {
+            group: one
+            for group, one in found.items()
+            if group in started and dropped.get(group, 0) < one.epoch
+        }
 
     async def _answer(self, request: Request) -> JSONResponse:
         group = request.path_params["name"][:LONGEST_NAME]

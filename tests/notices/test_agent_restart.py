@@ -23,6 +23,7 @@ def agent(tmp_path):
     folders = {"state_directory": tmp_path, "run_directory": tmp_path}
     config = found.setup.config.model_copy(update=folders)
     found.setup = found.setup.model_copy(update={"config": config})
+    FileLocalState(tmp_path, tmp_path).save_started("web", {"epoch": 3})
     return found
 
 
@@ -49,6 +50,15 @@ async def test_the_last_yes_ends_with_the_epoch(agent, tmp_path):
     agent.is_gone = True
     assert endpoint.grants() == {"web": (3, LATER)}
     FileLocalState(tmp_path, tmp_path).drop_epoch("web", 3)
+    assert endpoint.grants() == {}
+
+
+async def test_the_last_yes_ends_with_a_stop_that_keeps_the_epoch(agent, tmp_path):
+    """An isolated server that has stopped everything is not reset, and its groups expire."""
+    endpoint = GroupsEndpoint(agent)
+    endpoint.inherit({"web": Grant(3, LATER)})
+    assert endpoint.grants()
+    FileLocalState(tmp_path, tmp_path).save_started("web", None)
     assert endpoint.grants() == {}
 
 
