@@ -97,6 +97,15 @@ def test_who_is_cut_off(
     assert moves_to(scene) == target
 
 
+@pytest.mark.parametrize(("unheard", "target"), [("n2 n6", None), ("n1", "n2"), ("n1 n2", "n3")])
+def test_neighbours_that_hear_nobody_are_no_witnesses(unheard: str, target: str | None) -> None:
+    scene = site("n1 n2 n3 n4 n5 n6")
+    for name, report in scene.links.items():
+        ring = [peer for peer in scene.servers if abs(int(peer[1]) - int(name[1])) in (1, 5)]
+        report.peers["front"] = dict.fromkeys(ring, Contact.STEADY)
+    assert moves_to(cut(scene, *unheard.split())) == target
+
+
 def test_a_short_loss_changes_nothing_even_beside_a_lost_peer() -> None:
     scene = cut(pull(site("n1 n2 n3 n4"), "n1", to=Contact.MISSING), "n4")
     assert not scene.decide().writes
@@ -163,12 +172,24 @@ def test_what_forbids_the_move_keeps_the_alarm() -> None:
         assert (moves_to(scene), bool(alarm(scene))) == (None, True), number
 
 
+def test_a_group_does_not_move_across_an_asynchronous_mirror(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(Mirrored, "mirror", lambda _: Mirror(7800, ("private",), asynchronous=True))
+    scene = pull(site("n1 n2"), "n1").mirrored().copies("n1", "n2")
+    scene.side("n1", stage="both", connected=True)
+    assert moves_to(scene) is None
+    found = verdict(scene.decide(), "web")
+    assert found is not None
+    assert "asynchronous" in found.reasons[-1]
+
+
 @pytest.mark.parametrize(("network", "target"), [("front", None), ("private", "n2")])
 def test_a_mirror_that_replicates_only_over_the_lost_network_keeps_the_group(
     monkeypatch: pytest.MonkeyPatch, network: str, target: str | None
 ) -> None:
     """Its record and its status may not show the loss yet."""
-    monkeypatch.setattr(Mirrored, "mirror", lambda _: Mirror(7800, (network,), asynchronous=True))
+    monkeypatch.setattr(Mirrored, "mirror", lambda _: Mirror(7800, (network,), asynchronous=False))
     scene = pull(site("n1 n2"), "n1").mirrored().copies("n1", "n2")
     assert moves_to(scene.side("n1", stage="both", connected=True)) == target
 

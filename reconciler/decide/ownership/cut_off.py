@@ -47,14 +47,31 @@ def _is_better(case: GroupCase, server: str) -> bool:
         and all(failure.server != server for failure in failures)
         and splits(snapshot, case.name, server) is None
         and all(_mirrors_follow(case, group, server) for group in party)
+        and not _may_lose_writes(case, server)
+    )
+
+
+def _may_lose_writes(case: GroupCase, server: str) -> bool:
+    """Return whether the move crosses an asynchronous mirror.
+
+    If replication and the store both fail during the stop, the release leaves the last writes
+    behind. A network fault makes that too likely for a move that nobody asked for.
+    """
+    snapshot, owner = case.snapshot, case.owner or ""
+    return any(
+        (mirror := resource.spec.mirror()) is not None
+        and mirror.asynchronous
+        and side_of(snapshot, resource, server) != side_of(snapshot, resource, owner)
+        for group in (case.name, *followers_on(snapshot, case.name, owner))
+        for resource in snapshot.specs.resources_of(group).values()
     )
 
 
 def _mirrors_follow(case: GroupCase, group: str, server: str) -> bool:
     """Return whether the last writes can reach the server.
 
-    The fault may have cut the replication too, before the mirror's record says so. An asynchronous
-    mirror would then leave acknowledged writes behind.
+    The fault may have cut the replication too, before the mirror's record says so. The group would
+    then be stopped for a server that cannot have it.
     """
     snapshot, owner = case.snapshot, case.owner or ""
     lost = addresses.cut_off(snapshot, case.name, owner)
@@ -96,6 +113,9 @@ def _why_it_stays(case: GroupCase) -> str:
         return "the group is not moved during the pause"
     if not addresses.moves_by_itself(case.snapshot, case.name):
         return "the group stays, because its failover is manual"
+    best = choose(_candidates(case))
+    if best is not None and _may_lose_writes(case, best.server):
+        return "the group stays, because its mirror is asynchronous"
     return "the group stays until a server that clients reach can take it"
 
 

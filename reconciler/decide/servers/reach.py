@@ -1,7 +1,8 @@
 """Tells whether clients can reach a floating address on a server, from the servers' `LinkReport`s.
 
 A server is cut off if its link is down, or if it has lost all its peers on the address's network.
-A single lost peer blames neither of the two, unless other servers are in contact there.
+Lost peers count against it only if one of them is in contact there, or if several are lost and
+nobody is.
 """
 
 from collections.abc import Mapping
@@ -65,10 +66,11 @@ def reach_of(snapshot: Snapshot, server: str, link: str, network: str) -> Reach:
         return Reach.LINK_DOWN
     everybody = _contacts(snapshot, link, network)
     contacts = list(everybody.get(server, {}).values())
-    if set(contacts) == {Contact.LOST} and (
-        len(contacts) > 1 or any(_WORKING & set(peers.values()) for peers in everybody.values())
-    ):
-        return Reach.ISOLATED
+    if set(contacts) == {Contact.LOST}:
+        # With `heartbeatNeighbours`, the fault may be with all of its few peers instead.
+        working = {name for name, peers in everybody.items() if _WORKING & set(peers.values())}
+        if working & everybody[server].keys() or (not working and len(contacts) > 1):
+            return Reach.ISOLATED
     if own is None:
         return Reach.UNKNOWN
     best = max(contacts, key=_WORST_FIRST.index, default=Contact.STEADY)
