@@ -34,8 +34,8 @@ async def kill_without_storage(
         return
     since: float | None = None
     while True:
-        states = {(await each.observe()).state for each in storage}
-        if states != {ResourceState.FAILED}:
+        found = [await each.observe() for each in storage]
+        if any(one.state is not ResourceState.FAILED or one.is_writable for one in found):
             since = None
         elif since is None:
             since = clock.now()

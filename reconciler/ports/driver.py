@@ -46,6 +46,7 @@ class Observation:
     """The state of one resource on this server. `epoch` is the one it was started at, if known.
 
     `drift_rule` replaces that of the spec, for a deviation that is known not to be a person's.
+    `is_writable` marks storage that is `FAILED`, but still takes a workload's writes.
     """
 
     state: ResourceState
@@ -53,6 +54,7 @@ class Observation:
     epoch: int | None = None
     details: dict[str, str] = field(default_factory=dict)
     drift_rule: DriftRule | None = None
+    is_writable: bool = False
 
 
 class ResourceError(Exception):

@@ -199,7 +199,9 @@ class SharedDisk(MountedDisk):
             return Observation(state, "it is not mounted", claim.epoch)
         problem = lost or self._wrong(mounts)
         if problem:
-            return Observation(ResourceState.FAILED, problem, claim.epoch)
+            own = [one for one in mounts if one.directory == self.mount_point]
+            is_writable = not lost and not all(one.read_only for one in own or mounts)
+            return Observation(ResourceState.FAILED, problem, claim.epoch, is_writable=is_writable)
         reasons = [] if claim.reserved else ["only fencing keeps a second writer out"]
         if paths := self._paths(place):
             reasons.append(paths)

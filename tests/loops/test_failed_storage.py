@@ -17,11 +17,12 @@ STOP = LocalWant(Want.STOP, 1, Cause("it failed"))
 
 
 class Disk(FragileDriver):
-    has_failed, looks = False, 0
+    has_failed, is_writable, looks = False, False, 0
 
     async def observe(self):
         self.looks += 1
-        return Observation(ResourceState.FAILED) if self.has_failed else await super().observe()
+        failed = Observation(ResourceState.FAILED, is_writable=self.is_writable)
+        return failed if self.has_failed else await super().observe()
 
     async def deactivate(self, epoch):
         self.has_failed = False
@@ -62,7 +63,10 @@ async def test_the_kill_waits_until_all_storage_has_failed():
         disk.has_failed, log.looks = True, 0
         await until(lambda: log.looks > 5)
         assert not group.killed.is_set()
-        log.has_failed = True
+        log.has_failed, log.is_writable, log.looks = True, True, 0  # such as a second mount
+        await until(lambda: log.looks > 5 or group.killed.is_set())
+        assert not group.killed.is_set()
+        log.is_writable = False
         await until(lambda: runner.phase is Phase.OFFLINE)
     assert dict(group.state.events.events)["resource_killed"]["resource"] == "db"
 

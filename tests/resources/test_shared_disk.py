@@ -135,6 +135,7 @@ async def test_a_lost_reservation_and_a_read_only_file_system_are_failures() -> 
     host.disks.holders[DEVICE] = ("data", 5)
     found = await driver.observe()
     assert (found.state, found.reason) == (ResourceState.FAILED, "its reservation is gone")
+    assert not found.is_writable
     await driver.deactivate(4)
     assert host.disks.holders == {DEVICE: ("data", 5)}, "the new owner's reservation stays"
 
@@ -146,6 +147,7 @@ async def test_a_second_mount_by_hand_is_noticed() -> None:
     assert "only fencing" in (await driver.observe()).reason
     host.volumes.mounts["/mnt"] = DEVICE
     assert "it is mounted on /mnt, too" in (await driver.observe()).reason
+    assert (await driver.observe()).is_writable
     await driver.deactivate(1)
     assert host.traces() == ()
 
