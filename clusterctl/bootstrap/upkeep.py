@@ -36,7 +36,7 @@ from reconciler.decide.keys import Keys
 from reconciler.decide.records.server_keys import ServerKeys
 from reconciler.ports.store import Put, Store, StoreError, Transaction, Unchanged
 
-INTERVAL_S = 5.0
+INTERVAL_S = 10.0
 LOCK_WAIT_S = 120.0
 
 log = logging.getLogger("enrolment")
