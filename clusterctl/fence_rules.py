@@ -180,7 +180,7 @@ def advice_without_fence(specs: SpecSet, records: StoredRecords, name: str) -> s
         return ""
     if advice := advice_without_bmc(specs, name, hardware=bool(promise and promise.hardware)):
         is_older = promises.FEATURE not in session.features
-        return "upgrade its agent" if is_older else f"its watchdog is virtual: {advice}"
+        return "upgrade its agent" if is_older else f"no hardware watchdog was found: {advice}"
     return "" if promise is not None else "upgrade its agent"
 
 

@@ -119,6 +119,8 @@ class StandIns:
         spec = rules.model_dump(mode="json", by_alias=True, exclude_defaults=True)
         if rules.server_groups is None:
             spec["servers"] = [self.names[name] for name in self._specs.servers_of(group)]
+        if (proofs := self._proofs(group)) != list(rules.proofs):
+            spec["proofs"] = proofs
         yield "Group", group, spec
         resources, ports = self._specs.resources_of(group), self._ports(group)
 
@@ -138,6 +140,18 @@ class StandIns:
             for part, called in zip(parts, itertools.chain([name], more), strict=False):
                 yield "Resource", called, part | {"group": group, "dependsOn": sorted(needs[name])}
         yield "Resource", next(more), program("") | {"group": group, "dependsOn": sorted(resources)}
+
+    def _proofs(self, group: str) -> list[str]:
+        """Return the proofs in force. Stand-ins lack the disks that decide about `expired`."""
+        specs = self._specs
+        proofs, expiry = list(specs.groups[group].spec.proofs), specs.expiries.get(group)
+        if expiry is None:
+            return [proof for proof in proofs if proof != "expired"] or ["released"]
+        is_implied = "expired" not in proofs and any(
+            specs.servers[name].spec.watchdog and (name, expiry) in specs.promises_needed
+            for name in specs.servers_of(group)
+        )
+        return [*proofs, "expired"] if is_implied else proofs
 
     def _ping(self, lab: plan.Plan, real: MonitorSpec) -> dict[str, Any]:
         """Return a monitor that pings an address of the lab in the corresponding network."""

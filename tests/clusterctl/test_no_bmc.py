@@ -6,7 +6,9 @@ from pathlib import Path
 import pytest
 
 from clusterctl.fence_rules import advice_without_fence
+from clusterctl.forecast.stand_ins import StandIns
 from clusterctl.views.stored import StoredRecords
+from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.records import Promise, Session
 from reconciler.decide.servers.promises import FEATURE
 from reconciler.plugin import Registry
@@ -79,7 +81,7 @@ def test_apply_says_what_to_write_and_is_quiet_afterwards() -> None:
     ("session", "hardware", "rules", "expected"),
     [
         ({}, True, "", ""),
-        ({}, None, "", f"its watchdog is virtual: add {BY_TIME} to group/shop"),
+        ({}, None, "", f"no hardware watchdog was found: add {BY_TIME} to group/shop"),
         ({}, False, BY_TIME, ""),
         ({"watchdog_s": 0}, None, "", "its watchdog is not armed"),
         ({"features": ()}, None, BY_TIME, "upgrade its agent"),
@@ -119,6 +121,15 @@ def test_listing_the_default_proofs_is_applied(cluster: FakeCluster) -> None:
 def test_simulate_knows(cluster: FakeCluster, specs: str, faults: str, expected: str) -> None:
     (found,) = simulate(cluster, specs, faults)["groups"]
     assert [found["result"], *found["after"]] == expected.split()
+
+
+@pytest.mark.parametrize(
+    ("disk", "rules", "expected"),
+    [(MIRROR, "", True), (f"{MIRROR}, mode: async", f"onStoreLoss: stop, {BY_TIME}", False)],
+)
+def test_a_rehearsal_has_the_proofs_in_force(disk: str, rules: str, expected: bool) -> None:
+    proofs = StandIns(specs_of(read(shop(disk, rules)), 1))._proofs("shop")
+    assert ("expired" in proofs) is expected
 
 
 @pytest.mark.parametrize(
