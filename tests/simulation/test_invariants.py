@@ -7,6 +7,7 @@ from reconciler.decide.records import (
     FenceIntent,
     Ownership,
     Phase,
+    Promise,
     Proof,
     Session,
     Verdict,
@@ -100,6 +101,7 @@ def tick(at: float, servers: tuple[str, ...] = (), *, calm: bool = True) -> Tick
 ONE, TWO = owned("n1", 1), owned("n2", 2)
 STOPS = ONE.model_copy(update={"on_store_loss": "stop", "dead_man_s": 6.0, "watchdog_s": 1.0})
 BOOTS: History = [Powered(0, "n1", True, "n1-1"), Powered(0, "n2", True, "n2-1")]
+PROMISE = Promise(server="n1", boot_id="n1-1", dead_man_s=6, watchdog_s=1, servers="")
 ENDED = End(60, (("a-0", "n1", 1),), (("a-0", "a"),))
 SESSION = Stored(1, ("run", "sessions", "n1"), None, Coordinator(server="n1", incarnation="x"))
 
@@ -193,6 +195,10 @@ CASES: dict[str, tuple[History, History]] = {
     "terms_held": (
         [stored(0, None, STOPS), Deadline(0, "n1", 6.0), Watched(0, "n1", 1.0), up(1)],
         [Watched(2, "n1", 2.0)],
+    ),
+    "promise_kept": (
+        [Stored(0, ("run", "promises", "n1"), None, PROMISE), Renewed(1, "n1", 1, 11)],
+        [stored(7, ONE, owned("n2", 2).model_copy(update={"proof": Proof.EXPIRED}))],
     ),
     "exclusion_kept": (
         [Exclusive(0, ("a", "b")), up(1), Up(2, "n2", "b", "b-0", 1, 0), down(3)],
