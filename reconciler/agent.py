@@ -34,6 +34,7 @@ from reconciler.adapters.linux.host import LinuxHost
 from reconciler.adapters.linux.local_state import FileLocalState
 from reconciler.adapters.linux.machine import LinuxMachine
 from reconciler.adapters.linux.notify import READY, STOPPING, notify
+from reconciler.adapters.linux.port_test import port_state
 from reconciler.adapters.linux.priority import bound_share, raise_priority
 from reconciler.adapters.linux.probes import LinuxProbes
 from reconciler.adapters.linux.runners import LinuxRunners
@@ -65,6 +66,7 @@ from reconciler.loops.links import LinkLoop
 from reconciler.loops.logs import LogsLoop
 from reconciler.loops.mirror_checkpoints import MirrorCheckpointLoop
 from reconciler.loops.mirror_records import StoreMirrorRecords
+from reconciler.loops.port_tests import PortTestLoop
 from reconciler.loops.posts import Posts
 from reconciler.loops.procedure import ProcedureLoop
 from reconciler.loops.pulse_setup import PulseSetup
@@ -201,6 +203,7 @@ class Agent:
                 reader = partial(answers, self.config, network=self.host.network)
                 tasks.create_task(LogsLoop(self.state, reader).run())
                 tasks.create_task(AgentMetadataLoop(self.state, self.host.agents.describe).run())
+                tasks.create_task(PortTestLoop(self.state, port_state).run())
                 tasks.create_task(CrmTools(self.state, self.host.agents.tools_socket).run())
                 tasks.create_task(LinkLoop(self.state, self.host.network).run())
                 tasks.create_task(self.strays.run())

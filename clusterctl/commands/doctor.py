@@ -11,6 +11,7 @@ from clusterctl.connection import CliContext, connected
 from clusterctl.doctor_checks import Check, CheckContext, Result, run_checks
 from clusterctl.exit_codes import ExitCode
 from clusterctl.global_options import ClusterCommand, output_option
+from clusterctl.port_checks import check_ports
 from clusterctl.protection import PROTECT, is_exposed
 from clusterctl.render.events import read_events
 from clusterctl.render.style import Style
@@ -50,10 +51,7 @@ async def _run(cli: CliContext) -> tuple[Check, ...]:
             raise ValueError("specs were asked for")
         exposed = await is_exposed(connection, cluster.specs)
         stalls = longest_stalls(await read_events(connection))
-    text = "synchronised files or password hashes lie unprotected in the store"
-    more = (Check("protection", "cluster", Result.WARN, text, PROTECT),) if exposed else ()
-    return more + run_checks(
-        CheckContext(
+        context = CheckContext(
             cluster.specs,
             cluster.records,
             members,
@@ -62,7 +60,10 @@ async def _run(cli: CliContext) -> tuple[Check, ...]:
             cli.types(),
             stalls,
         )
-    )
+        ports = await check_ports(connection, context)
+    text = "synchronised files or password hashes lie unprotected in the store"
+    more = (Check("protection", "cluster", Result.WARN, text, PROTECT),) if exposed else ()
+    return more + run_checks(context) + ports
 
 
 def _lines(checks: Sequence[Check], everything: bool, style: Style) -> list[str]:

@@ -13,6 +13,7 @@ from reconciler.decide.records import (
     Answer,
     Session,
     maintenance,
+    port_tests,
     preparations,
 )
 from reconciler.decide.servers import promises
@@ -91,7 +92,13 @@ class SessionLoop:
         record = Session(
             schema=OLDEST_SCHEMA,
             reads_schema=SCHEMA,
-            features=(maintenance.FEATURE, preparations.FEATURE, promises.FEATURE, *NEWER_FIELDS),
+            features=(
+                maintenance.FEATURE,
+                preparations.FEATURE,
+                promises.FEATURE,
+                port_tests.FEATURE,
+                *NEWER_FIELDS,
+            ),
             vocabulary=state.vocabulary_id,
             nonce=incarnation,
             server=state.me,

@@ -11,6 +11,7 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from reconciler.decide.records.base import Record
 from reconciler.decide.records.logs import LogQuery
+from reconciler.decide.records.port_tests import PortTest
 
 
 class LackCode(StrEnum):
@@ -133,4 +134,5 @@ class Inquiry(Record):
     agents: tuple[str, ...] = ()
     texts: bool = False
     logs: LogQuery | None = None
+    ports: tuple[PortTest, ...] = ()
     lease: int = 0

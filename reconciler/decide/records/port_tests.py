@@ -1,0 +1,38 @@
+"""Records the tests of TCP ports between servers, which `doctor` asks for in an `Inquiry`."""
+
+from enum import StrEnum
+
+from pydantic import BaseModel, Field
+
+from reconciler.decide.records.base import Record
+
+FEATURE = "port-tests"
+"""Stands in the session of an agent that answers."""
+
+
+class PortState(StrEnum):
+    """CLOSED: the server itself says that nothing listens, so the way to it is free."""
+
+    OPEN = "open"
+    CLOSED = "closed"
+    BLOCKED = "blocked"
+
+
+class PortTest(BaseModel, frozen=True, defer_build=True):
+    """Asks `sources` to connect to a port of a server. No other machine can be named.
+
+    The test is left out while the group `unless_moving` moves: a virtual machine that waits for its
+    memory would take the connection for that of its sender.
+    """
+
+    server: str
+    network: str
+    port: int = Field(ge=1, le=65535)
+    sources: tuple[str, ...]
+    unless_moving: str = ""
+
+
+class PortAnswer(Record):
+    """status/<server>/agents/<inquiry>: a `PortState` by the position of each test made."""
+
+    states: dict[int, str] = Field(default_factory=dict)
