@@ -56,6 +56,13 @@ async def survey_servers(
     return await _ask(connection, changed, records) if changed else Survey((), {}, ())
 
 
+async def ask_servers(
+    connection: Connection, resources: Sequence[Resource], records: StoredRecords
+) -> Answers:
+    """Ask the servers what they lack for resources that need not belong to any group."""
+    return (await _ask(connection, resources, records)).answers
+
+
 def reports_after(
     proposal: Proposal, records: StoredRecords, survey: Survey
 ) -> dict[str, ServerReadiness]:

@@ -29,5 +29,7 @@ class _Recipes(click.Group):
 def command() -> None:
     """Print the YAML of a new group, with comments. Nothing is changed, and no cluster is needed.
 
+    A cluster that answers is asked for installed versions and free ports.
+
     Keep it in git, or pipe it to `clusterctl apply -f -`.
     """

@@ -11,9 +11,9 @@ from clusterctl import recipes
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.recipes._checked import check_recipe
-from clusterctl.recipes._recipe import Basics, DefaultEngine, RecipeCommand
+from clusterctl.recipes._facts import Facts
+from clusterctl.recipes._recipe import Basics, RecipeCommand
 from clusterctl.recipes._written import as_yaml
-from specs.load import TypeCatalogue
 
 LONGEST_ANSWER = 4096
 
@@ -24,9 +24,7 @@ def all_recipes() -> Mapping[str, RecipeCommand]:
     return {name: importlib.import_module(f"{recipes.__name__}.{name}").command for name in names}
 
 
-def answered(
-    recipe: RecipeCommand, answers: Mapping[str, str], types: TypeCatalogue, engine: DefaultEngine
-) -> str:
+def answered(recipe: RecipeCommand, answers: Mapping[str, str], facts: Facts) -> str:
     """Return the YAML. Blanks or commas separate the values of an option that may be repeated.
 
     Raises `Failure` (2).
@@ -43,9 +41,11 @@ def answered(
         own = parser.make_context(
             recipe.name, [*words, "--", answers.get("name", "").strip()]
         ).params
-        basics = Basics(own.pop("name"), own.pop("servers"), own.pop("address") or "", engine)
+        basics = Basics(
+            own.pop("name"), own.pop("servers"), own.pop("address") or "", lambda: facts
+        )
         text = as_yaml(recipe.cook(basics, **own), basics, as_file=False)
     except click.UsageError as error:
         raise Failure(error.format_message(), ExitCode.USAGE) from None
-    check_recipe(text, basics, types)
+    check_recipe(text, basics, facts.types)
     return text

@@ -26,7 +26,9 @@ def check_recipe(text: str, basics: Basics, types: "TypeCatalogue") -> None:
     """Raise `Failure` (2) with every mistake that the options have led to."""
     try:
         given = load([Source("recipe", text.encode())], types)
-        around = load([Source("cluster", _cluster(basics).encode())], types)
+        mirrors = filter(None, (one.spec.mirror() for one in given.resources.values()))
+        named = [network for mirror in mirrors for network in mirror.networks]
+        around = load([Source("cluster", _cluster(basics, named).encode())], types)
         whole = around.merged(given)
         written = {str(ref) for ref in given.objects}
         problems = errors_of([*check_written(whole, written), *check(whole)])
@@ -39,8 +41,8 @@ def check_recipe(text: str, basics: Basics, types: "TypeCatalogue") -> None:
         raise Failure("\n".join(first.values()), ExitCode.USAGE, "clusterctl create --help")
 
 
-def _cluster(basics: Basics) -> str:
-    """Return a cluster in which the address and the servers of the recipe have a place."""
+def _cluster(basics: Basics, named: list[str]) -> str:
+    """Return a cluster in which the address, servers and networks of the recipe have a place."""
     network = ipaddress.ip_interface(basics.address or _ANY_NETWORK).network
     widest = 16 if network.version == 4 else 48
     if network.prefixlen > widest:
@@ -48,9 +50,12 @@ def _cluster(basics: Basics) -> str:
     names = basics.servers or _ANY_SERVERS
     free = (str(host) for host in network.hosts() if str(host) != basics.host)
     networks = [{"name": "any", "cidr": str(network), "heartbeat": True}]
+    others = {name: f"fdff:ffff:{number}::" for number, name in enumerate(named) if name != "any"}
+    networks += [{"name": name, "cidr": f"{prefix}/64"} for name, prefix in others.items()]
     objects: list[tuple[str, str, dict[str, Any]]] = [("Cluster", "any", {"networks": networks})]
-    for name, host in zip(names, islice(free, len(names)), strict=True):
-        objects.append(("Server", name, {"addresses": {"any": host}}))
+    for number, (name, host) in enumerate(zip(names, islice(free, len(names)), strict=True), 1):
+        addresses = {other: f"{prefix}{number}" for other, prefix in others.items()}
+        objects.append(("Server", name, {"addresses": {"any": host, **addresses}}))
     return json.dumps(
         [
             {"apiVersion": API_VERSION, "kind": kind, "metadata": {"name": name}, "spec": spec}

@@ -8,6 +8,8 @@ import click
 
 from clusterctl.recipes._recipe import Basics, Cook, Parsed, Piece, Recipe
 
+EXISTING_DATABASE = "To keep them, follow docs/existing-database.md before the first apply."
+
 _SIZE = "10GiB"
 _PORT = 7788
 # One text for a new mirror and for one that exists, so that a second `create` changes nothing.
@@ -29,11 +31,13 @@ class Disk:
     mirror: str
     shared: str
     size: str
-    port: int
+    port: int | None
     engine: str | None = None
 
     def piece(self, basics: Basics, mount_point: str, about: str) -> Piece:
         """Return the disk as a resource, with its file system on `mount_point`."""
+        from clusterctl.recipes._mirror_defaults import connection, has_drbd
+
         common = {"mountPoint": mount_point, "formatConsent": "first-build"}
         notes = {"formatConsent": "The file system is made once, and only if the disk is blank."}
         name = basics.named("disk")
@@ -46,8 +50,10 @@ class Disk:
         if place == "file":
             notes[place] = "A block device is faster: `device: /dev/vg0/data`, the same on both."
         notes["port"] = "Each mirror of the cluster needs its own."
+        notes["networks"] = "Best first. The clients' network is used when the others fail."
+        notes["encryption"] = "The data may cross the clients' network. `none` saves CPU time."
         engine = self.engine
-        if engine is None and basics.default_engine(name) == "drbd":
+        if engine is None and has_drbd(basics.facts(), name):
             engine = "drbd"
         if engine == "drbd":
             notes["engine"] = _WHY_DRBD
@@ -58,7 +64,7 @@ class Disk:
             place: path,
             "size": self.size,
             **common,
-            "port": self.port,
+            **connection(basics, name, engine, self.port, _PORT),
             "startTimeout": "1m",
             "stopTimeout": "1m",
         }
@@ -91,7 +97,7 @@ def with_disk(cook: Cook) -> Cook:
                 "a mirrored disk needs exactly two servers: --server n1 --server n2; "
                 "or name a disk that all servers see: --shared DEVICE"
             )
-        disk = Disk(mirror or "", shared or "", size or _SIZE, mirror_port or _PORT, engine)
+        disk = Disk(mirror or "", shared or "", size or _SIZE, mirror_port, engine)
         return cook(basics, disk, **own)
 
     for option in (
@@ -106,7 +112,8 @@ def with_disk(cook: Cook) -> Cook:
             "--mirror-port",
             type=click.IntRange(1, 65535),
             metavar="PORT",
-            help=f"Port of the mirror; each mirror needs its own.  [default: {_PORT}]",
+            help="Port of the mirror; each mirror needs its own."
+            f"  [default: the first free one from {_PORT}]",
         ),
         click.option(
             "--size",

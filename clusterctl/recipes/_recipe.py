@@ -4,7 +4,7 @@ import functools
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, cast
+from typing import TYPE_CHECKING, Any, cast
 
 import click
 
@@ -12,8 +12,8 @@ from clusterctl.connection import CliContext
 from clusterctl.exit_codes import ExitCode
 from clusterctl.global_options import ClusterCommand, output_option
 
-DefaultEngine = Callable[[str], str]
-"""Returns the engine for the mirror of this name. It may ask the cluster."""
+if TYPE_CHECKING:
+    from clusterctl.recipes._facts import Facts
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,12 +46,15 @@ class Recipe:
 
 @dataclass(frozen=True, slots=True)
 class Basics:
-    """What every recipe is told: the name of the group, its servers and its address."""
+    """What every recipe is told: the name of the group, its servers and its address.
+
+    `facts` asks the cluster at its first call.
+    """
 
     name: str
     servers: tuple[str, ...]
     address: str
-    default_engine: DefaultEngine
+    facts: Callable[[], "Facts"]
 
     @property
     def host(self) -> str:
@@ -90,7 +93,30 @@ class Basics:
         spec = {"group": self.name, "type": "service", "unit": unit, **more}
         return Piece("Resource", self.named(what), spec, about, notes or {})
 
+    def config(self, path: str, *exclude: str) -> Piece:
+        """Return the resource that keeps a file or folder equal on all servers."""
+        entry = {"path": path, **({"exclude": list(exclude)} if exclude else {})}
+        spec = {"group": self.name, "type": "config-sync", "paths": [entry]}
+        return Piece("Resource", self.named("config"), spec, _CONFIG)
 
+    def client_probe(self, target: str, about: str, **probe: Any) -> Piece:
+        """Return a monitor that connects to the address as a client does, and only reports."""
+        spec = {
+            "type": probe.pop("type", "custom"),
+            "target": f"resource/{target}",
+            **probe,
+            "interval": "30s",
+            "recovery": {"restarts": 0, "failovers": 0},
+        }
+        return Piece("Monitor", self.named("clients"), spec, about, {"recovery": _ONLY_REPORTS})
+
+
+_CONFIG = (
+    "Keeps the configuration equal: edit it on the server that runs the group. The server of the "
+    "first start provides it. Another server gets it when the group starts there; files of its "
+    "own that differ are first saved in /var/lib/clusterctl/replaced, and `status` warns."
+)
+_ONLY_REPORTS = "It only reports: a restart or failover would meet the same configuration."
 _PREFERRED = "The preferred server comes first."
 _ANY_SERVER = (
     "Every server of the cluster may run this group. To choose some, the preferred one first, "
@@ -148,12 +174,6 @@ class RecipeCommand(ClusterCommand):
         return (sys.modules[self.cook.__module__].__doc__ or "").partition("\n\n")[0]
 
 
-def _asked_engine(cli: CliContext, name: str) -> str:
-    from clusterctl.recipes._engine import asked_engine
-
-    return asked_engine(cli, name)
-
-
 def recipe(*, needs_address: bool = True) -> Callable[[Cook], click.Command]:
     """Make a function a command that prints the recipe which it returns.
 
@@ -171,9 +191,10 @@ def recipe(*, needs_address: bool = True) -> Callable[[Cook], click.Command]:
             **own: Any,
         ) -> ExitCode:
             from clusterctl.recipes._checked import check_recipe
+            from clusterctl.recipes._facts import facts_of
             from clusterctl.recipes._written import as_json, as_yaml
 
-            basics = Basics(name, servers, address or "", functools.partial(_asked_engine, cli))
+            basics = Basics(name, servers, address or "", functools.cache(lambda: facts_of(cli)))
             made = cook(basics, **own)
             text = as_yaml(made, basics)
             check_recipe(text, basics, cli.types())

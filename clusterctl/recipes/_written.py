@@ -90,7 +90,8 @@ def _styled(value: Any, *, inline: bool) -> Any:
         return LiteralScalarString(value)
     if isinstance(value, list | tuple):
         listed = CommentedSeq(_styled(each, inline=True) for each in value)
-        listed.fa.set_flow_style()
+        if not any(isinstance(each, LiteralScalarString) for each in listed):
+            listed.fa.set_flow_style()
         return listed
     if isinstance(value, Mapping):
         mapped = CommentedMap((key, _styled(each, inline=inline)) for key, each in value.items())

@@ -25,6 +25,7 @@ def command(basics: Basics, port: int) -> Recipe:
         (
             basics.group(),
             basics.floating_ip(),
+            basics.config("/etc/haproxy", "*.dpkg-*"),
             basics.service("haproxy.service", "proxy", "HAProxy, as systemd runs it."),
             Piece(
                 "Monitor",

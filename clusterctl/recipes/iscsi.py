@@ -31,6 +31,7 @@ def command(basics: Basics, disk: Disk) -> Recipe:
     """
     mount, first = f"/srv/{basics.name}", basics.named("init")
     script = _FIRST_START.replace("MOUNT", mount).replace("NAME", basics.name)
+    config = basics.config(f"/etc/tgt/conf.d/{basics.name}.conf")
     return Recipe(
         f"Group {basics.name}: an iSCSI target at {basics.host}:3260, on one server at a time.",
         _steps(basics, mount),
@@ -38,13 +39,14 @@ def command(basics: Basics, disk: Disk) -> Recipe:
             basics.group(),
             basics.floating_ip(),
             disk.piece(basics, mount, "What is served lies on it as a file."),
+            config,
             Piece(
                 "Resource",
                 first,
                 {
                     "group": basics.name,
                     "type": "script",
-                    "dependsOn": [basics.named("disk")],
+                    "dependsOn": [basics.named("disk"), config.name],
                     "start": {"text": script},
                 },
                 "Checks the settings, and makes that file at the very first start.",
@@ -54,6 +56,13 @@ def command(basics: Basics, disk: Disk) -> Recipe:
                 "target",
                 "The target, as systemd runs it.",
                 dependsOn=[basics.named("address"), basics.named("disk"), first],
+            ),
+            basics.client_probe(
+                basics.named("target"),
+                "Says that the target listens at the address.",
+                type="tcp",
+                addresses=[basics.host],
+                port=3260,
             ),
         ),
     )

@@ -1,6 +1,6 @@
 """MariaDB as Debian packages it, on a disk that moves with it."""
 
-from clusterctl.recipes._disk import Disk, with_disk
+from clusterctl.recipes._disk import EXISTING_DATABASE, Disk, with_disk
 from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe
 
 _FIRST_START = """\
@@ -41,6 +41,9 @@ def command(basics: Basics, disk: Disk) -> Recipe:
     clusterctl create mariadb shop --address 10.0.0.9/24 --server n1 --server n2
     """
     mount, first = f"/srv/{basics.name}", basics.named("init")
+    # debian.cnf may hold a password of the server's own package.
+    config = basics.config("/etc/mysql", "debian.cnf", "debian-start", "*.dpkg-*")
+    at = (f"-h{basics.host}", "-P3306")
     return Recipe(
         f"Group {basics.name}: MariaDB at {basics.host}:3306, on one server at a time.",
         _steps(mount),
@@ -48,13 +51,14 @@ def command(basics: Basics, disk: Disk) -> Recipe:
             basics.group(),
             basics.floating_ip(),
             disk.piece(basics, mount, "The databases."),
+            config,
             Piece(
                 "Resource",
                 first,
                 {
                     "group": basics.name,
                     "type": "script",
-                    "dependsOn": [basics.named("disk")],
+                    "dependsOn": [basics.named("disk"), config.name],
                     "start": {"text": _FIRST_START.replace("MOUNT", mount)},
                     "startTimeout": "2m",
                 },
@@ -78,6 +82,13 @@ def command(basics: Basics, disk: Disk) -> Recipe:
                 },
                 "systemd says that MariaDB runs; this monitor says that it answers.",
             ),
+            basics.client_probe(
+                basics.named("server"),
+                "Says that MariaDB answers at the address. A refused login counts as an answer: "
+                "accounts are on the disk, and the same on each server.",
+                command=["mariadb-admin", "--no-defaults", *at, "-uclusterctl_probe", "ping"],
+                user="nobody",
+            ),
         ),
     )
 
@@ -92,4 +103,5 @@ def _steps(mount: str) -> tuple[Step, ...]:
             "Say where the data are, and let clients in: /etc/mysql/mariadb.conf.d/90-cluster.cnf",
             ("[mariadbd]", f"datadir = {mount}/data", "bind-address = *"),
         ),
+        Step(f"The databases that are in /var/lib/mysql now are not used. {EXISTING_DATABASE}"),
     )

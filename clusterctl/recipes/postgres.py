@@ -1,13 +1,27 @@
 """PostgreSQL as Debian packages it, on a disk that moves with it."""
 
 import ipaddress
+import re
 
 import click
 
-from clusterctl.recipes._disk import Disk, with_disk
+from clusterctl.recipes._disk import EXISTING_DATABASE, Disk, with_disk
 from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe
 
 _HOME = "/var/lib/postgresql"
+_RELEASES = range(10, 26)
+_DEFAULT_RELEASE = 17
+
+# The server applies pg_hba.conf before it asks for a password, so the probe needs no account.
+_ADMITS = """\
+bin=/usr/lib/postgresql/RELEASE/bin
+said=$($bin/psql --no-psqlrc --no-password --command= 2>&1) && exit 0
+case $said in *"no password supplied"* | *"does not exist"*) exit 0 ;; esac
+$bin/pg_isready --quiet
+[ $? = 1 ] && exit 0  # it still recovers
+echo "$said"
+exit 1
+"""
 
 _FIRST_START = """\
 #!/bin/sh
@@ -39,17 +53,18 @@ rm -f $data/postmaster.pid
 @click.option(
     "--release",
     type=click.IntRange(10, 99),
-    default=17,
-    show_default=True,
-    help="Major version of PostgreSQL: Debian 13 has 17, Debian 12 has 15.",
+    help="Major version of PostgreSQL: Debian 13 has 17, Debian 12 has 15."
+    f"  [default: the one on the servers, else {_DEFAULT_RELEASE}]",
 )
-def command(basics: Basics, disk: Disk, release: int) -> Recipe:
+def command(basics: Basics, disk: Disk, release: int | None) -> Recipe:
     """Print a group with PostgreSQL, its disk and its address.
 
     \b
     clusterctl create postgres db --address 10.0.0.9/24 --server n1 --server n2
     """
     first, server = basics.named("init"), basics.named("server")
+    release = release or _release_in_use(basics, server) or _installed_release(basics)
+    config = basics.config(_settings(release), "start.conf")
     script = _FIRST_START.replace("RELEASE", str(release))
     return Recipe(
         f"Group {basics.name}: PostgreSQL {release} at {basics.host}, on one server at a time.",
@@ -58,6 +73,7 @@ def command(basics: Basics, disk: Disk, release: int) -> Recipe:
             basics.group(),
             basics.floating_ip(),
             disk.piece(basics, _HOME, "The databases."),
+            config,
             Piece(
                 "Resource",
                 first,
@@ -65,16 +81,18 @@ def command(basics: Basics, disk: Disk, release: int) -> Recipe:
                     "group": basics.name,
                     "type": "script",
                     "dependsOn": [basics.named("disk")],
+                    "cwd": _settings(release),
                     "start": {"text": script},
                     "startTimeout": "2m",
                 },
                 "Makes an empty database at the very first start.",
+                {"cwd": "With this, `plan` and `status` name a server that lacks the release."},
             ),
             basics.service(
                 f"postgresql@{release}-main.service",
                 "server",
                 "PostgreSQL, as systemd runs it.",
-                dependsOn=[basics.named("address"), basics.named("disk"), first],
+                dependsOn=[basics.named("address"), basics.named("disk"), config.name, first],
             ),
             Piece(
                 "Monitor",
@@ -90,12 +108,55 @@ def command(basics: Basics, disk: Disk, release: int) -> Recipe:
                 "systemd says that PostgreSQL runs; this monitor says that it answers.",
                 {"successExitCodes": "1: it is there, but still recovers."},
             ),
+            basics.client_probe(
+                server,
+                "Connects to the address, and leaves when it is asked for a password. If "
+                "pg_hba.conf names single users, databases or hosts, add a line for this probe: "
+                "it comes from the address itself.",
+                command=["sh", "-c", _ADMITS.replace("RELEASE", str(release))],
+                env={"PGHOST": basics.host, "PGUSER": "clusterctl_probe", "PGDATABASE": "postgres"},
+                user="nobody",
+            ),
         ),
     )
 
 
+def _settings(release: int) -> str:
+    return f"/etc/postgresql/{release}/main"
+
+
+def _release_in_use(basics: Basics, server: str) -> int | None:
+    """Return the release of a group that exists. A newer one beside it cannot read its data."""
+    unit = getattr(basics.facts().spec_of(server), "unit", "")
+    found = re.fullmatch(r"postgresql@(\d+)-main\.service", unit)
+    return int(found[1]) if found else None
+
+
+def _installed_release(basics: Basics) -> int:
+    """Return the only release that has an instance `main` on the servers."""
+    programs = [
+        {"command": [f"/usr/lib/postgresql/{release}/bin/postgres"], "cwd": _settings(release)}
+        for release in _RELEASES
+    ]
+    facts = basics.facts()
+    answers = facts.could_start(programs, basics.servers, "which PostgreSQL is installed")
+    found = {
+        release: servers
+        for number, release in enumerate(_RELEASES)
+        if (servers := [server for server, said in answers.items() if said[number]])
+    }
+    if len(found) > 1:
+        shown = ", ".join(f"{one} on {' and '.join(servers)}" for one, servers in found.items())
+        raise click.UsageError(f"the servers have PostgreSQL {shown}: choose with --release")
+    if answers and not found:
+        facts.note(
+            f"no PostgreSQL was found; {_DEFAULT_RELEASE} is used, unless you give --release"
+        )
+    return next(iter(found), _DEFAULT_RELEASE)
+
+
 def _steps(basics: Basics, release: int) -> tuple[Step, ...]:
-    settings = f"/etc/postgresql/{release}/main"
+    settings = _settings(release)
     clients = ipaddress.ip_interface(basics.address).network
     network = clients if clients.num_addresses > 1 else "NETWORK"
     return (
@@ -115,5 +176,5 @@ def _steps(basics: Basics, release: int) -> tuple[Step, ...]:
                 f"echo 'host all all {network} scram-sha-256' >>{settings}/pg_hba.conf",
             ),
         ),
-        Step(f"Databases that are in {_HOME} now are hidden by the disk: dump them before."),
+        Step(f"The disk hides the databases that are in {_HOME} now. {EXISTING_DATABASE}"),
     )

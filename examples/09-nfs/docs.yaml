@@ -38,6 +38,8 @@ spec:
   formatConsent: first-build
   # Each mirror of the cluster needs its own.
   port: 7794
+  # The data may cross the clients' network. `none` saves CPU time.
+  encryption: tls
   startTimeout: 1m
   stopTimeout: 1m
 ---

@@ -29,6 +29,17 @@ spec:
   type: floating-ip
   address: 10.77.2.121/24
 ---
+# Keeps the configuration equal: edit it on the server that runs the group. The server of the
+# first start provides it. Another server gets it when the group starts there; files of its own
+# that differ are first saved in /var/lib/clusterctl/replaced, and `status` warns.
+apiVersion: clusterctl/v1
+kind: Resource
+metadata: {name: front-config}
+spec:
+  group: front
+  type: config-sync
+  paths: [{path: /etc/haproxy, exclude: ['*.dpkg-*']}]
+---
 # HAProxy, as systemd runs it.
 apiVersion: clusterctl/v1
 kind: Resource

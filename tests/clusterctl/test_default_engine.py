@@ -32,7 +32,7 @@ def report(cluster: FakeCluster, engine: str) -> None:
 
 
 def create(cluster: FakeCluster, *words: str) -> Result:
-    result = cluster.run("create", "postgres", "db", *AT, *TWO, *words)
+    result = cluster.run("create", "postgres", "db", *AT, *TWO, "--release", "17", *words)
     assert result.code == 0, result.err
     return result
 
@@ -57,27 +57,26 @@ def test_drbd_is_written_with_what_it_gives_up(cluster: FakeCluster, recipe: str
     report(cluster.applied(), "drbd")
     more = ("--image", "/root/a.qcow2") if recipe == "vm" else AT
     result = cluster.run("create", recipe, "db", *TWO, *more, "--engine", "drbd")
-    assert (result.code, result.err) == (0, "")
+    assert (result.code, "could not be asked" in result.err) == (0, False)
     for words in ("engine: drbd", "growing", "standby loses its disk", "--engine own"):
         assert words in result.out.replace("\n  # ", " ")
 
 
 def test_an_installed_drbd_is_not_chosen(cluster: FakeCluster) -> None:
     report(cluster.applied(), "drbd")
-    result = create(cluster)
+    result = create(cluster, "--mirror-port", "7788")
     assert ("engine:" in result.out, result.err) == (False, "")
 
 
-@pytest.mark.parametrize("words", [("--engine", "own"), ("--shared", "/dev/disk/by-id/wwn-0x60")])
-def test_nobody_is_asked_without_need(cluster: FakeCluster, words: tuple[str, ...]) -> None:
+def test_nobody_is_asked_without_need(cluster: FakeCluster) -> None:
     cluster.store_errors.append(Unavailable("away"))
-    assert create(cluster, *words).err == ""
+    assert create(cluster, "--shared", "/dev/disk/by-id/wwn-0x60").err == ""
 
 
 def test_a_silent_store_is_not_waited_for(cluster: FakeCluster) -> None:
-    cluster.monkeypatch.setattr("clusterctl.recipes._engine.ASK_S", 0.01)
+    cluster.monkeypatch.setattr("clusterctl.recipes._facts.ASK_S", 0.01)
     cluster.monkeypatch.setattr(MemoryStore, "list", lambda *_, **__: asyncio.Event().wait())
-    assert "(no answer within 0.01 s), so db-disk gets the own engine" in create(cluster).err
+    assert "(no answer within 0.01 s), so the defaults are used" in create(cluster).err
 
 
 @both_ways

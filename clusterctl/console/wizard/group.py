@@ -1,6 +1,7 @@
 """Step 4: a new group out of a template. The templates are the recipes of `clusterctl create`."""
 
-from functools import partial
+import asyncio
+from collections.abc import Sequence
 from typing import Any
 
 from clusterctl.console.configure.listing import Row, family_of
@@ -9,9 +10,11 @@ from clusterctl.console.configure.workspace import Workspace
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.planning.edits import Content
+from clusterctl.readiness_rules import Answers, ask_servers
 from clusterctl.recipes._answers import all_recipes, answered
-from clusterctl.recipes._engine import default_engine
+from clusterctl.recipes._facts import Facts
 from specs.load import Source, load
+from specs.resource import Resource
 
 _CHOICES = {"units": "unit", "unit": "unit", "mirror": "disk", "shared": "disk"}
 
@@ -35,13 +38,23 @@ async def values(space: Workspace) -> dict[str, Any]:
     }
 
 
+def _facts(space: Workspace) -> Facts:
+    """Return the facts for a recipe that runs in the worker. The draft's ports count as taken."""
+    loop = asyncio.get_running_loop()
+
+    def ask(resources: Sequence[Resource]) -> Answers:
+        asking = ask_servers(space.connection, resources, space.records)
+        return asyncio.run_coroutine_threadsafe(asking, loop).result()
+
+    return Facts(space.types, space.specs, space.records.mirrors, ask)
+
+
 async def act(space: Workspace) -> str:
     if (existing := space.value("existing")) in space.specs.groups:
         await space.change(lambda draft: draft.but(group=existing))
         return "/wizard/5"
     answers = {name: space.value(name) for name in space.posted}
-    engine = partial(default_engine, space.view.cluster)
-    text = await in_worker(answered, all_recipes()[_chosen(space)], answers, space.types, engine)
+    text = await in_worker(answered, all_recipes()[_chosen(space)], answers, _facts(space))
     given = load([Source("recipe", text.encode())], space.types)
     made = {str(ref): Content.of(item) for ref, item in given.objects.items()}
     for name, content in made.items():

@@ -1,0 +1,124 @@
+"""Asks the cluster, if there is one, for what the options of a recipe leave open."""
+
+import asyncio
+import json
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from typing import Any
+
+import click
+
+from clusterctl.cluster_state import ClusterState, read_cluster_state
+from clusterctl.connection import CliContext, connected
+from clusterctl.exit_codes import ExitCode
+from clusterctl.failure import Failure
+from clusterctl.readiness_rules import PATIENCE_S, Answers, ask_servers
+from clusterctl.settings import Settings
+from clusterctl.views.stored import StoredRecords
+from reconciler.decide.records import MirrorRecord
+from reconciler.ports.store import StoreError
+from reconciler.spec_revisions import RepositoryError
+from specs.document import API_VERSION
+from specs.errors import SpecErrors
+from specs.load import Source, TypeCatalogue, load
+from specs.resource import Resource
+from specs.spec_set import SpecSet
+
+ASK_S = 2.0
+_FAILURES = (Failure, StoreError, RepositoryError, SpecErrors, OSError)
+
+
+@dataclass(frozen=True)
+class Facts:
+    """What is known of the cluster; by default nothing.
+
+    `ask` has the servers check resources as `plan` does. `note` tells the user of a guess.
+    """
+
+    types: TypeCatalogue
+    specs: SpecSet = field(default_factory=lambda: SpecSet.of(()))
+    mirrors: Mapping[str, MirrorRecord] = field(default_factory=dict)
+    ask: Callable[[Sequence[Resource]], Answers] | None = None
+    note: Callable[[str], None] = lambda _: None
+
+    def spec_of(self, resource: str) -> Any:
+        """Return the spec of a resource, or None if the cluster does not have it."""
+        found = self.specs.resources.get(resource)
+        return found.spec if found else None
+
+    def could_start(
+        self, programs: Sequence[Mapping[str, Any]], servers: Sequence[str], about: str
+    ) -> dict[str, list[bool]]:
+        """Return by server whether it could start each `application` with these fields.
+
+        Nothing is started. Servers that give no answer are left out, with a note.
+        """
+        if self.ask is None or not programs:
+            return {}
+        names = [f"create-check-{number}" for number in range(len(programs))]
+        objects = [
+            {
+                "apiVersion": API_VERSION,
+                "kind": "Resource",
+                "metadata": {"name": name},
+                "spec": {"group": "create-check", "type": "application", **fields},
+            }
+            for name, fields in zip(names, programs, strict=True)
+        ]
+        loaded = load([Source("recipe", json.dumps(objects).encode())], self.types)
+        answers, wanted = self.ask(list(loaded.resources.values())), servers or self.specs.servers
+        found = {
+            server: [not answers[server][name] for name in names]
+            for server in wanted
+            if answers.get(server, {}).keys() >= set(names)
+        }
+        if silent := [server for server in wanted if server not in found]:
+            self.note(f"{' and '.join(silent)} did not say {about}")
+        return found
+
+
+def facts_of(cli: CliContext) -> Facts:
+    """Return the facts of the chosen cluster, or none if there is no cluster that answers."""
+    types = cli.types()
+    try:
+        if (settings := _chosen(cli)) is None:
+            return Facts(types)
+        cli = replace(cli, fixed=settings)
+        cluster = asyncio.run(_read(cli, types))
+    except _FAILURES as error:
+        reason = str(error).partition("\n")[0] or f"no answer within {ASK_S:g} s"
+        _note(f"the cluster could not be asked ({reason}), so the defaults are used")
+        return Facts(types)
+
+    def ask(resources: Sequence[Resource]) -> Answers:
+        try:
+            return asyncio.run(_survey(cli, resources, cluster.records))
+        except _FAILURES:
+            return {}
+
+    return Facts(types, cluster.specs or SpecSet.of(()), cluster.records.mirrors, ask, _note)
+
+
+def _note(text: str) -> None:
+    click.echo(f"note: {text}", err=True)
+
+
+def _chosen(cli: CliContext) -> Settings | None:
+    try:
+        return cli.settings()
+    except Failure as error:
+        if error.code is ExitCode.UNREACHABLE:
+            return None
+        raise
+
+
+async def _read(cli: CliContext, types: TypeCatalogue) -> ClusterState:
+    async with asyncio.timeout(ASK_S), connected(cli) as connection:
+        return await read_cluster_state(connection, ("Cluster", "Server", "Resource"), types)
+
+
+async def _survey(
+    cli: CliContext, resources: Sequence[Resource], records: StoredRecords
+) -> Answers:
+    async with asyncio.timeout(2 * ASK_S + PATIENCE_S), connected(cli) as connection:
+        return await ask_servers(connection, resources, records)
