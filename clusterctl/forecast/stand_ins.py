@@ -144,7 +144,8 @@ class StandIns:
     def _proofs(self, group: str) -> list[str]:
         """Return the proofs in force. Stand-ins lack the disks that decide about `expired`."""
         specs = self._specs
-        proofs, expiry = list(specs.groups[group].spec.proofs), specs.expiries.get(group)
+        proofs: list[str] = list(specs.groups[group].spec.proofs)
+        expiry = specs.expiries.get(group)
         if expiry is None:
             return [proof for proof in proofs if proof != "expired"] or ["released"]
         is_implied = "expired" not in proofs and any(
