@@ -193,7 +193,7 @@ def _as_coordinator(
         wake.append(_barrier_end(known))
     # A slot that is freed right here leaves nothing to say about what is blocked until next time.
     blocked = None if fencing.results else dict(fencing.blocked)
-    plan = partial(_group, known, keys, blocked, barrier, operations)
+    plan = partial(_group, known, keys, blocked, fencing.unanswered, barrier, operations)
     limit = yield from _plan_groups(known, plan, settled, base, writes, wake)
     writes.extend(_without_specs(known, keys))
     writes.extend((*cancels.writes, *operations.writes))
@@ -293,6 +293,7 @@ def _group(
     snapshot: Snapshot,
     keys: Keys,
     blocked: dict[str, str] | None,
+    unanswered: tuple[str, ...],
     barrier: str | None,
     operations: OperationsPlan,
     name: str,
@@ -314,6 +315,7 @@ def _group(
         barrier=barrier,
         planned=planned,
         places=places,
+        unanswered=unanswered,
     )
     problem = unreadable_case(snapshot, keys, name)
     if problem is not None:

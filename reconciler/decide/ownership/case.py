@@ -66,6 +66,7 @@ class GroupCase:
     barrier: str | None
     planned: Owners | None = None  # owners after this decision, as far as it is made
     places: Places | None = None  # the same for groups that others must be with or apart from
+    unanswered: tuple[str, ...] = ()  # silent servers that did not answer through the store
 
     @property
     def owner(self) -> str | None:

@@ -8,7 +8,6 @@ import math
 from dataclasses import replace
 
 from reconciler.decide.actions import Reason, Write
-from reconciler.decide.fencing.plan import Suspicion, suspicion
 from reconciler.decide.keys import Keys
 from reconciler.decide.mirrors.hybrid import misplaced
 from reconciler.decide.ownership import departures
@@ -234,7 +233,7 @@ def _without_proof(case: GroupCase, record: Ownership) -> GroupPlan | None:
     if (Proof.FENCED.value in proofs and has_device) or can_expire:
         return None
     is_known = unreadable(snapshot, case.keys.session(owner), case.keys.answer(owner)) is None
-    if not is_known or suspicion(snapshot, owner) is not Suspicion.DEAD_OR_ISOLATED:
+    if not is_known or owner not in case.unanswered:
         return None
     plan = take_over(case, record, Proof.NONE)
     new = plan.ownership.record if plan.ownership else None
