@@ -68,7 +68,6 @@ def test_a_survivor_rebuilds_the_store(lab: LabUnderTest, tmp_path: Path) -> Non
     code, _, error = lab.run("n1", *RECOVER)
     assert (code, "n2, n3 still answers" in error) == (5, True), error
     for name in ("n2", "n3"):
-        lab.output(name, "rm", "/etc/clusterctl/disabled/etcd")
         lab.lab("power", name, "off")
 
     stop_etcd(lab, "n1")
@@ -102,6 +101,7 @@ def test_a_survivor_rebuilds_the_store(lab: LabUnderTest, tmp_path: Path) -> Non
     # The lost ones return, and are a majority of the old store, in which they own both groups.
     for name in ("n2", "n3"):
         lab.lab("power", name, "on")
+        lab.output(name, "rm", "/etc/clusterctl/disabled/etcd")
     for name in ("n2", "n3"):
         eventually(lambda name=name: "store_doubted" in events(lab, name), f"{name} doubts", WAIT_S)  # type: ignore[misc]
         log = (lab.directory / "servers" / name / "state/events.jsonl").read_text()
