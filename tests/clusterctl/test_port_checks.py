@@ -24,7 +24,7 @@ OBJECTS = [
     (
         "Resource",
         "data",
-        "{group: db, type: mirror-disk, file: /a, size: 1GiB, mountPoint: /srv, networks: [public]}",
+        "{group: db, type: mirror-disk, file: /a, size: 1GiB, mountPoint: /d, networks: [public]}",
     ),
     ("Resource", "vm", "{group: db, type: virtual-machine, domain: vm, migration: {port: 49200}}"),
     ("Listener", "web", "{network: public}"),
