@@ -17,7 +17,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from clusterctl.bootstrap import certificates, etcd_member, first_server, units
+from clusterctl.bootstrap import certificates, cluster_key, etcd_member, first_server, units
 from clusterctl.bootstrap.backup import Backup
 from clusterctl.bootstrap.facts import Facts, read_facts, require_free
 from clusterctl.bootstrap.first_server import Identity, open_admin, open_store
@@ -25,6 +25,7 @@ from clusterctl.bootstrap.layout import CLIENT_PORT, PEER_PORT, BootstrapError, 
 from clusterctl.bootstrap.revival import Revival, revive
 from reconciler.adapters.etcd.member_files import member_facts
 from reconciler.config import load_config
+from reconciler.config_sync.encryption import files_keys, id_of, key_id_in, read_files_keys
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import StoreLife
 from reconciler.ports.store import Delete, Put, Store, StoreError, Transaction
@@ -142,6 +143,21 @@ def _bring_secrets(layout: Layout, backup: Backup) -> None:
             write_file(path, data)
 
 
+def bring_files_keys(layout: Layout, backup: Backup) -> bool:
+    """Add the backup's keys for synchronised files. Return whether all files can be decrypted.
+
+    A server that has a CA key keeps its own secrets, but may have been set up anew.
+    """
+    saved, own = backup.files.get("secrets/cluster.key", b""), read_files_keys(layout.cluster_key)
+    if missing := [key for key in files_keys(saved) if key not in own]:
+        if own:
+            cluster_key.write_keys(layout, cluster_key.read_keys(layout), missing)
+        else:
+            write_file(layout.cluster_key, saved)
+    needed = set(map(key_id_in, backup.values.values())) - {""}
+    return needed <= set(map(id_of, (*own, *missing)))
+
+
 def _identity(layout: Layout, server: str | None, addresses: Sequence[str]) -> Identity:
     known = load_config(layout.agent_config).server if layout.agent_config.exists() else None
     name = server or known
@@ -191,6 +207,11 @@ async def refuse_living_store(todo: Plan) -> None:
 
 async def restore(todo: Plan, wait_s: float, tell: Callable[[str], None]) -> int:
     """Replace this server's member by a new store with the backup. Return the number of keys."""
+    if not bring_files_keys(todo.layout, todo.backup):
+        tell(
+            "warning: this server cannot decrypt the synchronised files, so their groups will not "
+            f"start; next: copy {todo.layout.cluster_key} from a server of the old cluster"
+        )
     installed = units.are_installed()
     if installed and not todo.is_under_way():
         units.stop([units.ETCD])

@@ -4,16 +4,17 @@ import json
 import zlib
 from contextlib import suppress
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
-from clusterctl.bootstrap import cluster_key
+from clusterctl.bootstrap import cluster_key, restoring
 from clusterctl.bootstrap.layout import Layout
 from clusterctl.protection import protect_new_cluster
 from reconciler.config_sync import archive as archives
 from reconciler.config_sync.archive import Overtaken, Publisher
-from reconciler.config_sync.encryption import Protection, id_of, read_files_keys
+from reconciler.config_sync.encryption import Cipher, Protection, files_keys, id_of, read_files_keys
 from reconciler.config_sync.manifest import Manifest, digest_of
 from reconciler.ports.driver import ResourceError
 from reconciler.ports.store import Put, Transaction, Unavailable
@@ -120,3 +121,23 @@ async def test_a_repeated_init_leaves_an_older_cluster_as_it_is(
         await servers.store.commit(Transaction((), (Put(KEYS.head, b"{}"),)))
     await protect_new_cluster(servers.store, KEYS, tmp_path / "key")
     assert (await servers.store.get(KEYS.protection) is None) == has_specs
+
+
+@pytest.mark.parametrize("with_secrets", [True, False])
+@pytest.mark.parametrize("own", [None, "damaged", json.dumps({"keys": ["02" * 32]})])
+def test_a_restore_brings_the_key_or_says_that_it_is_missing(
+    tmp_path: Path, own: str | None, *, with_secrets: bool
+) -> None:
+    layout, saved = Layout(tmp_path), json.dumps({"keys": ["01" * 32]}).encode()
+    layout.prepare()
+    if own is not None:
+        layout.cluster_key.write_text(own)
+    (key,) = files_keys(saved)
+    backup: Any = SimpleNamespace(
+        values={"head": Cipher(id_of(key), [key]).encrypt(b"{}", "head"), "spec": b"{}"},
+        files={"secrets/cluster.key": saved} if with_secrets else {},
+    )
+    assert restoring.bring_files_keys(layout, backup) is with_secrets
+    assert (key in read_files_keys(layout.cluster_key)) is with_secrets
+    if own and own != "damaged":
+        assert cluster_key.read_keys(layout) == ["02" * 32]
