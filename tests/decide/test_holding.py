@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from reconciler.decide.actions import StretchDeadline
+from reconciler.decide.actions import StretchDeadline, Want
 from reconciler.decide.records import Hold, OperationKind, OperationPhase, Phase
 from reconciler.decide.servers.agent_hold import LONGEST_S
 from tests.decide.build import KEYS, NOW, WALL, Scene, boot, granted, intent, result, written
@@ -185,3 +185,18 @@ def test_a_server_that_was_granted_such_a_group_first_is_not_held() -> None:
     scene = Scene(servers=("n1", "n2")).group("web", servers=["n2"], onStoreLoss="stop")
     scene.store(scene.decide())
     assert "cannot run without the agent" in (result(wish(scene).decide()) or ("", ""))[1]
+
+
+@pytest.mark.parametrize(
+    ("proofs", "wanted"),
+    [
+        (["released", "confirmed"], Want.RUN),
+        (["released", "fenced"], Want.STOP),
+        (["released", "none"], Want.STOP),
+    ],
+)
+def test_a_cut_off_agent_keeps_only_what_nobody_can_take(proofs: list[str], wanted: Want) -> None:
+    scene = told(held(Scene().group("web", proofs=proofs).own("n1"), "n1"))
+    scene.local("web", Phase.ONLINE).silence("n2", since=60).silence("n3", since=60)
+    scene.proof_at = scene.now - 60
+    assert scene.decide().local["web"].want is wanted

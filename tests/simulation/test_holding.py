@@ -34,15 +34,14 @@ async def hold(cluster: SimCluster, server: str, for_s: float) -> None:
     expect(found is not None and found.phase is OperationPhase.DONE, f"held: {found}")
 
 
-async def held_and_cut_off(cluster: SimCluster, *, agent_is_away: bool = True) -> None:
+async def held_and_cut_off(cluster: SimCluster) -> None:
     """The agent is away and the server is cut off, its BMC is dead: what runs there is kept, nobody
     else gets it; at the end of the hold it stops by itself."""
     await all_up(cluster)
     cluster.world.hosts["n1"].bmc = "dead"
     await hold(cluster, "n1", 60.0)
     began = cluster.loop.now
-    if agent_is_away:
-        cluster.hang_agent("n1")
+    cluster.hang_agent("n1")
     isolate(cluster, "n1")
     lost = lambda: not runs_on(cluster, "n1")  # noqa: E731
     await never(cluster, lost, "a held service ends", for_s=began + 50.0 - cluster.loop.now)
@@ -55,7 +54,14 @@ async def held_and_cut_off(cluster: SimCluster, *, agent_is_away: bool = True) -
 
 
 async def held_and_cut_off_with_its_agent(cluster: SimCluster) -> None:
-    await held_and_cut_off(cluster, agent_is_away=False)
+    """A false report of its BMC could give the group away, so the agent does not wait."""
+    await all_up(cluster)
+    cluster.world.hosts["n1"].bmc = "dead"
+    await hold(cluster, "n1", 600.0)
+    isolate(cluster, "n1")
+    await until(cluster, lambda: not cluster.world.hosts["n1"].active, "it stops", within_s=20.0)
+    rejoin(cluster, "n1")
+    await until(cluster, lambda: scenarios.converged(cluster), "all runs again")
 
 
 async def held_and_its_session_ends(cluster: SimCluster) -> None:

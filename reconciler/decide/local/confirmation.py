@@ -4,6 +4,7 @@ Invariant: a claim holds only if a majority of the store's members finds every r
 unchanged, later than the question. A server that is being fenced claims nothing.
 """
 
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from reconciler.decide.keys import Keys
@@ -32,9 +33,22 @@ def may_freeze(specs: Specs, server: str, group: str) -> bool:
     known, here = specs.groups.get(group), specs.servers.get(server)
     if known is None or here is None:
         return True
-    levels = here.spec.fencing.levels if here.spec.fencing else ()
-    devices = any(level.get("type") != PILL for level in levels)
-    return known.spec.when_alone == "freeze" and "fenced" in known.spec.proofs and devices
+    has_device = _has_device(here.spec.fencing.levels if here.spec.fencing else ())
+    return known.spec.when_alone == "freeze" and "fenced" in known.spec.proofs and has_device
+
+
+def may_be_taken_alive(specs: Specs, server: str, group: str) -> bool:
+    """Return whether others may take the group over while it still runs on this server: without a
+    proof, or on the false report of a fence device."""
+    known, here = specs.groups.get(group), specs.servers.get(server)
+    if known is None or here is None:
+        return True
+    has_device = _has_device(here.spec.fencing.levels if here.spec.fencing else ())
+    return "none" in known.spec.proofs or ("fenced" in known.spec.proofs and has_device)
+
+
+def _has_device(levels: Iterable[Mapping[str, object]]) -> bool:
+    return any(level.get("type") != PILL for level in levels)
 
 
 @dataclass(frozen=True, slots=True)
