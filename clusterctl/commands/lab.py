@@ -368,7 +368,7 @@ def lab_heal(directory: Path | None, output: str) -> None:
 @click.argument("server")
 @click.argument(
     "mode",
-    type=click.Choice(["ok", "dead", "slow", "says-off", "says-on", "wrong-password"]),
+    type=click.Choice(["ok", "dead", "slow", "slow-off", "says-off", "says-on", "wrong-password"]),
 )
 @_directory_option
 @output_option("text", "json")

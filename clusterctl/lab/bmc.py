@@ -25,19 +25,21 @@ _START_S = 10.0
 _STOP_S = 3.0
 _POLL_S = 0.01
 SLOW_S = 3
+SLOW_OFF_S = 5
 
 
 class BmcMode(StrEnum):
     """How a BMC behaves.
 
-    `dead` answers nothing. `slow` takes 3 s for each command. `says-off` reports off and does
-    nothing. `says-on` obeys and always reports on. `wrong-password` expects another password than
-    the spec has.
+    `dead` answers nothing. `slow` takes 3 s for each command. `slow-off` answers at once, and cuts
+    the power 5 s after the command. `says-off` reports off and does nothing. `says-on` obeys and
+    always reports on. `wrong-password` expects another password than the spec has.
     """
 
     OK = "ok"
     DEAD = "dead"
     SLOW = "slow"
+    SLOW_OFF = "slow-off"
     SAYS_OFF = "says-off"
     SAYS_ON = "says-on"
     WRONG_PASSWORD = "wrong-password"  # noqa: S105
@@ -82,6 +84,14 @@ done
 mode=$(<{mode_file})
 case "$mode:$1" in
   slow:*) sleep {slow};;
+  slow-off:set)
+    if [ "$*" = "set power 0" ]; then
+      # A repeated command must not hit the next boot.
+      if mkdir {mode_file}.pending 2>/dev/null; then
+        (sleep {slow_off}; {program} "$@"; rmdir {mode_file}.pending) </dev/null >/dev/null 2>&1 &
+      fi
+      exit 0
+    fi;;
   says-off:set) exit 0;;
   says-off:get | says-on:get)
     shift
@@ -215,6 +225,7 @@ class BmcSimulator:
             program=shlex.join(self._power_program),
             mode_file=shlex.quote(str(folder / "mode")),
             slow=SLOW_S,
+            slow_off=SLOW_OFF_S,
         )
         _write(folder / "chassis", script, mode=0o700)
 

@@ -17,6 +17,7 @@ from tests.acceptance.jobs import Job, pytest_job, run_all, scenario_job
 from tests.acceptance.rolling_upgrade import RELEASE, has_release
 from tests.acceptance.rows import ROWS
 from tests.acceptance.scenario import Scenario
+from tests.acceptance.site_columns import SITE_COLUMNS
 from tests.integration.lab_under_test import SOURCE, missing
 
 
@@ -25,7 +26,8 @@ def parse(words: Sequence[str]) -> argparse.Namespace:
     add = parser.add_argument
     add("--table", action="store_true", help="the whole table")
     add("--row", nargs="+", action="extend", choices=ROWS, help="these rows, in one lab")
-    add("--column", nargs="+", action="extend", choices=COLUMNS, help="these events, in order")
+    events = [*COLUMNS, *SITE_COLUMNS]
+    add("--column", nargs="+", action="extend", choices=events, help="these events, in order")
     add("--minutes", type=float, default=0.0, help="random events for this long")
     add("--seed", type=int, default=1, help="seed of the random events (default 1)")
     add("--only", nargs="+", metavar="TEXT", help="only jobs whose name contains one of these")
@@ -43,13 +45,17 @@ def choose(options: argparse.Namespace) -> list[Job]:
     if options.table or options.row or options.column or options.minutes:
         rows = tuple(dict.fromkeys(options.row or ()))
         labs = [Scenario("cells", rows)] if rows else selection.TABLE
+        if not rows and SITE_COLUMNS.keys() & set(options.column or ()):
+            labs = [selection.SITE]
         columns = options.column or (() if options.minutes and not options.table else [*COLUMNS])
         scenarios = [
             replace(lab, columns=columns, minutes=options.minutes, seed=options.seed)
             for lab in labs
         ]
+        if options.table and not rows and not options.column:
+            scenarios.append(selection.SITE)
     else:
-        scenarios = [*selection.DEFAULT]
+        scenarios = [*selection.DEFAULT, selection.SITE]
         if has_release():
             scenarios.append(selection.ROLLING_UPGRADE)
         else:

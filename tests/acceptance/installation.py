@@ -25,16 +25,20 @@ TREE = "/srv/tree"
 
 
 @contextlib.contextmanager
-def running(cluster: Cluster, diagnostics: Path) -> Iterator[None]:
+def running(cluster: Cluster, diagnostics: Path, *, on_defaults: bool) -> Iterator[None]:
     os.environ["CLUSTERCTL_CONTEXT"] = str(cluster.directory / "context.yaml")
     os.environ["CLUSTERCTL_LAB"] = str(cluster.directory)
     size = str(_STATE_MIB + sum(row.mirror_mib for row in cluster.rows))
     with contextlib.ExitStack() as stack:
         stack.callback(LabUnderTest(cluster.directory).down)
-        cluster.ctl("lab", "up", "--detach", "--systemd", "--profile", "wan", "--state-size", size)
+        profile = "default" if on_defaults else "wan"
+        cluster.ctl(
+            "lab", "up", "--detach", "--systemd", "--profile", profile, "--state-size", size
+        )
         cluster.log.path.touch()
         try:
-            cluster.ctl("set", "cluster/demo", *_TIMING)
+            if not on_defaults:
+                cluster.ctl("set", "cluster/demo", *_TIMING)
             _install(cluster)
             names = [row.name for row in cluster.rows]
             command = [sys.executable, "-m", "tests.acceptance.observer"]

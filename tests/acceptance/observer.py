@@ -53,8 +53,12 @@ def shutdowns(server: str, history: Iterable[dict[str, Any]]) -> Iterator[Shutdo
 
 def scan(lab: plan.Plan, rows: Sequence[str]) -> set[tuple[str, str, str]]:
     """Return the row, server and pid of each process of a workload."""
-    workload = re.compile("|".join(f"(?P<{row}>{ROWS[row].process})" for row in rows).encode())
-    found = set()
+    return pids_of(lab, "|".join(f"(?P<{row}>{ROWS[row].process})" for row in rows))
+
+
+def pids_of(lab: plan.Plan, pattern: str) -> set[tuple[str, str, str]]:
+    """Return the named group, server and pid of each process whose command line matches."""
+    workload, found = re.compile(pattern.encode()), set()
     for pid in filter(str.isdigit, os.listdir("/proc")):  # noqa: PTH208 - pathlib doubles the cost
         with contextlib.suppress(OSError), open(f"/proc/{pid}/cmdline", "rb", 0) as file:  # noqa: PTH123
             if match := workload.match(file.read(512).replace(b"\0", b" ").strip()):

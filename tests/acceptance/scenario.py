@@ -19,10 +19,11 @@ from tests.acceptance.columns import COLUMNS, HARMLESS, HISTORY
 from tests.acceptance.installation import running
 from tests.acceptance.rolling_upgrade import rolling_upgrade, unpack_release
 from tests.acceptance.rows import ROWS
+from tests.acceptance.site_columns import SITE_COLUMNS
 from tests.integration.lab_under_test import SOURCE
 
 UPGRADE = "rolling-upgrade"
-EVENTS = {**COLUMNS, **HISTORY, UPGRADE: rolling_upgrade}
+EVENTS = {**COLUMNS, **SITE_COLUMNS, **HISTORY, UPGRADE: rolling_upgrade}
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +51,8 @@ def run(scenario: Scenario, diagnostics: Path) -> None:
         folder = Path(temporary)
         source = unpack_release(folder / "release") if UPGRADE in scenario.columns else SOURCE
         cluster = Cluster(folder / "lab", [ROWS[name] for name in scenario.rows], source)
-        with running(cluster, diagnostics):
+        on_defaults = not SITE_COLUMNS.keys().isdisjoint(scenario.columns)
+        with running(cluster, diagnostics, on_defaults=on_defaults):
             cluster.settle()
             for event in HISTORY:
                 _step(cluster, event, "n1", ())

@@ -3,6 +3,7 @@
 from tests.acceptance.columns import COLUMNS
 from tests.acceptance.rows import MIRRORED, SERVICES
 from tests.acceptance.scenario import UPGRADE, Scenario
+from tests.acceptance.site_columns import SITE_COLUMNS
 
 _MIRRORED = tuple(row.name for row in MIRRORED)
 _SERVICES = tuple(row.name for row in SERVICES)
@@ -11,6 +12,9 @@ _SERVICES = tuple(row.name for row in SERVICES)
 ROLLING_UPGRADE = Scenario(
     UPGRADE, ("mariadb", "program", "ocf"), (UPGRADE, "rename", "power-loss")
 )
+
+# On default settings, with rows that have a floating address.
+SITE = Scenario("site", ("postgres", "program"), tuple(SITE_COLUMNS))
 
 TABLE = (
     Scenario("mirrored", _MIRRORED, tuple(COLUMNS)),

@@ -36,6 +36,7 @@ from tests.benchmarks import (
     report,
     scale,
     soak,
+    tolerance,
 )
 from tests.benchmarks.faults import FAULTS
 from tests.benchmarks.observer import observing
@@ -51,8 +52,10 @@ BY_NAME = {
     "migration-libvirt": lambda runs: migration.measure(runs, libvirt=True),
     "mirror-engines": mirror_engines.measure,
     "mixed": lambda _: mixed.measure(),
+    "stalls": lambda _: tolerance.measure("default"),
+    "stalls-virtual": lambda _: tolerance.measure("virtual"),
 }
-"""These run only when they are named: they need what `setup.sh long` and `guest` install."""
+"""These run only when named: they take long, or need what `setup.sh long` or `guest` installs."""
 GAP_MS = 12
 Run = dict[str, Any]
 
@@ -93,6 +96,9 @@ def _calm(names: list[str], seconds: float, runs: int) -> Iterator[Run]:
         if "idle" in names:
             for run in idle.measure(lab, seconds):
                 yield {"benchmark": "idle-cpu", "value": run["cpu_percent"], **run}
+                spent = {name: part["cpu"] for name, part in run["parts"].items()}
+                whole = round(sum(spent.values()), 2)
+                yield {"benchmark": "idle-server", "value": whole, "spent": spent}
                 yield {"benchmark": "idle-memory", "value": run["agent_and_pulse_pss_mib"]}
                 yield {"benchmark": "idle-pulse", "value": run["parts"]["pulse"]["cpu"]}
             yield {"benchmark": "idle-echo", "value": idle.echo_percent(seconds / 5)}

@@ -11,13 +11,15 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
 from clusterctl.demo.story import ADDRESS, Client, Lab, Outage
-from clusterctl.lab import plan
+from clusterctl.lab import faults, inside, plan
 from reconciler.decide.records import EventRecord
 from tests.benchmarks import machine, place
 from tests.benchmarks.observer import Observer
 
 Run = dict[str, Any]
+Fault = Callable[[Observer, Client], Awaitable[Run]]
 WINDOW_S = 0.5
+RECONNECTED_S = 15.0
 
 # Each part ends at the first event with this name and these fields.
 Parts = Mapping[str, tuple[str, Mapping[str, str]]]
@@ -29,11 +31,48 @@ NOTICE: Parts = {"noticing": ("resource_drifted", WEB)}
 SERVICE = "launch and the service's start"
 
 
-async def crash(cluster: Observer, client: Client) -> Run:
+async def crash(cluster: Observer, client: Client, button: str = "crash") -> Run:
     """The owner's server; neither the store's leader nor the coordinator."""
     coordinator = await _coordinator(cluster)
     victim = next(s for s in (await _owner(cluster), *place.SERVERS) if s != coordinator)
-    return await _crash(cluster, client, victim, coordinator)
+    return await _crash(cluster, client, victim, coordinator, button)
+
+
+async def power_loss(cluster: Observer, client: Client) -> Run:
+    """The same server loses its power, and its BMC says so."""
+    return await crash(cluster, client, "off")
+
+
+async def cable(cluster: Observer, client: Client) -> Run:
+    """The owner's cable to the clients."""
+    lab, owner, told = plan.load(cluster.lab.directory), await _owner(cluster), await _before()
+    seen, began = len(client.outages), time.time()
+    faults.cut(lab, [faults.Cut(owner, "public")])
+    try:
+        outage = await client.next_outage(seen)
+    finally:
+        faults.heal(lab)
+    events = await cluster.events(began, "group_online")
+    await asyncio.sleep(RECONNECTED_S)
+    parts = {"stall tolerance": ("resource_stopped", WEB), **MOVE}
+    return _run(outage, events, parts, SERVICE) | told
+
+
+def with_slow_bmc(fault: Fault) -> Fault:
+    async def measure(cluster: Observer, client: Client) -> Run:
+        lab = plan.load(cluster.lab.directory)
+
+        def set_mode(mode: str) -> None:
+            for server in place.SERVERS:
+                inside.ask_daemon(lab, {"do": "bmc", "server": server, "mode": mode})
+
+        await asyncio.to_thread(set_mode, "slow-off")
+        try:
+            return await fault(cluster, client)
+        finally:
+            await asyncio.to_thread(set_mode, "ok")
+
+    return measure
 
 
 async def crash_head(cluster: Observer, client: Client) -> Run:
@@ -42,7 +81,9 @@ async def crash_head(cluster: Observer, client: Client) -> Run:
     return await _crash(cluster, client, coordinator, coordinator)
 
 
-async def _crash(cluster: Observer, client: Client, victim: str, head: str) -> Run:
+async def _crash(
+    cluster: Observer, client: Client, victim: str, head: str, button: str = "crash"
+) -> Run:
     await cluster.leader()
     await cluster.store.move_leader(head, timeout_s=5.0)
     if await _owner(cluster) != victim:
@@ -53,8 +94,10 @@ async def _crash(cluster: Observer, client: Client, victim: str, head: str) -> R
     if set(roles.values()) != {head}:
         told["roles"] = {role: server == victim for role, server in roles.items()}
     seen, began = len(client.outages), time.time()
-    await asyncio.to_thread(place.press, cluster.lab, victim, "crash")
+    await asyncio.to_thread(place.press, cluster.lab, victim, button)
     outage = await client.next_outage(seen)
+    if button == "off":
+        await asyncio.to_thread(place.press, cluster.lab, victim, "on")
     await cluster.records(lambda r: victim in r.sessions and r.sessions[victim].boot_id != boot)
     await asyncio.to_thread(place.wait_online, cluster.lab, f"on-{victim}")
     about = {"server": victim}
@@ -115,9 +158,13 @@ async def move(cluster: Observer, client: Client) -> Run:
     return _run(outage, await cluster.events(began, "group_online"), MOVE, SERVICE) | told
 
 
-FAULTS: dict[str, Callable[[Observer, Client], Awaitable[Run]]] = {
+FAULTS: dict[str, Fault] = {
     "crash": crash,
     "crash-head": crash_head,
+    "crash-slow-bmc": with_slow_bmc(crash),
+    "power-loss": power_loss,
+    "power-loss-slow-bmc": with_slow_bmc(power_loss),
+    "cable": cable,
     "kill": kill_service,
     "address": delete_address,
     "move": move,

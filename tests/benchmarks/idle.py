@@ -4,6 +4,7 @@ import hmac
 import json
 import socket
 import time
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -82,6 +83,18 @@ def measure(lab: Lab, seconds: float = SECONDS, groups: int = GROUPS) -> list[di
     return runs
 
 
+def whole_servers(lab: Lab, programs: Sequence[str]) -> list[float]:
+    """Return what these programs cost on each server, in percent of a core."""
+    marks = dict.fromkeys(programs, "")
+    servers = {pid: s for s in place.SERVERS for pid in _processes(lab, s, marks)}
+    machine.busy_percent(SETTLE_S)
+    costs = machine.cost_of(servers, SECONDS)
+    return [
+        round(sum(cost.cpu for pid, cost in costs.items() if servers[pid] == server), 2)
+        for server in place.SERVERS
+    ]
+
+
 def _because(parts: dict[str, dict[str, float]], floor: float) -> str:
     return (
         f"A loop that only signs, sends, receives and checks the heartbeats takes {floor:g}. "
@@ -119,7 +132,7 @@ def echo_percent(seconds: float, *, signed: bool = False) -> float:
     return round(100 * (time.thread_time() - used) / seconds, 2)
 
 
-def _processes(lab: Lab, server: str) -> dict[int, str]:
+def _processes(lab: Lab, server: str, marks: Mapping[str, str] = PARTS) -> dict[int, str]:
     """Our processes of a server, as this machine numbers them: those below its init."""
     namespace = _namespace(lab, server)
     found = {}
@@ -132,7 +145,7 @@ def _processes(lab: Lab, server: str) -> dict[int, str]:
             command = (entry / "cmdline").read_bytes().replace(b"\0", b" ").decode()
         except OSError:
             continue
-        for mark, part in PARTS.items():
+        for mark, part in marks.items():
             if mark in command:
                 found[int(entry.name)] = part
     return found

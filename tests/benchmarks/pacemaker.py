@@ -1,7 +1,7 @@
 """Pacemaker with corosync in a bare lab: the same service, address and BMCs as our own group has.
 
-It is tuned far beyond its defaults: a token of 300 ms, and a fence agent that does not wait after
-its command.
+It runs with its defaults, and tuned far beyond them: a token of 300 ms, and a fence agent that does
+not wait after its command.
 """
 
 import shlex
@@ -15,11 +15,7 @@ from tests.benchmarks import place
 
 PROGRAMS = ("pacemakerd", "corosync", "cibadmin", "fence_ipmilan")
 # The check of the links must be faster than the token, or the membership flaps.
-COROSYNC = """totem {
-  version: 2
-  cluster_name: bench
-  transport: knet
-  token: 300
+TUNING = """  token: 300
   token_coefficient: 0
   interface {
     linknumber: 0
@@ -27,7 +23,12 @@ COROSYNC = """totem {
     knet_ping_timeout: 200
     knet_pong_count: 1
   }
-}
+"""
+COROSYNC = """totem {
+  version: 2
+  cluster_name: bench
+  transport: knet
+%s}
 system {
   allow_knet_handle_fallback: yes
   move_to_root_cgroup: no
@@ -49,14 +50,14 @@ printf %s "$0" >/etc/corosync/corosync.conf
 corosync && setsid -f pacemakerd"""
 
 
-def start(lab: Lab, server: str) -> None:
+def start(lab: Lab, server: str, *, tuned: bool) -> None:
     servers = plan.load(lab.directory).servers
     nodes = "".join(NODE % (s.name, s.number, s.addresses["private"]) for s in servers)
-    place.run_on(lab, server, "sh", "-c", START, COROSYNC % nodes)
+    place.run_on(lab, server, "sh", "-c", START, COROSYNC % (TUNING * tuned, nodes))
 
 
-def configure(lab: Lab) -> None:
-    text = tostring(_configuration(plan.load(lab.directory)), encoding="unicode")
+def configure(lab: Lab, *, tuned: bool) -> None:
+    text = tostring(_configuration(plan.load(lab.directory), tuned=tuned), encoding="unicode")
     _until(lab, "cibadmin", "--modify", "--scope", "configuration", "--xml-text", text)
 
 
@@ -80,7 +81,7 @@ def _until(lab: Lab, *command: str) -> None:
             return
 
 
-def _configuration(lab: plan.Plan) -> Element:
+def _configuration(lab: plan.Plan, *, tuned: bool) -> Element:
     whole = Element("configuration")
     options = {"stonith-action": "off", "dc-deadtime": "2s", "startup-fencing": "false"}
     _pairs(SubElement(whole, "crm_config"), "cluster_property_set", "options", options)
@@ -92,7 +93,7 @@ def _configuration(lab: plan.Plan) -> Element:
             "password_script": f"/bin/cat /etc/clusterctl/secrets/bmc-{server.name}",
             "lanplus": 1,
             "cipher": 3,
-            "power_wait": 0,
+            "power_wait": 0 if tuned else 2,
             "pcmk_host_list": server.name,
         }
         kind = {"class": "stonith", "type": "fence_ipmilan"}

@@ -9,9 +9,17 @@ PATH = Path(__file__).parents[2] / "docs/evidence/benchmarks.md"
 MEANINGS = {
     "crash": "The owner's server crashes, and is fenced first.",
     "crash-head": "The same, and it was the coordinator and led the store.",
+    "crash-slow-bmc": "As `crash`, with a BMC that cuts the power 5 s after the command.",
+    "power-loss": "The owner's server loses its power, and its BMC reports that.",
+    "power-loss-slow-bmc": "The same with the slow BMC, which has nothing to switch off.",
+    "cable": "The owner is cut off from the clients' network. No BMC takes part.",
+    "stalls": "Servers or workloads restarted by 100 stalls and link losses of up to 3.5 s, or by "
+    "10 of up to 25 s under `virtual`.",
     "keepalived": "The same crash under keepalived, with adverts every 0.1 s and no fencing.",
     "pacemaker": "The same crash under Pacemaker with a token of 300 ms, fenced by the same BMC. "
     "The victim may be its DC. Needs `pacemaker`, `pacemaker-cli-utils` and `fence-agents`.",
+    "pacemaker-default": "The same with the default timings of corosync and the fence agent.",
+    "pacemaker-idle": "Its processes on each server, with one group and no monitors.",
     "kill": "The service is killed.",
     "address": "The floating address is deleted by hand.",
     "move": "A planned move.",
@@ -28,6 +36,7 @@ MEANINGS = {
     "status": "A fresh `clusterctl status` on a server.",
     "status-alone": "The same without the status service.",
     "idle-cpu": "Agent, pulse and probe of each server, with 10 groups on n1 and 20 monitors.",
+    "idle-server": "The same with etcd and the runners.",
     "idle-memory": "PSS of agent and pulse. The servers of a lab share their libraries.",
     "idle-pulse": "The pulse alone.",
     "idle-echo": "A Python loop that only sends and receives as many datagrams as a pulse.",
@@ -50,7 +59,8 @@ measured with `--keep`, and has a section with its own machine and load. All run
 [kept](kept). Mirrors also have [their own page](mirror-benchmarks.md).
 
 A lab has three servers with TLS on one machine. An outage is the time between two answers to a
-client that asks every 5 ms. Parts are medians, so they need not add up."""
+client that asks every 5 ms. Parts are medians, so they need not add up. The BMC is simulated, and
+switches off within milliseconds unless the benchmark says otherwise."""
 
 
 def text(measurements: Mapping[str, kept.Measurement]) -> str:

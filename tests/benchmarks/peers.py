@@ -6,11 +6,12 @@ import shlex
 import shutil
 import sys
 from collections.abc import Callable, Iterator
+from functools import partial
 from typing import Any
 
 from clusterctl.demo.story import ADDRESS, PORT, Client, Lab
 from clusterctl.lab import plan, power
-from tests.benchmarks import pacemaker, place
+from tests.benchmarks import idle, pacemaker, place
 
 CONFIGURATION = f"""global_defs {{
   vrrp_version 3
@@ -37,13 +38,24 @@ def measure(runs: int) -> Iterator[dict[str, Any]]:
             outages = asyncio.run(_crashes(lab, runs, _start_keepalived))
             yield from ({"benchmark": "keepalived", "value": ms} for ms in outages)
         if _installed(*pacemaker.PROGRAMS):
-            for server in place.SERVERS:
-                place.press(lab, server, "reset")
-            for server in place.SERVERS:
-                pacemaker.start(lab, server)
-            pacemaker.configure(lab)
-            outages = asyncio.run(_crashes(lab, runs, pacemaker.start, pacemaker.settle))
-            yield from ({"benchmark": "pacemaker", "value": ms} for ms in outages)
+            yield from _pacemaker(lab, runs, tuned=False)
+            yield from _pacemaker(lab, runs, tuned=True)
+
+
+def _pacemaker(lab: Lab, runs: int, *, tuned: bool) -> Iterator[dict[str, Any]]:
+    start = partial(pacemaker.start, tuned=tuned)
+    for server in place.SERVERS:
+        place.press(lab, server, "reset")
+    for server in place.SERVERS:
+        start(lab, server)
+    pacemaker.configure(lab, tuned=tuned)
+    if not tuned:
+        pacemaker.settle(lab)
+        for percent in idle.whole_servers(lab, ("corosync", "pacemaker")):
+            yield {"benchmark": "pacemaker-idle", "value": percent}
+    name = "pacemaker" if tuned else "pacemaker-default"
+    outages = asyncio.run(_crashes(lab, runs, start, pacemaker.settle))
+    yield from ({"benchmark": name, "value": ms} for ms in outages)
 
 
 def _installed(*programs: str) -> bool:

@@ -22,9 +22,16 @@ class Goal:
     at_least: bool = False
 
 
+TOLERANCE_MS = 4000
+SUMMED = ("soak", "stalls")
+"""One bad run fails the series."""
 GOALS: dict[tuple[str, str], Goal] = {
-    ("crash", "default"): Goal(0, "keepalived", 1.2),
-    ("crash-head", "default"): Goal(0, "keepalived", 1.8),
+    ("crash", "default"): Goal(TOLERANCE_MS + 400),
+    ("crash-head", "default"): Goal(TOLERANCE_MS + 400),
+    ("power-loss", "default"): Goal(0, "keepalived", 2),
+    ("cable", "default"): Goal(TOLERANCE_MS + 1000),
+    **{("stalls", profile): Goal(0) for profile in ("default", "virtual")},
+    ("idle-server", "default"): Goal(0, "pacemaker-idle", 4),
     ("crash", "fast-lan"): Goal(300),
     ("crash-head", "fast-lan"): Goal(500),
     **{("kill", profile): Goal(40, "own-start") for profile in ("default", "fast-lan")},
@@ -67,6 +74,7 @@ GOALS: dict[tuple[str, str], Goal] = {
 }
 RATIOS = {name: goal.beside for (name, _), goal in GOALS.items() if goal.beside}
 RATIOS |= {"idle-pulse": "idle-echo", "status": "status-alone", "pacemaker": "crash"}
+RATIOS |= {"crash": "pacemaker-default"}
 OF_BASE = "x base line"
 UNITS = {
     **dict.fromkeys(("idle-cpu", "idle-200-cpu", "idle-pulse", "idle-echo"), "% of a core"),
@@ -78,7 +86,9 @@ UNITS = {
     **dict.fromkeys(("console-idle-memory", "console-200-memory"), "MiB"),
     "console-wire": "KiB",
     **dict.fromkeys(("pulse-250-calm", "pulse-250-alarm"), "% of a core"),
+    **dict.fromkeys(("idle-server", "pacemaker-idle"), "% of a core"),
     "soak": "suspicions",
+    "stalls": "restarts",
     "mirror-sync-seq": OF_BASE,
     "mirror-sync-fsync": OF_BASE,
     "mirror-sync-depth8": "IOPS",
@@ -128,7 +138,7 @@ def _rows(runs: Sequence[Run]) -> list[tuple[str, ...]]:
         values = [run["value"] for run in own]
         median, base = statistics.median(values), _median(runs, RATIOS.get(name, ""))
         ratio = f"{median / base:.2f} x {RATIOS[name]}" if base else ""
-        counted = sum(values) if name == "soak" else median  # one bad minute fails the hour
+        counted = sum(values) if name in SUMMED else median
         judged = outcome(GOALS.get((name, profile)), counted, runs)
         numbers = (f"{number:g}" for number in (min(values), round(median, 2), max(values)))
         unit = UNITS.get(name, "ms")
@@ -149,7 +159,7 @@ def reasons(runs: Sequence[Run]) -> list[str]:
             continue
         parts = sorted(_spent(own).items(), key=lambda part: -part[1])
         middle = sorted(own, key=lambda run: run["value"])[len(own) // 2]
-        if name == "soak":
+        if name in SUMMED:
             median = str(sum(run["value"] for run in own))
             middle = {"because": " ".join(filter(None, (run.get("because") for run in own)))}
         told = f"{f'Of these: {_listed(parts)}.' if parts else ''} {middle.get('because', '')}"

@@ -19,9 +19,9 @@ def runs_of(values: dict[str, float]) -> list[report.Run]:
 
 
 def test_goals_are_judged_beside_what_the_same_run_measured() -> None:
-    crashes = {"crash": 359, "crash-head": 541}
+    crashes = {"power-loss": 601}
     runs = runs_of({**crashes, "keepalived": 300, "own-start": 20, "kill": 61, "move": 80})
-    assert report.missed(runs) == ["crash-head", "kill"]
+    assert report.missed(runs) == ["kill", "power-loss"]
     assert report.missed(runs_of(crashes)) == []
 
 

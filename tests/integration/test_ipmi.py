@@ -204,6 +204,12 @@ async def test_a_wrong_password_is_an_error_that_does_not_show_it(machine: Machi
     assert machine.is_running()
 
 
+async def test_a_bmc_that_cuts_the_power_late_is_waited_for(machine: Machine) -> None:
+    await machine.bmc.set_mode(BmcMode.SLOW_OFF)
+    await machine.device(timeout="60s").power_off(FAR)
+    assert not machine.is_running()
+
+
 async def test_a_bmc_that_never_confirms_proves_nothing(machine: Machine, monkeypatch) -> None:
     virtual_deadlines.for_bmcs(monkeypatch)
     await machine.bmc.set_mode(BmcMode.SAYS_ON)

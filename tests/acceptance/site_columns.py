@@ -1,0 +1,103 @@
+"""What an administrator tries before going live. These columns run on the default timings."""
+
+import time
+
+from clusterctl.lab import faults, inside, plan
+from tests.acceptance.cluster import SERVERS, Cluster, other
+from tests.acceptance.columns import Event, crash
+
+STALL_S = 2.0
+"""Half the default tolerance, so that a busy machine does not make it last longer than that."""
+_UNITS = "clusterctl-agent clusterctl-etcd clusterctl-enrolment"
+
+
+def interrupt(lab: plan.Plan, server: str, seconds: float, *, stall: bool) -> None:
+    """Freeze the server as a hypervisor does, or cut it from both networks."""
+    node = lab.server(server)
+    if stall:
+        faults.pause(lab, node)
+    else:
+        faults.cut(lab, [faults.Cut(server, "private"), faults.Cut(server, "public")])
+    try:
+        time.sleep(seconds)
+    finally:
+        faults.resume(lab, node) if stall else faults.heal(lab)
+
+
+def stall(cluster: Cluster, server: str) -> None:
+    """Owner and standby stall, and the owner loses its links. Nothing may restart or move."""
+    with cluster.undisturbed():
+        for name, is_stall in ((server, True), (other(server), True), (server, False)):
+            cluster.say(f"  {'stall' if is_stall else 'link loss'}: {name}")
+            interrupt(cluster.plan, name, STALL_S, stall=is_stall)
+            cluster.settle()
+
+
+def client_cable(cluster: Cluster, server: str) -> None:
+    """The owner's cable to the clients is pulled, and stays out until the groups have moved."""
+    faults.cut(cluster.plan, [faults.Cut(server, "public")])
+    cluster.serves()
+    faults.heal(cluster.plan)
+
+
+def private_switch(cluster: Cluster, server: str) -> None:
+    """The private switch dies, and later the owner."""
+    with cluster.undisturbed():
+        faults.cut(cluster.plan, [faults.Cut(name, "private") for name in SERVERS])
+        cluster.wait(lambda: _unnoticed(cluster, "private"))
+        cluster.serves()
+    crash(cluster, server)
+    cluster.serves()
+    faults.heal(cluster.plan)
+
+
+def _unnoticed(cluster: Cluster, network: str) -> list[str]:
+    said = [item["text"] for item in cluster.status()["attention"]]
+    return [] if any(network in text for text in said) else [f"status does not name {network}"]
+
+
+def plug(cluster: Cluster, server: str) -> None:
+    """The owner's plug is pulled, so its BMC is dead too."""
+    _set_bmc(cluster, server, "dead")
+    cluster.intend_shutdown(server, forced=True)
+    cluster.press("off", server)
+    cluster.serves()
+    _set_bmc(cluster, server, "ok")
+    cluster.press("on", server)
+
+
+def _set_bmc(cluster: Cluster, server: str, mode: str) -> None:
+    inside.ask_daemon(cluster.plan, {"do": "bmc", "server": server, "mode": mode})
+
+
+def first_server(cluster: Cluster, server: str) -> None:
+    """The server that ran `cluster init` dies with all its state, and a blank one joins."""
+    cluster.move(cluster.rows, "n1")
+    cluster.settle()
+    disabled = "/etc/clusterctl/disabled"
+    cluster.shell("n1", f"mkdir -p {disabled}; cd {disabled}; touch agent etcd enrolment; sync")
+    boot = cluster.boot_id("n1")
+    crash(cluster, "n1")
+    cluster.serves()
+    cluster.wait(lambda: ["n1 has not booted"] * (cluster.boot_id("n1") in (boot, "")))
+    cluster.shell("n2", "clusterctl cluster token --server n1 --replace >/srv/token")
+    addresses = " ".join(
+        f"--address {cluster.plan.server('n1').addresses[name]}" for name in ("private", "public")
+    )
+    script = f"""
+        until systemctl is-system-running --wait | grep -E 'running|degraded'; do sleep 0.2; done
+        systemctl stop {_UNITS}
+        find /var/lib/clusterctl -mindepth 1 -delete
+        find /etc/clusterctl -mindepth 1 -maxdepth 1 ! -name secrets -exec rm -r {{}} +
+        clusterctl cluster join - --server n1 {addresses} </srv/token
+    """
+    cluster.shell("n1", script)
+
+
+SITE_COLUMNS: dict[str, Event] = {
+    "stall": stall,
+    "client-cable": client_cable,
+    "private-switch": private_switch,
+    "plug": plug,
+    "first-server": first_server,
+}
