@@ -3,7 +3,7 @@
 import time
 
 from clusterctl.lab import faults, inside, plan
-from tests.acceptance.cluster import SERVERS, Cluster, other
+from tests.acceptance.cluster import PAIR, SERVERS, Cluster, other
 from tests.acceptance.columns import Event, crash
 
 STALL_S = 2.0
@@ -57,13 +57,25 @@ def _unnoticed(cluster: Cluster, network: str) -> list[str]:
 
 
 def plug(cluster: Cluster, server: str) -> None:
-    """The owner's plug is pulled, so its BMC is dead too."""
+    """The owner's plug is pulled, so its BMC is dead too. A mirror needs only a watchdog."""
+    watchdog = "watchdog={device: /run/watchdog}"
+    lines = [("set", f"server/{name}", watchdog) for name in PAIR]
+    proofs = "proofs=[released, fenced, confirmed, expired]"
+    diskless = (cluster.group(row) for row in cluster.rows if not row.mirror_mib)
+    with cluster.undisturbed():
+        cluster.ctl_each([*(("set", f"group/{name}", proofs) for name in diskless), *lines])
+        cluster.wait(lambda: _not_promised(cluster, server))
     _set_bmc(cluster, server, "dead")
     cluster.intend_shutdown(server, forced=True)
     cluster.press("off", server)
     cluster.serves()
     _set_bmc(cluster, server, "ok")
     cluster.press("on", server)
+
+
+def _not_promised(cluster: Cluster, server: str) -> list[str]:
+    said = cluster.ctl("events", "--name", "self_fencing_promised", "--server", server).stdout
+    return [] if "self_fencing_promised" in said else [f"{server} does not rely on its watchdog"]
 
 
 def _set_bmc(cluster: Cluster, server: str, mode: str) -> None:
@@ -98,6 +110,6 @@ SITE_COLUMNS: dict[str, Event] = {
     "stall": stall,
     "client-cable": client_cable,
     "private-switch": private_switch,
-    "plug": plug,
     "first-server": first_server,
+    "plug": plug,
 }
