@@ -1,6 +1,7 @@
 """What an administrator tries before going live. These columns run on the default timings."""
 
 import time
+from itertools import combinations
 
 from clusterctl.lab import faults, inside, plan
 from tests.acceptance.cluster import PAIR, SERVERS, Cluster, other
@@ -43,7 +44,9 @@ def client_cable(cluster: Cluster, server: str) -> None:
 def private_switch(cluster: Cluster, server: str) -> None:
     """The private switch dies, and later the owner."""
     with cluster.undisturbed():
-        faults.cut(cluster.plan, [faults.Cut(name, "private") for name in SERVERS])
+        # Only between the servers: the observer reaches the store on this network.
+        pairs = combinations(SERVERS, 2)
+        faults.cut(cluster.plan, [faults.Cut(one, "private", peer) for one, peer in pairs])
         cluster.wait(lambda: _unnoticed(cluster, "private"))
         cluster.serves()
     crash(cluster, server)
