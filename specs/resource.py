@@ -138,6 +138,11 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         return False
 
     @property
+    def is_disk(self) -> bool:
+        """Return whether it is a mirrored or shared disk."""
+        return False
+
+    @property
     def refuses_old_writer(self) -> bool:
         """Return whether the storage is known to refuse the writes of a replaced owner."""
         return False

@@ -75,6 +75,10 @@ class MountedDisk(ResourceType):
         "Time for programs that still use the disk to end before they are killed.", default=5.0
     )
 
+    @property
+    def is_disk(self) -> bool:
+        return True
+
 
 class Volume(Model):
     """One part of a mirrored disk, with its own file system."""

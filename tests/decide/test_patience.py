@@ -10,6 +10,8 @@ from reconciler.decide.decide import decide
 from reconciler.decide.records import FenceIntent, Ownership, Proof
 from reconciler.decide.servers.patience import lost_at
 from tests.decide.build import KEYS, Scene
+from tests.decide.test_expiry import takeover
+from tests.decide.test_promises import with_mirror
 
 
 def silent(since: float, **group: Any) -> Scene:
@@ -79,3 +81,10 @@ def test_a_mirror_waits_for_a_silent_side_until_it_is_fenced() -> None:
     scene = silent(1.0)
     assert lost_at(scene.snapshot(), "n2") == pytest.approx(scene.now + 3.0)
     assert lost_at(scene.slot("n2").snapshot(), "n2") < scene.now
+
+
+@pytest.mark.parametrize("mode", ["sync", "async"])
+def test_a_stall_does_not_take_a_disk_from_its_owner(mode: str) -> None:
+    scene = with_mirror(silent(0.5, proofs=["released", "none"]).server("n2", levels=0), mode)
+    assert takeover(scene) is None
+    assert takeover(scene.no_session("n2").silence("n2", 24.0)).proof is Proof.NONE

@@ -227,6 +227,8 @@ def _without_proof(case: GroupCase, record: Ownership) -> GroupPlan | None:
     server = snapshot.specs.servers.get(owner)
     if Proof.NONE.value not in proofs or not snapshot.specs.timing.stall_tolerance or not server:
         return None
+    if any(one.spec.is_disk for one in snapshot.specs.resources_of(case.name).values()):
+        return None  # a stall would crash its workload, and lose what a mirror has not yet sent
     has_device = server.spec.fencing is not None and bool(server.spec.fencing.levels)
     is_timed = wait_s(record) is not None or valid_promise(snapshot, record) is not None
     can_expire = Proof.EXPIRED.value in proofs and is_timed
