@@ -10,6 +10,7 @@ from typing import Any, Literal
 
 from specs.document import Document
 from specs.fields import impact_of, path_text
+from specs.proof_rules import expiry_of
 from specs.scalars import IMPACTS, Impact
 from specs.spec_set import ObjectRef, SpecSet
 from specs.yaml_text import Path
@@ -65,9 +66,23 @@ def diff(old: SpecSet | None, new: SpecSet) -> tuple[ObjectChange, ...]:
             changes.append(ObjectChange(ref, "added"))
         elif ref not in new.objects:
             changes.append(ObjectChange(ref, "removed"))
-        elif fields := _fields(before[ref].model, new.objects[ref].model):
+        elif fields := _fields(before[ref].model, new.objects[ref].model) + _implied(old, new, ref):
             changes.append(ObjectChange(ref, "changed", fields))
     return tuple(changes)
+
+
+def _implied(old: SpecSet | None, new: SpecSet, ref: ObjectRef) -> tuple[FieldChange, ...]:
+    """Return the change of a group that adds or removes `proofs` with the default value. That
+    decides whether `expired` is implied."""
+    if old is None or ref.kind != "Group":
+        return ()
+    both = before, after = old.groups[ref.name].spec, new.groups[ref.name].spec
+    was, now = (list(one.proofs) if "proofs" in one.model_fields_set else None for one in both)
+    if was == now or before.proofs != after.proofs:
+        return ()
+    resources = new.resources_of(ref.name)
+    is_same = expiry_of(before, resources) is expiry_of(after, resources)
+    return () if is_same else (FieldChange("spec.proofs", was, now, "none"),)
 
 
 def disturbs(old: Document, new: Document) -> bool:

@@ -50,6 +50,10 @@ def check_changes(caller: Caller, proposal: Proposal) -> None:
                     raise Forbidden(f"{text}, so this needs an editor of the whole cluster")
         if (new := proposal.new.objects.get(ref)) is not None:
             _check_fields(caller, ref, proposal.old.objects.get(ref), new)
+    for change in proposal.changes:
+        # Even its default value has an effect, which `_written` does not see.
+        if any(field.path == "spec.proofs" for field in change.fields):
+            raise Forbidden(f"only an admin may change spec.proofs of {short(change.ref)}")
 
 
 def check_given(caller: Caller, given: SpecSet, old: SpecSet) -> None:

@@ -135,6 +135,23 @@ async def test_an_editor_cannot_make_a_stop_fail(
     assert (await admin.post(f"{V1}/plan", json=body)).is_success
 
 
+@pytest.mark.parametrize("declined_first", [True, False])
+async def test_an_editor_cannot_switch_failover_by_time(world: World, declined_first: bool) -> None:
+    world.site = site_of(world.cluster.state, all_types())
+    admin, editor = await world.program("admin"), await world.program("editor")
+    texts = [
+        document("Group", "db", f"{{servers: [n1, n2]{more}}}")
+        for more in (", proofs: [released, fenced, confirmed]", "")
+    ]
+    before, after = texts if declined_first else reversed(texts)
+    disk = "{group: db, type: mirror-disk, file: /data.img, size: 1GiB, mountPoint: /srv}"
+    first = before + document("Resource", "data", disk)
+    (await admin.post(f"{V1}/apply", json={"yaml": first})).raise_for_status()
+    answer = await editor.post(f"{V1}/plan", json={"yaml": after})
+    assert (answer.status_code, "spec.proofs" in answer.text) == (403, True)
+    assert "spec.proofs" in (await admin.post(f"{V1}/plan", json={"yaml": after})).text
+
+
 @pytest.mark.parametrize(
     "fatal",
     [
