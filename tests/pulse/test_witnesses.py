@@ -84,6 +84,9 @@ def test_only_a_watchdog_that_outlasts_a_pause_is_hardware(
             (tmp_path / name).parent.mkdir(parents=True)
             (tmp_path / name).write_text(text + "\n")
         assert is_hardware(device.fileno(), tmp_path) is expected
+        (tmp_path / "sys/class/dmi/id").mkdir(parents=True)
+        (tmp_path / "sys/class/dmi/id/sys_vendor").write_text("QEMU\n")
+        assert not is_hardware(device.fileno(), tmp_path), "a guest whose flag is hidden"
     with socket.socket(socket.AF_UNIX) as stand_in:
         assert is_hardware(stand_in.fileno(), tmp_path)
 

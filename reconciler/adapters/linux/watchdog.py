@@ -11,6 +11,7 @@ import socket
 import stat
 from pathlib import Path
 
+from reconciler.adapters.linux.hypervisor import hypervisor
 from reconciler.adapters.linux.notify import keep_descriptor
 from reconciler.pulse.watchdog import TWO_TURNS
 
@@ -114,4 +115,7 @@ def is_hardware(descriptor: int, root: Path = Path("/")) -> bool:
     except OSError:
         return False
     flags = next((line.split() for line in lines if line.startswith("flags")), None)
-    return flags is not None and "hypervisor" not in flags and identity != _SOFTDOG
+    if flags is None or "hypervisor" in flags or identity == _SOFTDOG:
+        return False
+    # A host can hide that flag from its guest.
+    return not hypervisor(root / "sys/class/dmi/id", root / "proc/cpuinfo")
