@@ -283,6 +283,8 @@ class Model:
             ),
             local_groups=_of(me, self._local.items()),
             dropped_epochs=_of(me, self._dropped.items()),
+            # In the model, every stop sends the last writes in time.
+            handed_over={n: one.record.epoch for n, one in self._known[me]["mirrors"].items()},
             local_fences=self._fenced,
             hardware_watchdog=self._hardware[me],
             **self._known[me],

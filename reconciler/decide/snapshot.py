@@ -307,7 +307,8 @@ class Snapshot:
 
     `system_uuid` is the UUID of this machine's firmware, "" without one. `local_power_ons` maps the
     servers that this one has switched on to the time of the fence before. `local_prepared` are
-    the groups of other servers that this one has prepared for.
+    the groups of other servers that this one has prepared for. `handed_over` maps each
+    asynchronous mirror whose last writes this agent saw reach the other side to the epoch of then.
 
     `suspected_at` and `deaf_at` tell since when this server has missed another one, or has heard
     that it hears no majority. `read_off_at` is when a server's own fence device last read *off*.
@@ -343,6 +344,7 @@ class Snapshot:
     store_members: tuple[StoreMember, ...] = ()
     local_groups: Mapping[str, LocalGroup] = field(default_factory=dict)
     dropped_epochs: Mapping[str, int] = field(default_factory=dict)
+    handed_over: Mapping[str, int] = field(default_factory=dict)
     local_fences: Mapping[str, LocalFence] = field(default_factory=dict)
     local_probes: Mapping[str, LocalProbe] = field(default_factory=dict)
     local_power_ons: Mapping[str, float] = field(default_factory=dict)

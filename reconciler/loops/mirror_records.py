@@ -73,6 +73,9 @@ class StoreMirrorRecords:
                 return fields
         return record.model_dump(include={"engine", "disks", "volumes"}) if record else {}
 
+    def note_handover(self, resource: str, epoch: int) -> None:
+        self._state.handed_over[resource] = epoch
+
     async def commit(
         self,
         resource: str,
@@ -80,6 +83,7 @@ class StoreMirrorRecords:
         epoch: int,
         change: Callable[[Current | None], Current | None],
     ) -> Current:
+        self._state.handed_over.pop(resource, None)  # every new service begins with a commit
         # Try with the agent's copy first. Writes are waiting, and this saves reading from the
         # store. The transaction compares the copy; if it was late, read the records and try again.
         known = self._known(resource, group)

@@ -104,6 +104,7 @@ class AgentState:
         self.monitors_known = False  # whether `monitors` is complete
         self.mirror_sides: dict[str, MirrorStatus] = {}
         self.mirror_sides_known = False  # whether `mirror_sides` is complete
+        self.handed_over: dict[str, int] = {}  # not saved: a new agent must assume the worst
         self.readiness: ServerReadiness | None = None
         self.check_system_disk: Callable[[], Awaitable[tuple[str, ...]]] | None = None
         self.links: LinkReport | None = None
@@ -260,6 +261,7 @@ class AgentState:
             "strays": mirror.strays,
             "local_groups": self.local_groups,
             "dropped_epochs": self.dropped,
+            "handed_over": self.handed_over,
             "local_fences": self.local_fences,
             "local_probes": self.local_probes,
             "local_power_ons": self.local_power_ons,

@@ -207,9 +207,20 @@ class MirrorRecords(Protocol):
         """
         ...
 
+    def note_handover(self, resource: str, epoch: int) -> None:
+        """Note that the service at `epoch` has ended and the other side has all of its writes.
+
+        The note counts until the next commit. Without it, the release of the group first makes the
+        record of an asynchronous mirror name only this side.
+        """
+        ...
+
 
 class NoRecords:
     """The records without a store: nothing can be served."""
+
+    def note_handover(self, resource: str, epoch: int) -> None:
+        """Do nothing: without a store no group is released."""
 
     async def read(self, resource: str) -> Current | None:
         raise RecordUnavailable(f"there is no store to ask for {resource}")

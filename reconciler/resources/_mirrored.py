@@ -295,13 +295,15 @@ class ServingSide:
         """Stop the engine's service.
 
         An asynchronous mirror may still have to send its last writes. If they do not arrive in
-        time, the record names only this side before the group is given away. So a planned move
-        loses nothing: it just does not take place.
+        time, the record names only this side, so a planned move does not take place. If that cannot
+        be stored now, the release does it (`decide.mirrors.tail`).
         """
         plan = self.plan(place)
         owes = plan.asynchronous
         mirrors = place.host.mirrors
         stopped = await mirrors.stop(place.name, max(5.0, left_s) if owes else 5.0)
+        if stopped.handed_over:
+            place.records.note_handover(place.name, epoch)
         view = await mirrors.view(place.name) if owes and not stopped.handed_over else None
         if view is None:
             return

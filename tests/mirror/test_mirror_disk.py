@@ -257,6 +257,7 @@ async def test_a_planned_move_of_an_asynchronous_mirror_loses_nothing(
     await driver.deactivate(5)
     holders = ("n1", "n2") if hands_over else ("n1",)
     assert host.records.records["data"] == Current(holders, generation, 5)
+    assert host.records.handed_over == ({"data": 5} if hands_over else {})
 
 
 async def test_what_a_synchronous_mirror_answered_is_on_both_sides_however_it_stops(
@@ -281,5 +282,6 @@ async def test_a_stop_ends_although_the_record_cannot_be_written(
     setattr(host.records, trouble, True)
     await driver.deactivate(5)
     assert host.traces() == ()
+    assert host.records.handed_over == {}, "so the release has to write the record first"
     told = [name for name, _ in driver.place.events.events if name == "mirror_tail_at_risk"]
     assert bool(told) is (trouble == "away")

@@ -193,3 +193,15 @@ async def test_what_it_heard_late_is_read_anew_and_decides_nothing(
     with pytest.raises(RecordLost):
         await records.commit("data", "db", EPOCH, _alone("n1", "g4"))
     assert await records.read("data") == Current(("n1",), "g3", EPOCH)
+
+
+async def test_a_handover_no_longer_counts_once_the_side_is_promoted_again() -> None:
+    """A restart in place serves at the same epoch, and its writes were not handed over."""
+    world = World()
+    _owned(world, "n1")
+    agent = world.agent("n1")
+    records = StoreMirrorRecords(agent)
+    records.note_handover("data", EPOCH)
+    assert agent.handed_over == {"data": EPOCH}
+    await records.commit("data", "db", EPOCH, _alone("n1", "g2"))
+    assert agent.handed_over == {}

@@ -368,6 +368,10 @@ class MemoryRecords:
     def __init__(self) -> None:
         self.records: dict[str, Current] = {}
         self.lost = self.away = False
+        self.handed_over: dict[str, int] = {}
+
+    def note_handover(self, resource: str, epoch: int) -> None:
+        self.handed_over[resource] = epoch
 
     async def read(self, resource: str) -> Current | None:
         await asyncio.sleep(0)

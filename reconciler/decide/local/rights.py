@@ -13,6 +13,7 @@ from reconciler.decide.local.confirmation import may_be_taken_alive
 from reconciler.decide.local.machine_actions import needed_here, plan_machine
 from reconciler.decide.local.paused import confirm_pauses
 from reconciler.decide.memo import memoized
+from reconciler.decide.mirrors.tail import keep_tail, tail_depends
 from reconciler.decide.ownership.migration import hand_over
 from reconciler.decide.ownership.retry import resets_in_an_hour
 from reconciler.decide.records import (
@@ -284,12 +285,15 @@ def _release(
     snapshot: Snapshot, keys: Keys, group: str, want: LocalWant, local: LocalGroup | None
 ) -> Write | None:
     """Write the release, but only after the epoch was given up on disk and everything was seen
-    stopped. A group that was copied to its next server is given to that server instead."""
+    stopped. A group that was copied to its next server is given to that server instead. A
+    mirror whose last writes may be here only gets that into its record first."""
     stopped = local is not None and local.phase is Phase.OFFLINE and local.epoch == want.epoch
     dropped = snapshot.dropped_epochs.get(group, 0) >= want.epoch
     if want.want is not Want.RELEASE or not stopped or not dropped:
         return None
     ownership = snapshot.ownerships[group]
+    if (first := keep_tail(snapshot, keys, ownership)) is not None:
+        return first
     arrived = local is not None and local.migrated_to and local.migrated_to == want.migrate_to
     if arrived and (given := hand_over(snapshot, keys, group)) is not None:
         return given
@@ -310,5 +314,5 @@ def _release(
         record=record,
         expected=stored.mod_revision if stored else 0,
         reason=reason,
-        depends=((keys.group(group), ownership.mod_revision),),
+        depends=((keys.group(group), ownership.mod_revision), *tail_depends(snapshot, keys, group)),
     )

@@ -28,7 +28,7 @@ from reconciler.decide.ownership.relations import (
 from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.records import Candidate, Failure, MonitorState
 from reconciler.decide.servers.agent_hold import hold_of
-from reconciler.decide.servers.drain import awaits_update, cordon_of
+from reconciler.decide.servers.drain import awaits_update, cordon_of, takes_back
 from reconciler.decide.servers.health import illness_of
 from reconciler.decide.servers.membership import Standing, named_in_slot, session_of, standing
 from reconciler.decide.snapshot import Snapshot
@@ -111,13 +111,17 @@ def server_group_of(snapshot: Snapshot, group: GroupSpec, server: str) -> str | 
 @memoized
 def availability(snapshot: Snapshot, server: str) -> str | None:
     """Explain why no group can be placed on this server now; None if one can."""
+    return _unavailable(snapshot, server, despite_drain=False)
+
+
+def _unavailable(snapshot: Snapshot, server: str, *, despite_drain: bool) -> str | None:
     if server not in snapshot.specs.servers:
         return "not in the specs"
     if named_in_slot(snapshot, server):
         return "being fenced"
     if (hold := hold_of(snapshot, server)) is not None:
         return f"agent on hold until {clock_time(hold.until_wall)}"
-    if (cordon := cordon_of(snapshot, server)) is not None:
+    if not despite_drain and (cordon := cordon_of(snapshot, server)) is not None:
         return "takes no groups until its next boot" if cordon.boot_id else "drained"
     if server == snapshot.me and not snapshot.peers.pulse_alive:
         return "pulse process not running"
@@ -169,6 +173,8 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
         shared = next(planned.exclusive_beside(group, server), None) if minds else None
         load = planned.load_beside(group, server) if dynamic else 0
         obstacle = availability(snapshot, server)
+        if obstacle is not None and takes_back(snapshot, server, group):
+            obstacle = _unavailable(snapshot, server, despite_drain=True)
         if obstacle is None and server in uncopied:
             obstacle = str(uncopied[server])
         asked = placing.by_operator

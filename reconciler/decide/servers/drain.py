@@ -6,7 +6,7 @@ at its time (`maintenance.way_back`).
 
 from reconciler.decide.actions import Write
 from reconciler.decide.keys import Keys
-from reconciler.decide.records import Cordon, Operation
+from reconciler.decide.records import Cordon, Operation, Wanted
 from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind, drain_end_words
 from reconciler.decide.servers.membership import owned_by, session_of, unreadable
 from reconciler.decide.snapshot import Snapshot
@@ -42,13 +42,41 @@ def is_leaving(snapshot: Snapshot, server: str) -> bool:
     return not boots or cordon.ending_boot in boots
 
 
+def takes_back(snapshot: Snapshot, server: str, group: str) -> bool:
+    """Return whether a drained server gets a group again that it has just released.
+
+    That is so if no other server has the last writes of an asynchronous mirror. Only a side that
+    serves can send them, so the group would stay down. It leaves again when they have arrived.
+    """
+    stored, release = snapshot.ownerships.get(group), snapshot.releases.get(group)
+    if stored is None or release is None or group not in snapshot.specs.groups:
+        return False
+    record = stored.record
+    if (record.owner, record.epoch, record.wanted) != (server, release.record.epoch, Wanted.ONLINE):
+        return False
+    if cordon_of(snapshot, server) is None or is_leaving(snapshot, server):
+        return False
+    for name, resource in snapshot.specs.resources_of(group).items():
+        mirror, copies = resource.spec.mirror(), snapshot.mirrors.get(name)
+        if mirror is None or copies is None or not mirror.asynchronous:
+            continue
+        if copies.record.epoch == record.epoch and len(copies.record.servers) == 1:
+            # The side of a hybrid disk is a server group, all of whose servers have the writes.
+            is_shared = bool(resource.spec.mirrored_groups())
+            site = snapshot.specs.server_groups.get(copies.record.servers[0]) if is_shared else None
+            others = site.spec.servers if site is not None else ()
+            if not any(session_of(snapshot, o) and not cordon_of(snapshot, o) for o in others):
+                return True
+    return False
+
+
 def groups_on(snapshot: Snapshot, server: str) -> list[str]:
-    """Return the groups that this server owns and has not released."""
+    """Return the groups that this server owns and has not released, or is going to get back."""
     found = []
     for name, stored in sorted(snapshot.ownerships.items()):
         release = snapshot.releases.get(name)
         gone = release is not None and release.record.epoch == stored.record.epoch
-        if stored.record.owner == server and not gone:
+        if stored.record.owner == server and (not gone or takes_back(snapshot, server, name)):
             found.append(name)
     return found
 

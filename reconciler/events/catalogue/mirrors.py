@@ -37,8 +37,9 @@ EVENTS: tuple[EventType, ...] = (
         "mirror_tail_at_risk",
         "resource reason",
         "An asynchronous mirror was stopped while the other side lacked its last writes, and the "
-        "record could not be told: a server that takes over now does so without them.",
-        "Let the group start on this server again, before another one takes it.",
+        "store did not answer. The group stays here; the writes are lost only if this server fails "
+        "before the store is back.",
+        "Restore the connection to the store, and do not fence this server.",
     ),
     info(
         "mirror_formatted",

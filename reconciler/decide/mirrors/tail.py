@@ -1,0 +1,58 @@
+"""Keeps the last writes of an asynchronous mirror when its group is released.
+
+Invariant: a group is released only if, for each such mirror that was served at this epoch, the
+agent saw the other side get everything, or the record names this side alone. An agent that was
+restarted has seen nothing.
+"""
+
+from collections.abc import Iterator
+
+from reconciler.decide.actions import Reason, Write
+from reconciler.decide.keys import Keys
+from reconciler.decide.mirrors.eligibility import side_of
+from reconciler.decide.records import MirrorRecord, Ownership
+from reconciler.decide.snapshot import Snapshot, Stored
+
+
+def _served(snapshot: Snapshot, owned: Ownership) -> Iterator[tuple[str, Stored[MirrorRecord]]]:
+    """Yield the owner's side and the record of each asynchronous mirror that it has served.
+
+    Every promotion writes its epoch into the record first.
+    """
+    for name, resource in sorted(snapshot.specs.resources_of(owned.group).items()):
+        stored = snapshot.mirrors.get(name)
+        if stored is None or stored.record.epoch != owned.epoch:
+            continue
+        mirror, side = resource.spec.mirror(), side_of(snapshot, resource, owned.owner or "")
+        if mirror is not None and mirror.asynchronous and side and side in stored.record.servers:
+            yield side, stored
+
+
+def keep_tail(snapshot: Snapshot, keys: Keys, ownership: Stored[Ownership]) -> Write | None:
+    """Return the next write that must be stored before the release; None if there is none."""
+    group, epoch = ownership.record.group, ownership.record.epoch
+    for side, stored in _served(snapshot, ownership.record):
+        old = stored.record
+        if old.servers == (side,) or snapshot.handed_over.get(old.resource) == epoch:
+            continue
+        new = old.model_copy(update={"servers": (side,), "at_wall": snapshot.wall})
+        reason = Reason.of(
+            "mirror_record_changed",
+            group=group,
+            resource=old.resource,
+            epoch=epoch,
+            servers=[side],
+            generation=old.generation,
+        )
+        depends = ((keys.group(group), ownership.mod_revision),)
+        return Write(keys.mirror(old.resource), new, stored.mod_revision, reason, depends)
+    return None
+
+
+def tail_depends(snapshot: Snapshot, keys: Keys, group: str) -> tuple[tuple[str, int], ...]:
+    """Return the records that the release compares: the agent's copy of them may be late."""
+    return tuple(
+        (keys.mirror(name), stored.mod_revision if (stored := snapshot.mirrors.get(name)) else 0)
+        for name, resource in sorted(snapshot.specs.resources_of(group).items())
+        if (mirror := resource.spec.mirror()) is not None and mirror.asynchronous
+    )
