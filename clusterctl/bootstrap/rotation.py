@@ -6,7 +6,6 @@ etcd reads ca.crt only at its start, when every member has shown in a handshake 
 """
 
 import asyncio
-import ssl
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
@@ -21,6 +20,7 @@ from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.views.stored import StoredRecords, read_records
+from reconciler.adapters.etcd import handshake
 from reconciler.adapters.etcd.admin import EtcdMember
 from reconciler.cluster_identity import cluster_identity
 from reconciler.config import load_config
@@ -29,7 +29,6 @@ from reconciler.decide.records.server_keys import ServerKeys
 from reconciler.ports.store import Store
 from reconciler.repository import SpecRepository
 
-PROBE_TIMEOUT_S = 10.0
 PROBE_USER = "probe"  # the store has no such user
 POLL_S = 1.0
 REFRESH = "there: clusterctl cluster refresh; then clusterctl cluster rotate-ca"
@@ -263,17 +262,5 @@ async def rotate_ca(layout: Layout, said: str | None, wait_s: float) -> None:
 
 async def accepts(layout: Layout, url: str, certificate: Path) -> bool | None:
     """Return whether a member accepts a certificate for the agent's key; None if unknown."""
-    context = ssl.create_default_context(cafile=str(layout.certificate("ca")))
-    context.load_cert_chain(certificate, layout.key("agent"))
-    # In TLS 1.3 the client's handshake ends before the server has judged its certificate.
-    context.maximum_version = ssl.TLSVersion.TLSv1_2
-    parts = urlsplit(url)
-    try:
-        async with asyncio.timeout(PROBE_TIMEOUT_S):
-            _, writer = await asyncio.open_connection(parts.hostname, parts.port, ssl=context)
-    except ssl.SSLError as error:
-        return False if "ALERT" in (error.reason or "") else None
-    except (OSError, TimeoutError):
-        return None
-    writer.transport.abort()
-    return True
+    parts, files = urlsplit(url), (layout.certificate("ca"), certificate, layout.key("agent"))
+    return await handshake.accepts(parts.hostname or "", parts.port or 0, *files)

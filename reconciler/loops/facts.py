@@ -76,7 +76,7 @@ class FactsLoop:
             watchdog_least_s=gauges.watchdog_least_s(
                 watchdog.device if watchdog else DEFAULT_WATCHDOG
             ),
-            store_member=gauges.store_member(),
+            store_member=await gauges.tested_store_member(),
             hypervisor=gauges.hypervisor(),
             nvme_host=gauges.nvme_host(),
             at_wall=state.clock.wall(),

@@ -29,6 +29,10 @@ class Gauges(Protocol):
         """Return the settings of this server's store member, or None if unknown."""
         ...
 
+    async def tested_store_member(self) -> MemberFacts | None:
+        """Return the same as `store_member`, with the result of a test of its peer port."""
+        ...
+
     def hypervisor(self) -> str:
         """Return the vendor of this virtual machine, or "" if it is not known to be one."""
         ...

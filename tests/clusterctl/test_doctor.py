@@ -139,6 +139,7 @@ def test_the_size_of_the_store_is_judged_before_it_is_full(
         {"election_ms": 2500},
         {"peer_addresses": ("a",)},
         {"members_only": False},
+        {"ignores_members_only": True},
         {"bounds_memory": False},
         {"restart_due": True},
         None,

@@ -17,6 +17,7 @@ from clusterctl.bootstrap import certificates, etcd_member, first_server, member
 from clusterctl.bootstrap.facts import Facts
 from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.bootstrap.member_restart import roll
+from reconciler.adapters.etcd import handshake
 from reconciler.adapters.etcd.admin import EtcdAdmin, EtcdMember
 from reconciler.adapters.etcd.member_files import member_facts
 from reconciler.decide.keys import Keys
@@ -174,6 +175,26 @@ async def test_members_are_updated_one_at_a_time_and_only_once(site: Site) -> No
 
     assert (await roll(site.layout("n2"), force=True)).state == "restarted"
     assert [name for name in NAMES if site.pids()[name] != pids[name]] == ["n2"]
+
+
+async def test_an_etcd_that_ignores_the_restriction_is_noticed(site: Site) -> None:
+    layout = site.layout("n1")
+
+    async def ignores() -> bool | None:
+        found = await handshake.tested(member_facts(layout.configuration), layout.pki)
+        assert found is not None
+        assert found.members_only
+        return found.ignores_members_only
+
+    before = layout.etcd_config.read_text()
+    wanted = etcd_member.updated(json.loads(before), site.facts["n1"])
+    layout.etcd_config.write_text(json.dumps(wanted))  # which the running member does not know
+    assert await ignores() is True
+    layout.etcd_config.write_text(before)
+    assert (await roll(layout)).state == "restarted"
+    assert await ignores() is False
+    site.stop("n1")
+    assert await ignores() is None
 
 
 async def test_a_member_that_the_quorum_needs_is_left_alone(site: Site) -> None:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from cryptography import x509
 
+from reconciler.adapters.etcd import handshake
 from reconciler.adapters.etcd.member_files import member_facts
 from reconciler.adapters.linux.drbd_presence import drbd_version
 from reconciler.adapters.linux.hypervisor import hypervisor
@@ -63,6 +64,9 @@ class LinuxGauges:
 
     def store_member(self) -> MemberFacts | None:
         return member_facts(self._pki_directory.parent)
+
+    async def tested_store_member(self) -> MemberFacts | None:
+        return await handshake.tested(self.store_member(), self._pki_directory)
 
     def hypervisor(self) -> str:
         return hypervisor()

@@ -8,6 +8,7 @@ class MemberFacts(BaseModel):
 
     It serves clients on `addresses` and other members on `peer_addresses`. `members_only`: the
     peer port refuses client certificates. `restart_due`: its files are newer than its process.
+    `ignores_members_only`: a handshake has shown that it accepts them anyway; None if unknown.
     """
 
     model_config = ConfigDict(frozen=True, extra="ignore", defer_build=True)
@@ -18,5 +19,6 @@ class MemberFacts(BaseModel):
     peer_addresses: tuple[str, ...] = ()
     ports: tuple[int, ...] = ()
     members_only: bool = False
+    ignores_members_only: bool | None = None
     bounds_memory: bool = False
     restart_due: bool = False
