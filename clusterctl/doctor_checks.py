@@ -473,7 +473,7 @@ def _ca_key(context: CheckContext) -> Iterator[Check]:
     reports = context.records.server_keys
     holders = [name for name, report in sorted(reports.items()) if report.can_sign]
     holders = [name for name in holders if name in context.records.sessions]
-    if any(len(report.trusts) > 1 for report in reports.values()):
+    if any(report.rotating or len(report.trusts) > 1 for report in reports.values()):
         text = "a CA rotation is in progress: the old keys still work"
         yield Check("ca-key", "cluster", Result.WARN, text, "clusterctl cluster rotate-ca")
     elif len(holders) > 1:

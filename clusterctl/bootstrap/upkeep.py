@@ -95,14 +95,15 @@ async def follow(layout: Layout, config: AgentConfig, store: Store, *, asked: bo
         outcome.certificates = await outcome.attempt(
             "new certificates", _certificates(layout, config, plan)
         )
-        key, report = keys.server_keys(config.server), describe(layout, config.server).to_bytes()
+        own = describe(layout, config.server, rotating=plan.stage is not Stage.DONE)
+        key, report = keys.server_keys(config.server), own.to_bytes()
         found = await store.get(key)
         if found is None or found.value != report:
             await store.commit(Transaction((), (Put(key, report),)))
     return outcome
 
 
-def describe(layout: Layout, server: str) -> ServerKeys:
+def describe(layout: Layout, server: str, *, rotating: bool = False) -> ServerKeys:
     """Return what this server has, by fingerprints."""
     return ServerKeys(
         server=server,
@@ -110,6 +111,7 @@ def describe(layout: Layout, server: str) -> ServerKeys:
         holds=tuple(each.fingerprint for each in certificates.held_authorities(layout)),
         signed_by=tuple(sorted(renewal.issuers(layout))),
         wants_ca_key=wants_ca_key(layout),
+        rotating=rotating,
     )
 
 

@@ -263,6 +263,8 @@ def test_a_ca_key_that_exists_once_or_not_at_all_is_a_warning(healthy: FakeClust
     assert "cert restore-ca" in found(healthy, "ca-key", "cluster")["reason"]
     healthy.put(KEYS.server_keys("n2"), ServerKeys(server="n2", trusts=("a", "b"), holds=("a",)))
     assert found(healthy, "ca-key", "cluster")["next"] == "clusterctl cluster rotate-ca"
+    healthy.put(KEYS.server_keys("n2"), ServerKeys(server="n2", trusts=("b",), rotating=True))
+    assert found(healthy, "ca-key", "cluster")["next"] == "clusterctl cluster rotate-ca"
 
 
 def test_certificates_that_end(healthy: FakeCluster) -> None:

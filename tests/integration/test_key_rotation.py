@@ -234,6 +234,8 @@ async def test_each_stage_waits_for_every_server_and_member(site: Site) -> None:
     for stage in (Stage.HEARTBEATS, Stage.HEARTBEATS, Stage.HEARTBEATS, Stage.DONE):
         assert await site.advance() == stage
         assert await site.follow(*NAMES) == []
+        reports = (await site.on("n1").view()).records.server_keys.values()
+        assert {report.rotating for report in reports} == {stage is not Stage.DONE}
     new = certificates.stored_authority(first)
     assert new.fingerprint != old.fingerprint
     for layout in site.layouts.values():

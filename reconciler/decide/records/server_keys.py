@@ -7,7 +7,8 @@ class ServerKeys(Record):
     """status/<server>/keys, written by its enrolment service. CAs are named by fingerprint.
 
     `trusts` lists the CAs of its ca.crt, the signing one first. `holds` lists those whose private
-    key it has, and `signed_by` those that issued its own certificates.
+    key it has, and `signed_by` those that issued its own certificates. `rotating`: a rotation
+    has not reached its last stage.
     """
 
     server: str
@@ -15,6 +16,7 @@ class ServerKeys(Record):
     holds: tuple[str, ...] = ()
     signed_by: tuple[str, ...] = ()
     wants_ca_key: bool = False
+    rotating: bool = False
 
     @property
     def can_sign(self) -> bool:
