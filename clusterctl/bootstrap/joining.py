@@ -200,11 +200,12 @@ def write_endpoints(layout: Layout, members: Sequence[EtcdMember]) -> tuple[tupl
     endpoints = etcd_member.endpoints_of(voting, config.server, read_facts(layout.cluster_facts))
     changed = bool(endpoints) and endpoints != config.endpoints
     if changed:
+        if layout.context.exists():
+            write_file(layout.context, context_text(config.cluster, endpoints, Path("pki")))
+        # last: only this file is compared, so a write that failed before it is repeated
         write_file(
             layout.agent_config, dump_config(config.model_copy(update={"endpoints": endpoints}))
         )
-        if layout.context.exists():
-            write_file(layout.context, context_text(config.cluster, endpoints, Path("pki")))
     return endpoints or config.endpoints, changed
 
 

@@ -22,7 +22,7 @@ from clusterctl.bootstrap import (
 )
 from clusterctl.bootstrap.admission import Enrolment
 from clusterctl.bootstrap.key_plan import KeyPlan, Stage
-from clusterctl.bootstrap.layout import BootstrapError, Layout, read_file
+from clusterctl.bootstrap.layout import BootstrapError, Layout, read_file, write_file
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd.admin import EtcdMember
 from reconciler.adapters.memory import MemoryState, MemoryStore
@@ -182,6 +182,26 @@ async def test_a_server_of_another_cluster_cannot_join(site: Site, tmp_path: Pat
 async def test_init_starts_no_rival_store_on_a_server_that_lost_its_data(site: Site) -> None:
     with pytest.raises(BootstrapError, match="--replace"):
         first_server.write_first_server(site.layouts["n2"], FACTS, "n2", ["127.0.0.2"])
+
+
+@pytest.mark.parametrize("full", ["agent.yaml", "context.yaml"])
+async def test_endpoints_are_written_again_after_a_full_disk(
+    site: Site, monkeypatch: pytest.MonkeyPatch, full: str
+) -> None:
+    first, members = site.layouts["n1"], site.admin.known[:2]
+
+    def write(path: Path, data: str) -> None:
+        if path.name == full:
+            raise OSError("No space left on device")
+        write_file(path, data)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(joining, "write_file", write)
+        with pytest.raises(OSError, match="No space"):
+            joining.write_endpoints(first, members)
+    assert "127.0.0.3" in first.agent_config.read_text() + first.context.read_text()
+    joining.write_endpoints(first, members)
+    assert "127.0.0.3" not in first.agent_config.read_text() + first.context.read_text()
 
 
 async def test_a_second_init_changes_no_file(site: Site) -> None:
