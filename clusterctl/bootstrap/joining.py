@@ -89,6 +89,7 @@ async def join(
         },
     )
     identity = Identity(server, tuple(addresses))
+    restoring.abandon(layout)
     _write(layout, ca, identity, answer)
     return identity, answer["initial_cluster"] is not None
 

@@ -73,6 +73,11 @@ def is_under_way(layout: Layout, backup: Backup) -> bool:
     return isinstance(found, dict) and found.get("backup") == _digest(backup)
 
 
+def abandon(layout: Layout) -> None:
+    """Forget an interrupted restore. Going on with it would write into the store that is joined."""
+    (layout.state / MARKER).unlink(missing_ok=True)
+
+
 def _digest(backup: Backup) -> str:
     return hashlib.sha256(backup.manifest.model_dump_json().encode()).hexdigest()
 

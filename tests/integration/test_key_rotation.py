@@ -1,9 +1,11 @@
 """Who gets the CA key, and the stages of a rotation: real files, a store in memory, no sockets."""
 
+import json
 import ssl
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Any
+from types import SimpleNamespace
+from typing import Any, cast
 
 import pytest
 from cryptography import x509
@@ -16,6 +18,7 @@ from clusterctl.bootstrap import (
     key_plan,
     member_restart,
     renewal,
+    restoring,
     rotation,
     tokens,
     upkeep,
@@ -202,6 +205,15 @@ async def test_endpoints_are_written_again_after_a_full_disk(
     assert "127.0.0.3" in first.agent_config.read_text() + first.context.read_text()
     joining.write_endpoints(first, members)
     assert "127.0.0.3" not in first.agent_config.read_text() + first.context.read_text()
+
+
+async def test_a_join_ends_an_interrupted_restore(site: Site, tmp_path: Path) -> None:
+    layout, backup = Layout(tmp_path / "n4"), cast("Any", SimpleNamespace(manifest=FACTS))
+    layout.prepare()
+    write_file(layout.state / restoring.MARKER, json.dumps({"backup": restoring._digest(backup)}))
+    assert restoring.is_under_way(layout, backup)
+    await joining.join(layout, await site.token(), "n4", ["127.0.0.4"], discard_store=True)
+    assert not restoring.is_under_way(layout, backup)
 
 
 async def test_a_second_init_changes_no_file(site: Site) -> None:
