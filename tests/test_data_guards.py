@@ -145,7 +145,13 @@ def test_the_data_of_a_former_store_is_moved_aside(
     identity = SimpleNamespace(addresses=())
     todo: Any = SimpleNamespace(layout=layout, identity=identity, is_under_way=lambda: False)
     todo.facts, todo.marker, todo.digest = SimpleNamespace(ports=()), tmp_path / "marker", ""
-    with pytest.raises(BootstrapError):  # the next step needs a CA
+
+    def next_step(*_: object) -> None:
+        raise BootstrapError("the rest needs a real server")
+
+    monkeypatch.setattr(restoring.certificates, "stored_authority", lambda _: None)
+    monkeypatch.setattr(restoring.first_server, "write_certificates", next_step)
+    with pytest.raises(BootstrapError, match="the rest"):
         restoring.make_room(todo)
     kept = {file.name for file in layout.state.glob("etcd.before-*/member/*")}
     assert kept == {"joined", "restored"}

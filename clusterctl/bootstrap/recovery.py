@@ -15,7 +15,7 @@ from urllib.parse import urlsplit
 
 from pydantic import BaseModel
 
-from clusterctl.bootstrap import backup, etcd_member, restoring, units
+from clusterctl.bootstrap import backup, certificates, etcd_member, restoring, units
 from clusterctl.bootstrap.admission import STORE_MEMBER_LIMIT, ServerRecord
 from clusterctl.bootstrap.facts import read_facts
 from clusterctl.bootstrap.first_server import open_store
@@ -135,7 +135,7 @@ async def _check_first(layout: Layout, config: AgentConfig, lost: Collection[str
     if not (layout.etcd_data / "member").exists():
         text = "refused: this server has no data of the store"
         raise Failure(text, ExitCode.REFUSED, "clusterctl backup restore FILE")
-    if not (layout.key("ca").exists() and layout.key("admin").exists()):
+    if not (certificates.can_sign(layout) and layout.key("admin").exists()):
         text = "refused: this server lacks the key of the CA or of the administrator"
         raise Failure(text, ExitCode.REFUSED, "clusterctl cert restore-ca BACKUP")
     store = open_store(layout, config.cluster, config.endpoints)

@@ -250,6 +250,7 @@ def make_room(todo: Plan) -> None:
         return
     layout = todo.layout
     require_free((*todo.identity.addresses, etcd_member.LOOPBACK), todo.facts.ports)
+    authority = certificates.stored_authority(layout)
     # First: with it, etcd would begin an empty store that has the identity of the old one.
     if layout.etcd_config.exists():
         layout.etcd_config.replace(_former_config(layout))
@@ -258,7 +259,6 @@ def make_room(todo: Plan) -> None:
         stamp = datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ")
         layout.etcd_data.rename(layout.state / f"etcd.before-restore-{stamp}")
         layout.etcd_data.mkdir(mode=0o700)
-    authority = certificates.stored_authority(layout)
     first_server.write_certificates(layout, authority, todo.identity)
     token = f"{todo.facts.cluster}-{secrets.token_hex(4)}"
     text = etcd_member.member_config(

@@ -5,16 +5,17 @@ import json
 import socket
 from pathlib import Path
 from types import SimpleNamespace
-from typing import Any
+from typing import Any, cast
 
 import pytest
 
-from clusterctl.bootstrap import recovery, restoring
+from clusterctl.bootstrap import certificates, first_server, recovery, restoring
 from clusterctl.bootstrap.facts import Facts
-from clusterctl.bootstrap.layout import Layout
+from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.bootstrap.recovery import Peer, judge
 from clusterctl.failure import Failure
 from tests.integration.lab_under_test import in_process
+from tests.integration.test_bootstrap_enrolment import FACTS
 
 OFF, UP = Peer(answers=False), Peer(answers=True)
 FIVE = {"n3": OFF, "n4": OFF, "n5": OFF}
@@ -54,6 +55,29 @@ async def test_a_machine_without_etcd_answers_too(monkeypatch: pytest.MonkeyPatc
         monkeypatch.setattr(recovery, "ANSWER_S", 0.01)
         monkeypatch.setattr(asyncio, "open_connection", lambda *_: asyncio.Event().wait())
         assert not await recovery.machine_answers(endpoint)
+
+
+@pytest.fixture
+def survivor(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Layout:
+    layout = Layout(tmp_path)
+    for module in ("etcd_member", "restoring"):
+        monkeypatch.setattr(f"clusterctl.bootstrap.{module}.require_free", lambda *_: None)
+    monkeypatch.setattr("clusterctl.bootstrap.units.are_installed", lambda: False)
+    first_server.write_first_server(layout, FACTS, "n1", ["127.0.0.11"])
+    (layout.etcd_data / "member").mkdir()
+    return layout
+
+
+async def test_a_ca_key_that_cannot_sign_is_refused_before_anything_moves(survivor: Layout) -> None:
+    survivor.key("ca").write_bytes(certificates.key_to_pem(certificates.new_key()))
+    with pytest.raises(Failure, match="lacks the key of the CA"):
+        await recovery.export_stopped(survivor, ["n2"], 1.0)
+    identity, backup = restoring.Identity("n1", ("127.0.0.11",)), cast("Any", None)
+    todo = restoring.Plan(survivor, backup, "digest", FACTS, identity, restoring.Revival())
+    with pytest.raises(BootstrapError, match="no CA key"):
+        restoring.make_room(todo)
+    assert survivor.etcd_config.exists()
+    assert (survivor.etcd_data / "member").exists()
 
 
 class Killed(BaseException):
