@@ -98,6 +98,8 @@ async def rebuild(layout: "Layout", lost: list[str], wait_s: float) -> "tuple[Pl
     path = recovery.export_path(layout)
     if (found := recovery.interrupted(layout)) is None:
         found = await recovery.export_stopped(layout, lost, wait_s)
+    else:
+        await recovery.check_again(layout, found, lost)
     todo = restoring.plan(layout, backup.read(path), None, ())
     count = await restoring.restore(todo, wait_s, lambda text: click.echo(text, err=True))
     recovery.forget(layout)

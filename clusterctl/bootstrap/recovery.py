@@ -49,12 +49,14 @@ class Peer:
 class Export(BaseModel, frozen=True):
     """What was found of the other servers.
 
-    `uncompared` are the `survivors` that may have newer data. `specified` have a spec.
+    `uncompared` are the `survivors` that may have newer data. `specified` have a spec. `lost` has
+    the addresses of each server that was given up.
     """
 
     survivors: tuple[str, ...]
     uncompared: tuple[str, ...]
     specified: tuple[str, ...] = ()
+    lost: dict[str, tuple[str, ...]] = {}
 
 
 def export_path(layout: Layout) -> Path:
@@ -73,6 +75,23 @@ def interrupted(layout: Layout) -> Export | None:
     except (OSError, ValueError, BootstrapError):
         return None
     return found if restoring.is_under_way(layout, exported) else None
+
+
+async def check_again(layout: Layout, found: Export, lost: Collection[str]) -> None:
+    """Refuse to finish an interrupted attempt if a lost server is back. Raises `Failure`."""
+    if set(lost) != set(found.lost):
+        names = ",".join(sorted(found.lost))
+        raise Failure(f"--lost: expected {names}, as in the interrupted attempt", ExitCode.USAGE)
+    config = load_config(layout.agent_config)
+    keys, heard = Keys(config.cluster), heard_by_pulse(config)
+    peers = await asyncio.gather(*(_ask(layout, keys, found.lost[name]) for name in lost))
+    back = [name for name, peer in zip(lost, peers, strict=True) if peer.answers or name in heard]
+    if back:
+        raise Failure(
+            f"refused: {', '.join(back)} still answers, and may run groups",
+            ExitCode.REFUSED,
+            "power it off, or return to its store: clusterctl cluster join - --discard-store",
+        )
 
 
 def forget(layout: Layout) -> None:
@@ -180,7 +199,8 @@ async def _export(
         result = judge(revision, dict(zip(addresses, found, strict=True)), lost)
         export_path(layout).unlink(missing_ok=True)
         await backup.save(store, keys, layout, export_path(layout), {}, passwords=True)
-    result = result.model_copy(update={"specified": specified})
+    gone = {name: tuple(sorted(addresses[name])) for name in lost}
+    result = result.model_copy(update={"specified": specified, "lost": gone})
     write_file(_findings_path(layout), result.model_dump_json())
     return result
 

@@ -14,6 +14,7 @@ from clusterctl.bootstrap.facts import Facts
 from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.bootstrap.recovery import Peer, judge
 from clusterctl.failure import Failure
+from clusterctl.store_recover import rebuild
 from tests.integration.lab_under_test import in_process
 from tests.integration.test_bootstrap_enrolment import FACTS
 
@@ -78,6 +79,30 @@ async def test_a_ca_key_that_cannot_sign_is_refused_before_anything_moves(surviv
         restoring.make_room(todo)
     assert survivor.etcd_config.exists()
     assert (survivor.etcd_data / "member").exists()
+
+
+@pytest.mark.parametrize(
+    ("lost", "peer", "heard", "text"),
+    [
+        (["n2"], UP, set(), "n2 still answers"),
+        (["n2"], OFF, {"n2"}, "n2 still answers"),
+        (["n2", "n3"], OFF, set(), "expected n2, as in"),
+    ],
+)
+async def test_an_interrupted_attempt_is_checked_again(
+    survivor: Layout,
+    monkeypatch: pytest.MonkeyPatch,
+    lost: list[str],
+    peer: Peer,
+    heard: set[str],
+    text: str,
+) -> None:
+    found = recovery.Export(survivors=(), uncompared=(), lost={"n2": ("127.0.0.2",)})
+    monkeypatch.setattr(recovery, "interrupted", lambda _: found)
+    monkeypatch.setattr(recovery, "heard_by_pulse", lambda _: heard)
+    monkeypatch.setattr(recovery, "_ask", lambda *_: asyncio.sleep(0, peer))
+    with pytest.raises(Failure, match=text):
+        await rebuild(survivor, lost, 1.0)
 
 
 class Killed(BaseException):
