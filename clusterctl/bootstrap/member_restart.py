@@ -13,7 +13,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from typing import Literal
 
-from clusterctl.bootstrap import etcd_member, member_process
+from clusterctl.bootstrap import certificates, etcd_member, member_process
 from clusterctl.bootstrap.facts import Facts, read_facts
 from clusterctl.bootstrap.first_server import open_admin
 from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
@@ -116,6 +116,7 @@ class _Step:
                 return Outcome("postponed", reason)
             request(layout)
             write_file(layout.etcd_config, json.dumps(wanted, indent=2) + "\n")
+            loaded = set(certificates.trusted(layout))
             if not await self._restart():
                 await self._undo()
                 raise BootstrapError(
@@ -123,6 +124,8 @@ class _Step:
                     "configuration again; see `journalctl -u clusterctl-etcd`"
                 )
             layout.etcd_before_restart.unlink(missing_ok=True)
+            if set(certificates.trusted(layout)) != loaded:
+                request(layout)  # `upkeep` has changed ca.crt meanwhile, perhaps after the start
         return Outcome("restarted", ", ".join(changed))
 
     async def _timed_facts(self) -> Facts:

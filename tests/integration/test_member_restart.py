@@ -197,6 +197,22 @@ async def test_an_etcd_that_ignores_the_restriction_is_noticed(site: Site) -> No
     assert await ignores() is None
 
 
+async def test_a_ca_that_arrives_during_the_restart_needs_another(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    layout, restart = site.layout("n1"), member_restart._Step._restart
+
+    async def restart_before_upkeep(step: member_restart._Step) -> bool:
+        is_back, ca = await restart(step), layout.certificate("ca")
+        ca.write_bytes(ca.read_bytes() + certificates.make_authority("demo", "next").pem)
+        member_restart.request(layout)
+        return is_back
+
+    monkeypatch.setattr(member_restart._Step, "_restart", restart_before_upkeep)
+    assert (await roll(layout)).state == "restarted"
+    assert member_restart.is_requested(layout)
+
+
 async def test_a_member_that_the_quorum_needs_is_left_alone(site: Site) -> None:
     site.stop("n3")
     layout = site.layout("n1")
