@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.lab_under_test import LabUnderTest, clusterctl, needs_lab
+from tests.integration.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
 from tests.mirror.pair import usable
-from tests.mirror.test_mirror_lab import SPECS
+from tests.mirror.test_mirror_lab import SPECS, _is_mounted
 from tests.mirror.test_operator_lab import is_in, mirror, online, row, rows
 
 pytestmark = [
@@ -65,3 +65,24 @@ def test_a_tail_that_cannot_be_handed_over_keeps_the_group(
     clusterctl("move", "db", "--to", "n2")
     online("n2")
     assert rows(lab, "n2") == {"first", "tail", "last"}
+
+
+@pytest.mark.timeout(900)
+def test_a_drain_loses_nothing_when_the_agent_dies_during_the_stop(
+    lab: LabUnderTest, tmp_path: Path
+) -> None:
+    specs = tmp_path / "mirror.yaml"
+    specs.write_text(ASYNC)
+    clusterctl("apply", "-f", str(specs))
+    online("n1")
+    is_in("in-sync")
+    signal_engine(lab, "n2", "STOP")
+    try:
+        row(lab, "n1", "tail")
+        clusterctl("drain", "n1", "--no-wait")
+        eventually(lambda: not _is_mounted(lab, "n1"), "n1 has unmounted the disk")
+        lab.lab("kill", "n1/agent")
+    finally:
+        signal_engine(lab, "n2", "KILL")  # the writes in its socket are gone
+    online("n2")
+    assert rows(lab, "n2") == {"tail"}
