@@ -24,6 +24,7 @@ from reconciler.adapters.peers.configuration import (
 )
 from reconciler.adapters.peers.pulse_peers import PulsePeers
 from reconciler.decide.hearing import PeersView
+from tests.resources.places import Recorder
 
 pytestmark = pytest.mark.integration
 
@@ -363,3 +364,6 @@ async def test_the_same_configuration_again_disturbs_nobody(cluster: Cluster) ->
     assert peers.view().pulse_alive
     peers.configure(cluster.configuration("n1", ("cc" * 32,)))
     assert not peers.view().pulse_alive, "another one has to be confirmed"
+    peers._events = Recorder()
+    peers._notice()
+    assert peers._events.events == [], "which is no incident"

@@ -119,7 +119,7 @@ class PulsePeers:
         self._view = PeersView(taken_at=clock.now())
         self._status = PulseStatus()
         self._waking = waking_parts(self._view, self._status)
-        self._was_alive = False
+        self._was_alive = self._was_reporting = self._is_reconfigured = False
         self._sign_at = clock.now()  # time of the last message, or since when one is due
         self._generation = 0
         self._returned = 0
@@ -180,7 +180,7 @@ class PulsePeers:
             return  # otherwise each `apply` would make the pulse look dead for a moment
         self._configuration = configuration
         self._configured.clear()
-        self._refusal = None
+        self._refusal, self._is_reconfigured = None, True
         self._send(configuration.message())
 
     def register(self, entries: Sequence[KillEntry]) -> None:
@@ -288,7 +288,7 @@ class PulsePeers:
         self._socket = sock
         self._lost = asyncio.get_running_loop().create_future()
         self._configured.clear()
-        self._armed_as = None
+        self._armed_as, self._is_reconfigured = None, False
         self._sign_at = self._clock.now()
         asyncio.get_running_loop().add_reader(sock.fileno(), self._readable)
         self._send_watchdog()
@@ -457,14 +457,23 @@ class PulsePeers:
 
     def _is_alive(self) -> bool:
         """Return whether the last view with peers is as recent as the pulse promises."""
+        return self._is_reporting() and self._configured.is_set()
+
+    def _is_reporting(self) -> bool:
         fresh = self._clock.now() - self._view.taken_at <= self._promise()
-        return fresh and self._status.pid is not None and self._configured.is_set()
+        return fresh and self._status.pid is not None
 
     def _notice(self) -> None:
         alive = self._is_alive()
+        # A pulse that is only taking a new configuration, such as a rotated key, is no incident.
+        reporting = alive or (
+            self._was_reporting and self._is_reconfigured and self._is_reporting()
+        )
+        if reporting != self._was_reporting:
+            self._was_reporting = reporting
+            self._emit("pulse_heard" if reporting else "pulse_lost")
         if alive != self._was_alive:
             self._was_alive = alive
-            self._emit("pulse_heard" if alive else "pulse_lost")
             self._bump()
 
     def _bump(self) -> None:
