@@ -66,7 +66,7 @@ def plug(cluster: Cluster, server: str) -> None:
     proofs = "proofs=[released, fenced, confirmed, expired]"
     diskless = (cluster.group(row) for row in cluster.rows if not row.mirror_mib)
     with cluster.undisturbed():
-        cluster.ctl_each([*(("set", f"group/{name}", proofs) for name in diskless), *lines])
+        cluster.ctl_each([*lines, *(("set", f"group/{name}", proofs) for name in diskless)])
         cluster.wait(lambda: _not_promised(cluster, server))
     _set_bmc(cluster, server, "dead")
     cluster.intend_shutdown(server, forced=True)
