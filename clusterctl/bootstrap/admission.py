@@ -168,7 +168,7 @@ class Enrolment:
                 "signing requests for server, agent and optionally admin are needed"
             )
         digest = certificates.public_key_digest(wanted["agent"])
-        token = await self._admit(request, digest)
+        token = await self._admit(request, digest, wanted)
         await etcd_member.admit_agent(self._admin, self._keys, request.server)
         initial, endpoints = await self._store_member(request, replace=token.replace)
         signed = {
@@ -184,6 +184,8 @@ class Enrolment:
                 self._authority, wanted["admin"], certificates.ADMIN_USER
             )
         log.info("server %s enrolled", request.server)
+        # A repeated request may be a replay. The real server fetches the CA's keys later.
+        gets_ca = "admin" in signed and initial is not None and not token.used_by
         return {
             "facts": self._facts.to_json(),
             "cluster_key": self._read_cluster_key().decode(),
@@ -191,7 +193,7 @@ class Enrolment:
             "endpoints": endpoints,
             "initial_cluster": initial,
             "authorities": self._trusted.decode(),
-            "ca_keys": self._ca_keys if "admin" in signed and initial is not None else [],
+            "ca_keys": self._ca_keys if gets_ca else [],
         }
 
     async def _renew(self, ask: Mapping[str, Any]) -> dict[str, Any]:
@@ -263,24 +265,27 @@ class Enrolment:
             )
         return request.server
 
-    async def _admit(self, request: EnrolRequest, digest: str) -> tokens.StoredToken:
-        """Check the token, and bind it to the joiner's key.
+    async def _admit(
+        self, request: EnrolRequest, digest: str, wanted: Mapping[str, Any]
+    ) -> tokens.StoredToken:
+        """Check the token, and bind it to all keys of the joiner. Return it as it was before.
 
-        The same transaction binds the server's name to that key.
+        The same transaction binds the server's name to its agent's key.
         """
+        all_keys = " ".join(certificates.public_key_digest(wanted[name]) for name in sorted(wanted))
         token_key = self._keys.token(request.token_id)
         found = await self._store.get(token_key)
         if found is None:
             raise BootstrapError(f"this cluster does not know the token; {tokens.NEXT}")
         token = tokens.StoredToken.from_bytes(found.value)
-        token.check(request.secret, request.server, digest, time.time())
+        token.check(request.secret, request.server, all_keys, time.time())
         by_network(self._facts.networks, request.addresses)
         record_key = self._keys.token(f"server-{request.server}")
         previous = await self._store.get(record_key)
         await self._refuse_taken(request, digest, previous.value if previous else None, token)
         nonce = secrets.token_hex(8)
         used = token.model_copy(
-            update={"nonce": nonce, "used_by": request.server, "used_by_key": digest}
+            update={"nonce": nonce, "used_by": request.server, "used_by_key": all_keys}
         )
         record = ServerRecord(
             nonce=nonce, server=request.server, key_digest=digest, addresses=request.addresses

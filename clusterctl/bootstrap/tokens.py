@@ -51,8 +51,8 @@ class StoredToken(Record):
     def check(self, secret: str, server: str, key_digest: str, now_wall: float) -> None:
         """Raise `BootstrapError` unless this token lets that server join now.
 
-        The server that used a token may use it again with the same key, so an interrupted join can
-        be repeated.
+        The server that used a token may use it again with the same keys, so an interrupted join
+        can be repeated.
         """
         if not hmac.compare_digest(self.secret_sha256, secret_digest(secret)):
             raise BootstrapError(f"the token is not valid; {NEXT}")

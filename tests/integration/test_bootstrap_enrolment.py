@@ -172,6 +172,14 @@ async def test_a_token_lets_one_server_in_once_and_the_same_server_again(cluster
     assert len(cluster.admin.known) == 2
 
 
+async def test_a_used_token_and_a_copied_request_give_no_new_rights(cluster: Cluster) -> None:
+    token = await cluster.token()
+    assert (await cluster.enrolment.answer(N2.ask(token)))["ca_keys"]
+    assert (await cluster.enrolment.answer(N2.ask(token)))["ca_keys"] == []
+    other = Joiner("n2", N2.addresses, {**N2.keys, "admin": certificates.new_key()})
+    assert "already used" in (await cluster.enrolment.answer(other.ask(token)))["error"]
+
+
 async def test_another_machine_can_not_take_a_name(cluster: Cluster) -> None:
     await cluster.enrolment.answer(N2.ask(await cluster.token()))
     thief = Joiner("n2", ("127.0.0.2",))
