@@ -71,7 +71,8 @@ class StoreMirrorRecords:
             served = side.disk if side is not None and side.serving else None
             if not served or served == fields.get("disks", {}).get(self._state.me):
                 return fields
-        return record.model_dump(include={"engine", "disks", "volumes"}) if record else {}
+        kept = {"engine", "disks", "volumes", "async_group"}
+        return record.model_dump(include=kept) if record else {}
 
     def note_handover(self, resource: str, epoch: int) -> None:
         self._state.handed_over[resource] = epoch

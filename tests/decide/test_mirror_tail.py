@@ -6,6 +6,7 @@ from typing import Any
 import pytest
 
 from reconciler.decide.decide import decide
+from reconciler.decide.mirrors.identity import described
 from reconciler.decide.records import Cordon, OperationKind, OperationPhase, Phase
 from reconciler.decide.servers.drain import groups_on
 from tests.decide.build import KEYS, Scene, boot, granted, written
@@ -118,3 +119,12 @@ def test_a_server_that_shuts_down_does_not_take_the_group_back() -> None:
 def test_a_hybrid_disk_leaves_a_drained_server_within_its_server_group() -> None:
     made = stopped(HYBRID).server_group("a", "n1", "n2").server_group("b", "n3")
     assert next_owner(made.put("cordons", "n1", Cordon(server="n1"))) == "n2"
+
+
+@pytest.mark.parametrize(("group", "kept"), [("web", ("n1",)), ("other", ("n1", "n2"))])
+def test_a_mirror_that_was_removed_before_the_release_keeps_its_tail(group, kept):
+    made = stopped()
+    assert described(made.resources.pop("data"), ("n1", "n2"))["async_group"] == "web"
+    made.copies("n1", "n2", epoch=EPOCH, async_group=group)
+    assert next_owner(made) == "n2"
+    assert holders(made) == kept

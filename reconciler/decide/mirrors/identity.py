@@ -34,6 +34,7 @@ def described(resource: Resource, servers: tuple[str, ...]) -> dict[str, Any]:
         "engine": mirror.engine,
         "disks": disks_of(resource, servers),
         "volumes": tuple((volume.name, volume.size) for volume in mirror.volumes),
+        "async_group": resource.spec.group if mirror.asynchronous else None,
     }
 
 

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from reconciler.decide.actions import Reason, Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.mirrors.eligibility import side_of
+from reconciler.decide.mirrors.identity import shares_disk
 from reconciler.decide.records import MirrorRecord, Ownership
 from reconciler.decide.snapshot import Snapshot, Stored
 
@@ -26,6 +27,25 @@ def _served(snapshot: Snapshot, owned: Ownership) -> Iterator[tuple[str, Stored[
         mirror, side = resource.spec.mirror(), side_of(snapshot, resource, owned.owner or "")
         if mirror is not None and mirror.asynchronous and side and side in stored.record.servers:
             yield side, stored
+    yield from _served_and_removed(snapshot, owned)
+
+
+def _served_and_removed(
+    snapshot: Snapshot, owned: Ownership
+) -> Iterator[tuple[str, Stored[MirrorRecord]]]:
+    """Yield the same for mirrors that have left the specs: a rollback brings their records back."""
+    owner, records = owned.owner or "", snapshot.mirrors
+    sides = {n for n, one in snapshot.specs.server_groups.items() if owner in one.spec.servers}
+    for name, stored in sorted(records.items()):
+        record = stored.record
+        was_served = (record.async_group, record.epoch) == (owned.group, owned.epoch)
+        if not was_served or name in snapshot.specs.resources:
+            continue
+        newer = (one.record for one in records.values() if one.mod_revision > stored.mod_revision)
+        is_renamed = any(shares_disk(record, one.disks or {}) for one in newer)
+        mine = [side for side in record.servers if side == owner or side in sides]
+        if len(mine) == 1 and not is_renamed:
+            yield mine[0], stored
 
 
 def keep_tail(snapshot: Snapshot, keys: Keys, ownership: Stored[Ownership]) -> Write | None:

@@ -117,7 +117,7 @@ class MirrorRecord(Record):
     sides are current.
 
     `disks` (the path by side), `engine` and `volumes` (name and size) say what the record is about.
-    Versions up to 0.2.0 do not write them.
+    `async_group` is the group of an asynchronous mirror. Versions up to 0.2.0 do not write them.
     """
 
     resource: str
@@ -132,6 +132,7 @@ class MirrorRecord(Record):
     engine: str | None = None
     disks: dict[str, str] | None = None
     volumes: tuple[tuple[str, int], ...] | None = None
+    async_group: str | None = None
 
 
 class Phase(StrEnum):
