@@ -61,7 +61,7 @@ def _unnoticed(cluster: Cluster, network: str) -> list[str]:
 
 def plug(cluster: Cluster, server: str) -> None:
     """The owner's plug is pulled, so its BMC is dead too. A mirror needs only a watchdog."""
-    watchdog = "watchdog={device: /run/watchdog}"
+    watchdog = "watchdog={device: /run/watchdog, timeout: 5s}"
     lines = [("set", f"server/{name}", watchdog) for name in PAIR]
     proofs = "proofs=[released, fenced, confirmed, expired]"
     diskless = (cluster.group(row) for row in cluster.rows if not row.mirror_mib)
