@@ -140,7 +140,6 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
     servers = tuple(cluster.server(ref.name) for ref in cluster.refs("Server"))
     away = {view.name for view in servers if view.state != "online"}
     on = {member.server for member in members if member.reachable}
-    on |= {view.name for view in servers if view.heard_by}
     found = [
         *_of_cluster(cluster, members),
         *(item for view in groups for item in _of_group(view, view.name in in_specs, records)),

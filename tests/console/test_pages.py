@@ -68,8 +68,10 @@ async def test_a_lost_owner_is_not_green(shop: FakeCluster) -> None:
 
 
 async def test_a_server_that_stays_off_can_be_switched_on_from_the_first_page(
-    shop: FakeCluster,
+    shop: FakeCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    faults = "reconciler.adapters.memory.faults.NoFaults"
+    monkeypatch.setattr(f"{faults}.member_reachable", lambda _, server: server != "n3")
     off = FenceRecord(server="n3", outcome="confirmed-off", covers=("boot-n3",), executor="n1")
     shop.put(KEYS.fence("n3"), off)
     async with client_of(site_of(shop.state, shop.catalogue)) as client:

@@ -25,6 +25,7 @@ async def stream_of(
     headers = client.build_request("GET", path, headers={"accept": "text/event-stream"}).headers
     scope = {"type": "http", "method": "GET", "scheme": "http", "path": path, "query_string": b""}
     scope |= {"headers": [(name.lower(), value) for name, value in headers.raw]}
+    scope |= {"client": ("127.0.0.1", 123)}  # a session is bound to the address of its login
     incoming, line = asyncio.Queue[Any](), asyncio.Queue[Any](1)
     task = asyncio.create_task(app_of(site)(scope, incoming.get, line.put))
     yield line

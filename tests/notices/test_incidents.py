@@ -7,6 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
+from clusterctl.cluster_state import read_cluster_state
+from clusterctl.health import cluster_health
 from clusterctl.notices.delivery import Waiting
 from clusterctl.notices.incidents import MAX_HOLD_S, ready_at
 from clusterctl.notices.notice import Notice
@@ -28,9 +30,10 @@ from reconciler.decide.records import (
 )
 from reconciler.loops.facts import DAY_S, FactsLoop
 from reconciler.loops.incidents import PATH_LOST_S, IncidentLoop
+from reconciler.ports.store import MemberHealth
 from tests.clusterctl.conftest import KEYS, WALL
 from tests.decide.build import Scene
-from tests.notices.given import event, notifier
+from tests.notices.given import connection, event, notifier
 from tests.notices.test_delivery import SCRIPT, folded
 from tests.resources.places import Recorder
 
@@ -175,10 +178,21 @@ def test_status_tells_the_failover_in_place_of_its_aftermath(cluster):
     shown = cluster.run("status").out
     assert shown.count(sentence) == 1
     assert "server/n2:" not in shown
-    assert "fence on" not in shown  # it is heard, so it is on
+    assert "next: clusterctl fence on n2" in shown
     found = json.loads(cluster.run("status", "-o", "json").out)
     assert [one["text"] for one in found["incidents"]] == [sentence]
     assert "server/n2" in [one["object"] for one in found["attention"]]
+
+
+@pytest.mark.parametrize(("answers", "step"), [(False, "fence on"), (True, "describe")])
+async def test_a_server_whose_store_member_answers_is_not_switched_on(cluster, answers, step):
+    await asyncio.to_thread(cluster.online)
+    off = FenceRecord(server="n2", covers=("boot-n2",), outcome="confirmed-off", executor="n1")
+    cluster.put(KEYS.fence("n2"), off)
+    state = await read_cluster_state(connection(cluster.state))
+    health = cluster_health(state, [MemberHealth("n2", "", answers, False, 0.0)])
+    (item,) = (one for one in health.attention if one.subject == "server/n2")
+    assert step in item.next_command
 
 
 @pytest.mark.parametrize(

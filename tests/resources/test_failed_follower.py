@@ -59,6 +59,7 @@ async def _followed(world: World, seconds: float) -> list[tuple[str, float]]:
         clock=world,
         events=world,
         host=SimpleNamespace(mirrors=world),
+        stall_tolerance=lambda: 0.0,
     )
     spec: Any = DISK.spec.model_copy(update={"engine": "drbd"})  # this engine does not grow disks
     world.end = seconds
