@@ -68,22 +68,6 @@
             DEBIAN_FRONTEND: noninteractive
           changed_when: true
 
-    - name: Make the folders for secrets
-      ansible.builtin.file:
-        path: "{{ item }}"
-        state: directory
-        mode: "0700"
-      loop: [/etc/clusterctl, /etc/clusterctl/secrets]
-
-    - name: Write the secrets
-      ansible.builtin.copy:
-        content: "{{ clusterctl_secrets[item] }}"
-        dest: /etc/clusterctl/secrets/{{ item }}
-        mode: "0600"
-      loop: "{{ clusterctl_secrets | default({}) | list }}"
-      no_log: true
-      diff: false
-
     # `init` and `join` enable the agent when everything else is written.
     - name: Find the servers that belong to a cluster
       ansible.builtin.command: systemctl is-enabled clusterctl-agent
@@ -107,6 +91,23 @@
       register: _earlier
       failed_when: _earlier.stat.exists
       when: not _members and inventory_hostname != _issuer
+
+    # After the checks: a server of another cluster must keep its own secrets.
+    - name: Make the folders for secrets
+      ansible.builtin.file:
+        path: "{{ item }}"
+        state: directory
+        mode: "0700"
+      loop: [/etc/clusterctl, /etc/clusterctl/secrets]
+
+    - name: Write the secrets
+      ansible.builtin.copy:
+        content: "{{ clusterctl_secrets[item] }}"
+        dest: /etc/clusterctl/secrets/{{ item }}
+        mode: "0600"
+      loop: "{{ clusterctl_secrets | default({}) | list }}"
+      no_log: true
+      diff: false
 
     - name: Begin the cluster
       ansible.builtin.command:
