@@ -94,24 +94,26 @@ def make_plan(
     directory.mkdir(parents=True, exist_ok=True, mode=0o700)
     down.remove_files(directory)
     (directory / down.MARKER).touch()
-    index = _take_index(directory, cgroup_root)
-    binaries = str(Path(sys.executable).parent)
-    lab = plan.Plan(
-        directory=directory,
-        name=name,
-        index=index,
-        python=sys.executable,
-        source=source,
-        cgroup_root=cgroup_root,
-        programs=tuple(dict.fromkeys([*tools, *folders, binaries])),
-        visible=outermost([str(source), sys.prefix, sys.base_prefix, *folders]),
-        nodes=plan.make_nodes(index, count),
-        state_mib=state_mib,
-        profile=profile,
-        systemd=systemd,
-        image=image,
-    )
-    lab.save()
+    # Until the plan is saved, another lab would take the number for that of a dead one.
+    with _index_lock():
+        index = _take_index(directory, cgroup_root)
+        binaries = str(Path(sys.executable).parent)
+        lab = plan.Plan(
+            directory=directory,
+            name=name,
+            index=index,
+            python=sys.executable,
+            source=source,
+            cgroup_root=cgroup_root,
+            programs=tuple(dict.fromkeys([*tools, *folders, binaries])),
+            visible=outermost([str(source), sys.prefix, sys.base_prefix, *folders]),
+            nodes=plan.make_nodes(index, count),
+            state_mib=state_mib,
+            profile=profile,
+            systemd=systemd,
+            image=image,
+        )
+        lab.save()
     return lab
 
 
@@ -268,19 +270,21 @@ def _index_lock() -> Iterator[None]:
 
 
 def _take_index(directory: Path, cgroup_root: Path) -> int:
-    """Take the first free number. It decides the addresses, so that labs run side by side."""
-    with _index_lock():
-        for index in range(plan.INDEX_LIMIT):
-            entry = INDEX_DIRECTORY / str(index)
-            if entry.exists():
-                owner = Path(entry.read_text())
-                alive = (cgroup_root / plan.cgroup_name(owner)).exists()
-                if alive or ((owner / "lab.json").exists() and owner != directory):
-                    continue
-            elif _in_use(index):
+    """Take the first free number. It decides the addresses, so that labs run side by side.
+
+    The caller holds `_index_lock`.
+    """
+    for index in range(plan.INDEX_LIMIT):
+        entry = INDEX_DIRECTORY / str(index)
+        if entry.exists():
+            owner = Path(entry.read_text())
+            alive = (cgroup_root / plan.cgroup_name(owner)).exists()
+            if alive or ((owner / "lab.json").exists() and owner != directory):
                 continue
-            entry.write_text(str(directory))
-            return index
+        elif _in_use(index):
+            continue
+        entry.write_text(str(directory))
+        return index
     raise plan.LabError(f"too many labs are up, see {INDEX_DIRECTORY}: clusterctl lab down")
 
 

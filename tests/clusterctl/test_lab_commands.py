@@ -1,5 +1,6 @@
 """`clusterctl lab` where no lab can be: each time one sentence and the next command."""
 
+import fcntl
 import os
 from pathlib import Path
 
@@ -68,6 +69,25 @@ def test_a_folder_is_shown_as_a_whole() -> None:
 def test_a_place_that_every_server_has_for_itself_is_refused(place: str) -> None:
     with pytest.raises(plan.LabError, match="cannot lie in"):
         up.make_plan(Path(place), "demo", 3)
+
+
+def test_no_other_lab_can_take_a_number_before_the_plan_is_saved(tmp_path, monkeypatch) -> None:
+    saved = []
+
+    def save(lab):
+        descriptor = os.open(up.INDEX_DIRECTORY, os.O_RDONLY)
+        with pytest.raises(BlockingIOError):
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        os.close(descriptor)
+        saved.append(lab.index)
+
+    monkeypatch.setattr(up, "INDEX_DIRECTORY", tmp_path / "numbers")
+    monkeypatch.setattr(up, "require_programs", lambda *_, **__: ())
+    monkeypatch.setattr(up, "_in_use", lambda _: False)
+    monkeypatch.setattr(plan, "find_cgroup_root", lambda: tmp_path)
+    monkeypatch.setattr(plan.Plan, "save", save)
+    up.make_plan(tmp_path / "lab", "demo", 3)
+    assert saved == [0]
 
 
 def test_the_client_is_not_a_server() -> None:
