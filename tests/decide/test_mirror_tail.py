@@ -128,3 +128,8 @@ def test_a_mirror_that_was_removed_before_the_release_keeps_its_tail(group, kept
     made.copies("n1", "n2", epoch=EPOCH, async_group=group)
     assert next_owner(made) == "n2"
     assert holders(made) == kept
+
+
+def test_a_mirror_that_was_served_asynchronously_keeps_its_tail_after_a_change_of_mode():
+    made = stopped(mode="sync").copies("n1", "n2", epoch=EPOCH, async_group="web")
+    assert next_owner(made) == "n1"

@@ -25,7 +25,9 @@ def _served(snapshot: Snapshot, owned: Ownership) -> Iterator[tuple[str, Stored[
         if stored is None or stored.record.epoch != owned.epoch:
             continue
         mirror, side = resource.spec.mirror(), side_of(snapshot, resource, owned.owner or "")
-        if mirror is not None and mirror.asynchronous and side and side in stored.record.servers:
+        # The spec may say `sync` already, while the engine that was stopped did not.
+        was_async = stored.record.async_group == owned.group or (mirror and mirror.asynchronous)
+        if was_async and side and side in stored.record.servers:
             yield side, stored
     yield from _served_and_removed(snapshot, owned)
 
