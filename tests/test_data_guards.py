@@ -59,12 +59,15 @@ def test_purge_keeps_disks_and_their_metadata(tmp_path: Path) -> None:
     assert "db.img" in done.stderr
 
 
-def first_start(recipe: Any, disk: Path) -> subprocess.CompletedProcess[str]:
+def first_start(recipe: Any, disk: Path, used: str = "") -> subprocess.CompletedProcess[str]:
     """Run the script of a recipe on a folder, with stand-ins for the programs that it calls."""
     programs = f"""
         install() {{ :; }}; sync() {{ :; }}; grep() {{ :; }}; df() {{ echo 1; }}
         my_print_defaults() {{ echo --datadir={disk}/data; }}
-        runuser() {{ mkdir -p $new; echo new >$new/PG_VERSION; }}
+        runuser() {{
+            case $* in *data_directory*) echo {used or disk / "17/main"}; return ;; esac
+            mkdir -p $new; echo new >$new/PG_VERSION
+        }}
     """
     script = recipe._FIRST_START.replace("mariadb-install-db", "runuser").replace("RELEASE", "17")
     for name in ("/var/lib/postgresql", "MOUNT"):
@@ -97,6 +100,12 @@ def test_a_recipe_neither_replaces_nor_ignores_data(
     done = first_start(recipe, tmp_path)
     assert (done.returncode == 0) is starts, done.stderr
     assert content(tmp_path)[file] == b"precious"
+
+
+def test_postgres_does_not_start_on_data_outside_its_disk(tmp_path: Path) -> None:
+    done = first_start(postgres, tmp_path, used="/data/main")
+    assert (done.returncode, content(tmp_path)) == (1, {})
+    assert "/data/main, which is not on the disk" in done.stderr
 
 
 def test_save_replaces_only_its_own_kind(tmp_path: Path) -> None:

@@ -28,6 +28,13 @@ _FIRST_START = """\
 # Makes the database if the disk has none yet. Its settings are in /etc/postgresql/RELEASE/main.
 set -eu
 data=/var/lib/postgresql/RELEASE/main
+# With a directory outside the disk PostgreSQL would run, too, but on data that stay on this server.
+used=$(runuser -u postgres -- /usr/lib/postgresql/RELEASE/bin/postgres -C data_directory \\
+    -c config_file=/etc/postgresql/RELEASE/main/postgresql.conf) || used=$data
+case $used in /var/lib/postgresql/*) ;; *)
+    echo "data_directory is $used, which is not on the disk: move it to $data" >&2
+    exit 1 ;;
+esac
 if [ ! -s $data/PG_VERSION ]; then
     other=$(find -H /var/lib/postgresql -maxdepth 6 -name PG_VERSION ! -path '*.clusterctl-init/*')
     if [ -n "$other" ]; then
@@ -80,7 +87,7 @@ def command(basics: Basics, disk: Disk, release: int | None) -> Recipe:
                 {
                     "group": basics.name,
                     "type": "script",
-                    "dependsOn": [basics.named("disk")],
+                    "dependsOn": [basics.named("disk"), config.name],
                     "cwd": _settings(release),
                     "start": {"text": script},
                     "startTimeout": "2m",
