@@ -9,6 +9,7 @@ import asyncio
 import socket
 import subprocess
 import sys
+import threading
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import ExitStack, asynccontextmanager, suppress
 from typing import Any
@@ -152,7 +153,9 @@ class Sidecars:
                 finally:
                     writer.transport.abort()
             except asyncio.CancelledError:
-                if module != WEB:  # that one ends by itself once its socket is closed
+                if module == WEB:  # it ends by itself once its socket is closed
+                    threading.Thread(target=process.wait, daemon=True).start()
+                else:
                     await _kill(process)
                 raise
             except BaseException:
