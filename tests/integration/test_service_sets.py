@@ -55,6 +55,8 @@ UNITS = {
     "systemd-notify STOPPING=1; sleep 0.2'\n",
     "busy.service": "[Service]\nType=notify\nNotifyAccess=all\nKillMode=mixed\n"
     "ExecStart=/usr/local/bin/progress\nTimeoutSec=3\n",
+    "bitten.service": "[Service]\nType=notify\nNotifyAccess=all\nKillMode=mixed\nLimitCORE=0\n"
+    "WatchdogSec=900\nExecStart=/usr/local/bin/bitten\n",
     "deaf.service": f"{WORKER}KillSignal=SIGCONT\nTimeoutStopSec=1\nSendSIGKILL=no\n",
     "hangs.service": f"{WORKER}KillSignal=SIGCONT\nTimeoutStopSec=1h\nExecStop=/bin/sleep 3600\n",
     "plain.service": f"{WORKER}TimeoutStopSec=900\nUser=nobody\n",
@@ -74,6 +76,8 @@ UNITS = {
 }
 FILES = {f"{SYSTEM}/{name}": text for name, text in UNITS.items()} | {
     "/usr/local/bin/progress": PROGRESS,
+    "/usr/local/bin/bitten": "#!/bin/sh\ntrap 'systemd-notify WATCHDOG=trigger' TERM\n"
+    "systemd-notify --ready\nwhile :; do sleep 0.1; done\n",
     "/var/lib/dpkg/lock": "",
 }
 
@@ -329,3 +333,9 @@ async def test_members_and_guests_run_until_the_drain_stops_them(
     finally:
         server.run("touch", "/run/drained")
     eventually(lambda: states(server, "guest") == {"inactive"}, "the guest stops after the drain")
+
+
+async def test_a_kill_by_the_watchdog_during_a_stop_is_an_event(host: MemoryHost) -> None:
+    driver = await started(host, "bitten")
+    await driver.deactivate(1)
+    assert events(driver) == ["resource_killed"]

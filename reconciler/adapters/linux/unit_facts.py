@@ -59,7 +59,7 @@ def was_asked_to_stop(facts: Mapping[str, Any]) -> bool:
 def was_killed(facts: Mapping[str, Any]) -> bool:
     """Return whether systemd ran out of time and ended the unit by force."""
     by_signal = (facts.get("ExecMainCode"), facts.get("ExecMainStatus"))
-    return facts.get("Result") == "timeout" or by_signal == (_KILLED, signal.SIGKILL)
+    return facts.get("Result") in ("timeout", "watchdog") or by_signal == (_KILLED, signal.SIGKILL)
 
 
 def ended_with(need: Mapping[str, Any], facts: Mapping[str, Any]) -> bool:

@@ -14,7 +14,8 @@ needs_postgresql = pytest.mark.skipif(not RELEASE, reason="PostgreSQL is not ins
 
 SLOW = """\
 work() { sleep "$(cat /run/$1 2>/dev/null || echo 0)"; echo "$(hostname) $1" >>/srv/slow.log; }
-trap 'work flush; exit 0' TERM
+# A keep-alive that arrives just after the stop began makes systemd arm the watchdog again.
+trap 'systemd-notify WATCHDOG_USEC=900000000; work flush; exit 0' TERM
 work recovery
 systemd-notify --ready
 while :; do test -e /run/hang && rm /run/hang && sleep 999; systemd-notify WATCHDOG=1; sleep 1; done
