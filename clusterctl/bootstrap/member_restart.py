@@ -39,6 +39,7 @@ BACK_S = 60.0
 TURN_TTL_S = 3 * BACK_S  # outlasts a restart that fails and the one that undoes it
 TURN_WAIT_S = 300.0
 ASK_S = 3.0
+SETTLE_S = 10.0
 POLL_S = 0.25
 
 
@@ -144,10 +145,10 @@ class _Step:
 
     async def _obstacle(self, *, allow_outage: bool) -> str:
         """Return why the member must not restart now, or ""."""
+        voters = await self._settled_voters()
         slot = await self.store.get(self.keys.fence_slot)
         if slot is not None and not FenceIntent.from_bytes(slot.value).closed:
             return "a server is being fenced"
-        voters = await self.store.voters_following(timeout_s=ASK_S)
         if self.server not in voters:
             return "this member has no vote yet"
         others = {name: follows for name, follows in voters.items() if name != self.server}
@@ -158,6 +159,21 @@ class _Step:
         if allow_outage:
             return ""
         return "a store of fewer than 3 members stops meanwhile; accept that with --allow-outage"
+
+    async def _settled_voters(self) -> dict[str, bool]:
+        """Return which voters follow the leader, as soon as all do or after `SETTLE_S`.
+
+        Right after another member's restart, the connection to it is still in its backoff.
+        """
+        loop = asyncio.get_running_loop()
+        deadline = loop.time() + SETTLE_S
+        while loop.time() < deadline:
+            with suppress(Unavailable):
+                voters = await self.store.voters_following(timeout_s=ASK_S)
+                if all(voters.values()):
+                    return voters
+            await asyncio.sleep(POLL_S)
+        return await self.store.voters_following(timeout_s=ASK_S)
 
     async def _restart(self) -> bool:
         """Return whether a new process follows the store's leader in time."""

@@ -17,7 +17,7 @@ from clusterctl.bootstrap import certificates, etcd_member, first_server, member
 from clusterctl.bootstrap.facts import Facts
 from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.bootstrap.member_restart import roll
-from reconciler.adapters.etcd import handshake
+from reconciler.adapters.etcd import EtcdStore, handshake
 from reconciler.adapters.etcd.admin import EtcdAdmin, EtcdMember
 from reconciler.adapters.etcd.member_files import member_facts
 from reconciler.decide.keys import Keys
@@ -160,7 +160,7 @@ async def members(site: Site) -> tuple[EtcdMember, ...]:
 async def test_members_are_updated_one_at_a_time_and_only_once(site: Site) -> None:
     assert site.peer_port_accepts("n1", "agent")
     outcomes = await asyncio.gather(*(roll(site.layout(name)) for name in NAMES))
-    assert [outcome.state for outcome in outcomes] == ["restarted"] * 3
+    assert [outcome.state for outcome in outcomes] == ["restarted"] * 3, outcomes
     assert site.most_down == 1
     pids = site.pids()
     for name in NAMES:
@@ -213,7 +213,22 @@ async def test_a_ca_that_arrives_during_the_restart_needs_another(
     assert member_restart.is_requested(layout)
 
 
-async def test_a_member_that_the_quorum_needs_is_left_alone(site: Site) -> None:
+async def test_a_member_that_misses_one_request_postpones_nothing(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    ask, first = EtcdStore.voters_following, [{"n1": True, "n2": False, "n3": True}]
+
+    async def in_backoff_at_first(store: EtcdStore, *, timeout_s: float) -> dict[str, bool]:
+        return first.pop() if first else await ask(store, timeout_s=timeout_s)
+
+    monkeypatch.setattr(EtcdStore, "voters_following", in_backoff_at_first)
+    assert (await roll(site.layout("n1"))).state == "restarted"
+
+
+async def test_a_member_that_the_quorum_needs_is_left_alone(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(member_restart, "SETTLE_S", 0.5)
     site.stop("n3")
     layout = site.layout("n1")
     before = site.pids(), layout.etcd_config.read_text()
