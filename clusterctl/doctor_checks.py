@@ -173,8 +173,8 @@ def _store_members(context: CheckContext) -> Iterator[Check]:
         if reasons := outdated(member, context.timing):
             yield Check("store-member", name, Result.WARN, f"etcd: {'; '.join(reasons)}", refresh)
         elif member.ignores_members_only:
-            text = "etcd ignores the restriction of its peer port: install etcd 3.5.15 or newer"
-            yield Check("store-member", name, Result.WARN, text, refresh)
+            text = "etcd ignores the restriction of its peer port: see Ports in docs/store.md"
+            yield Check("store-member", name, Result.WARN, text)
         else:
             text = f"etcd is up to date; heartbeat {member.heartbeat_ms} ms"
             text += f", election timeout {member.election_ms} ms"

@@ -1,17 +1,16 @@
 """Writes the configuration of this server's etcd member, and the access rules inside etcd.
 
-Called by init, join and the rolling step. A supervisor starts etcd itself with `etcd --config-file
-/etc/clusterctl/etcd.yaml`.
+Called by init, join and the rolling step. A supervisor starts etcd itself, through `launcher`.
 """
 
 import ipaddress
 import json
-import re
 import subprocess
 from collections.abc import Mapping, Sequence
 from typing import Any, Protocol
 from urllib.parse import urlsplit
 
+from clusterctl.bootstrap import launcher
 from clusterctl.bootstrap.certificates import ADMIN_USER, agent_user
 from clusterctl.bootstrap.facts import Facts, require_free
 from clusterctl.bootstrap.layout import BootstrapError, Layout
@@ -26,7 +25,8 @@ SNAPSHOT_COUNT = 5000
 """etcd keeps this many writes in memory, and 5000 more for slow members. Its default is 100,000."""
 MEMBER_NAME = "localhost"
 """A name in the certificate of every server since 0.1.0, and in none of a client."""
-ALLOWED_HOSTNAME_SINCE = (3, 5, 15)
+REFUSES_NAME_LIST = (3, 5, 14)
+"""Earlier releases ignore `allowed-hostname`, later ones take a list. This one fails on it."""
 
 
 class Membership(Protocol):
@@ -135,27 +135,21 @@ def updated(config: Mapping[str, Any], facts: Facts) -> dict[str, Any]:
         "election-timeout": facts.etcd_election_ms,
         "snapshot-count": SNAPSHOT_COUNT,
     }
-    # Both are --peer-cert-allowed-hostname, and etcd refuses the two together. Older releases
-    # have no key for that flag in their file, but take it by its name in `embed.Config`.
-    if installed_version() >= ALLOWED_HOSTNAME_SINCE:
-        peer_tls["allowed-hostname"] = [MEMBER_NAME]
-        result.pop("PeerTLSInfo", None)
-    else:
+    # etcd refuses to start with two restrictions of its peer port.
+    result.pop("PeerTLSInfo", None)
+    if peer_tls.get("allowed-cn") or installed_version() == REFUSES_NAME_LIST:
         peer_tls.pop("allowed-hostname", None)
-        result["PeerTLSInfo"] = {"AllowedHostname": MEMBER_NAME}
+    else:
+        peer_tls["allowed-hostname"] = [MEMBER_NAME]  # `launcher` tells releases before 3.5.15
     return result
 
 
 def installed_version() -> tuple[int, ...]:
     """Return the version of the program `etcd`, or () if it is unknown."""
     try:
-        done = subprocess.run(
-            ["etcd", "--version"], capture_output=True, text=True, timeout=30, check=False
-        )
-    except (OSError, subprocess.TimeoutExpired):
+        return launcher.version(["etcd"])
+    except (OSError, ValueError, subprocess.TimeoutExpired):
         return ()
-    found = re.search(r"etcd Version: (\d+)\.(\d+)\.(\d+)", done.stdout)
-    return tuple(int(number) for number in found.groups()) if found else ()
 
 
 def member_config(

@@ -23,7 +23,7 @@ from reconciler.config import AgentConfig, dump_config, load_config
 from reconciler.decide.keys import Keys
 from reconciler.ports.store import Store, Unavailable
 
-START_ETCD = "etcd --config-file /etc/clusterctl/etcd.yaml"
+START_ETCD = "python -m clusterctl.bootstrap.launcher etcd --config-file /etc/clusterctl/etcd.yaml"
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,7 +5,7 @@ import signal
 from contextlib import suppress
 from pathlib import Path
 
-from clusterctl.bootstrap import units
+from clusterctl.bootstrap import launcher, units
 from clusterctl.bootstrap.layout import BootstrapError, Layout
 
 
@@ -21,8 +21,12 @@ def running(layout: Layout) -> set[int]:
 
 def _is_member(process: Path, config: Path) -> bool:
     program, *arguments = os.fsdecode((process / "cmdline").read_bytes()).split("\0")
-    if Path(program).name != "etcd" or not {str(config), f"--config-file={config}"} & {*arguments}:
+    if Path(program).name != "etcd" and launcher.MODULE not in arguments:
         return False
+    if not {str(config), f"--config-file={config}"} & {*arguments}:
+        variables = os.fsdecode((process / "environ").read_bytes()).split("\0")
+        if f"{launcher.CONFIG_VARIABLE}={config}" not in variables:
+            return False
     # In a container or a lab, the same path is the configuration of another cluster.
     return (process / "root" / config.relative_to("/")).samefile(config)
 

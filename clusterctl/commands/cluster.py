@@ -26,8 +26,8 @@ P = ParamSpec("P")
 R = TypeVar("R")
 
 START = (
-    "started by a supervisor on this server: etcd --config-file /etc/clusterctl/etcd.yaml; "
-    "reconciler; python -m clusterctl.bootstrap.enrolment"
+    "started by a supervisor on this server: python -m clusterctl.bootstrap.launcher etcd "
+    "--config-file /etc/clusterctl/etcd.yaml; reconciler; python -m clusterctl.bootstrap.enrolment"
 )
 TOKEN_LIMIT = 16 * 1024
 
@@ -428,13 +428,14 @@ def _wait_for_vote(layout: Any, identity: Any, wait_s: float, *, installed: bool
     from clusterctl.bootstrap import joining
     from clusterctl.bootstrap.etcd_member import peer_url
     from clusterctl.bootstrap.facts import read_facts
+    from clusterctl.bootstrap.first_server import START_ETCD
     from reconciler.config import load_config
 
     endpoints = load_config(layout.agent_config).endpoints[1:]
     url = peer_url(identity.addresses[0], read_facts(layout.cluster_facts))
     if not _run(joining.wait_for_vote(layout, endpoints, url, wait_s)):
         look = "see why with `journalctl -u clusterctl-etcd`"
-        start = "start etcd with `etcd --config-file /etc/clusterctl/etcd.yaml`"
+        start = f"start etcd with `{START_ETCD}`"
         raise Failure(
             f"{identity.server} is enrolled, but its etcd got no vote within {wait_s:.0f} s",
             ExitCode.TIMEOUT,

@@ -96,10 +96,11 @@ def _services(lab: plan.Plan, node: plan.Node) -> list[Service]:
     if not node.number:
         return []
     configuration = Path("/etc/clusterctl")
+    launcher = [lab.python, "-m", "clusterctl.bootstrap.launcher"]
     return [
         Service(
             "etcd",
-            ["etcd", "--config-file", str(configuration / "etcd.yaml")],
+            [*launcher, "etcd", "--config-file", str(configuration / "etcd.yaml")],
             [configuration / "etcd.yaml"],
             real_time_priority=5,  # as its unit gives it
         ),

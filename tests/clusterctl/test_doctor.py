@@ -139,7 +139,6 @@ def test_the_size_of_the_store_is_judged_before_it_is_full(
         {"election_ms": 2500},
         {"peer_addresses": ("a",)},
         {"members_only": False},
-        {"ignores_members_only": True},
         {"bounds_memory": False},
         {"restart_due": True},
         None,
@@ -153,6 +152,14 @@ def test_members_that_need_the_rolling_step_are_named(
     assert found(healthy, "store-member", "n1")["result"] == "PASS"
     check = found(healthy, "store-member", "n2")
     assert (check["result"], check["next"]) == ("WARN", "on n2: clusterctl cluster refresh")
+
+
+def test_a_peer_port_that_is_open_despite_its_settings_is_named(healthy: FakeCluster) -> None:
+    member = MEMBER.model_copy(update={"ignores_members_only": True})
+    healthy.put(KEYS.server_facts("n2"), facts("n2", store_member=member))
+    check = found(healthy, "store-member", "n2")
+    assert check["result"] == "WARN"
+    assert "docs/store.md" in str(check)
 
 
 def test_a_member_is_judged_by_its_own_settings(healthy: FakeCluster) -> None:

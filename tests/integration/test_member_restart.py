@@ -6,6 +6,7 @@ import os
 import socket
 import ssl
 import subprocess
+import sys
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from dataclasses import dataclass, field
@@ -13,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from clusterctl.bootstrap import certificates, etcd_member, first_server, member_restart
+from clusterctl.bootstrap import certificates, etcd_member, first_server, launcher, member_restart
 from clusterctl.bootstrap.facts import Facts
 from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.bootstrap.member_restart import roll
@@ -55,6 +56,7 @@ class Site:
         for name in sorted({*NAMES} - self.stopped):
             if name not in self.processes or self.processes[name].poll() is not None:
                 argv = ["etcd", "--config-file", str(self.layout(name).etcd_config)]
+                argv = [sys.executable, "-m", launcher.MODULE, *argv]
                 with (self.root / f"{name}.log").open("ab") as log:
                     self.processes[name] = subprocess.Popen(argv, stdout=log, stderr=log)
 
@@ -112,7 +114,6 @@ def write_as_released(site: Site, name: str, authority: certificates.Authority) 
     config["initial-cluster-state"], config["listen-peer-urls"] = "new", peers[name]
     config["advertise-client-urls"] = etcd_member.client_url(addresses(name)[0], facts)
     config["peer-transport-security"].pop("allowed-hostname", None)
-    config.pop("PeerTLSInfo", None)
     del config["snapshot-count"]
     layout.etcd_config.write_text(json.dumps(config))
 

@@ -34,14 +34,14 @@ def member_facts(directory: Path) -> MemberFacts | None:
 
 def _facts(config: Mapping[str, Any], *, is_due: bool) -> MemberFacts:
     clients, peers = config["listen-client-urls"], config["listen-peer-urls"]
+    peer_tls = config["peer-transport-security"]
     return MemberFacts(
         heartbeat_ms=config["heartbeat-interval"],
         election_ms=config["election-timeout"],
         addresses=addresses_in(clients),
         peer_addresses=addresses_in(peers),
         ports=tuple(urlsplit(urls.split(",")[0]).port or 0 for urls in (clients, peers)),
-        members_only="PeerTLSInfo" in config
-        or bool(config["peer-transport-security"].get("allowed-hostname")),
+        members_only=bool(peer_tls.get("allowed-hostname") or peer_tls.get("allowed-cn")),
         bounds_memory="snapshot-count" in config,
         restart_due=is_due,
     )

@@ -1,0 +1,146 @@
+"""Starts etcd so that its peer port is restricted to members in every release.
+
+    python -m clusterctl.bootstrap.launcher etcd --config-file /etc/clusterctl/etcd.yaml
+
+Before 3.5.15, etcd has that restriction only as a flag, and ignores all flags when it is given a
+file. So for those releases the file is turned into flags. In every other case, and on any doubt,
+the command runs as it was given: an open peer port, which `doctor` reports, is better than a
+missing member. This process becomes etcd. Standard library only.
+"""
+
+import json
+import os
+import re
+import subprocess
+import sys
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+MODULE = "clusterctl.bootstrap.launcher"
+CONFIG_VARIABLE = "CLUSTERCTL_ETCD_CONFIG"
+"""Names the file in the environment of an etcd whose command line does not."""
+KEY_SINCE = (3, 5, 15)
+ASK_S = 10.0
+
+# Only keys whose flag has the same name and meaning. A key that etcd ignores in a file must not
+# take effect as a flag, and durations are written differently in the two.
+PLAIN_KEYS = frozenset(
+    {
+        "advertise-client-urls",
+        "auto-compaction-mode",
+        "auto-compaction-retention",
+        "cipher-suites",
+        "data-dir",
+        "election-timeout",
+        "enable-grpc-gateway",
+        "enable-pprof",
+        "heartbeat-interval",
+        "initial-advertise-peer-urls",
+        "initial-cluster",
+        "initial-cluster-state",
+        "initial-cluster-token",
+        "listen-client-urls",
+        "listen-metrics-urls",
+        "listen-peer-urls",
+        "log-level",
+        "log-outputs",
+        "logger",
+        "max-request-bytes",
+        "max-snapshots",
+        "max-txn-ops",
+        "max-wals",
+        "metrics",
+        "name",
+        "pre-vote",
+        "quota-backend-bytes",
+        "snapshot-count",
+        "wal-dir",
+    }
+)
+TLS_KEYS = ("cert-file", "key-file", "trusted-ca-file", "client-cert-auth")
+SECTIONS = {
+    "client-transport-security": {key: key for key in TLS_KEYS},
+    "peer-transport-security": {
+        **{key: f"peer-{key}" for key in TLS_KEYS},
+        "allowed-hostname": "peer-cert-allowed-hostname",
+    },
+}
+
+
+def flags(config: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the flags that mean the same as etcd.yaml. Raises `ValueError` if there are none."""
+    # As a flag, the gateway is on by default.
+    for key, value in {"enable-grpc-gateway": False, **config}.items():
+        if key in SECTIONS:
+            yield from (_flag(SECTIONS[key].get(k), k, v) for k, v in value.items())
+        else:
+            yield _flag(key if key in PLAIN_KEYS else None, key, value)
+
+
+def _flag(name: str | None, key: str, value: object) -> str:
+    values = value if isinstance(value, list) else [value]
+    # Older releases take one name, so a list of them would match no member.
+    is_too_many = key == "allowed-hostname" and len(values) > 1
+    if name is None or is_too_many or not values or not all(_is_scalar(each) for each in values):
+        raise ValueError(f"no flag is known for the key {key!r} with this value")
+    return f"--{name}={','.join(v if isinstance(v, str) else json.dumps(v) for v in values)}"
+
+
+def _is_scalar(value: object) -> bool:
+    return isinstance(value, str | int) and value != ""
+
+
+def version(command: Sequence[str]) -> tuple[int, ...]:
+    """Return etcd's version. It checks the flags of `command` first, and starts nothing.
+
+    Raises `ValueError`, `OSError` and `subprocess.TimeoutExpired`.
+    """
+    done = subprocess.run(
+        [*command, "--version"], capture_output=True, text=True, timeout=ASK_S, check=False
+    )
+    found = re.search(r"etcd Version: (\d+)\.(\d+)\.(\d+)", done.stdout)
+    if done.returncode or not found:
+        raise ValueError(done.stderr.partition("\n")[0] or "etcd tells no version")
+    return tuple(int(number) for number in found.groups())
+
+
+def _start_with_flags(program: str, path: str) -> None:
+    """Become etcd, or return if it needs no flags."""
+    if version([program]) >= KEY_SINCE:
+        return
+    config = json.loads(Path(path).read_text(encoding="utf-8"))
+    if not config["peer-transport-security"].get("allowed-hostname"):
+        return
+    command = [program, *flags(config)]
+    version(command)
+    # Beside a file etcd ignores its variables. Beside flags it obeys them, or refuses to start.
+    environment = {
+        name: value
+        for name, value in os.environ.items()
+        if not name.startswith("ETCD_") or name == "ETCD_UNSUPPORTED_ARCH"
+    }
+    os.execvpe(program, command, {**environment, CONFIG_VARIABLE: path})  # noqa: S606
+
+
+def main(command: Sequence[str]) -> str:
+    """Become etcd. Return a message only if that is impossible."""
+    match command:
+        case []:
+            return f"usage: python -m {MODULE} etcd --config-file FILE"
+        case [program, "--config-file", path]:
+            try:
+                _start_with_flags(program, path)
+            except Exception as error:  # noqa: BLE001 - nothing here may cost the store a member
+                text = f"{path} is not turned into flags, so the peer port may be unrestricted"
+                with suppress(OSError):  # a full disk under the log
+                    os.write(2, f"clusterctl: {text}: {error}\n".encode(errors="replace"))
+    try:
+        os.execvp(command[0], list(command))  # noqa: S606
+    except OSError as error:
+        return f"clusterctl: {command[0]} cannot be run: {error.strerror}"
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
