@@ -26,19 +26,19 @@ if TYPE_CHECKING:
 StoreFactory = Callable[[Settings, Clock], Store]
 
 
-def open_etcd(settings: Settings, clock: Clock) -> Store:
+def open_etcd(settings: Settings, clock: Clock, patience_s: float = 0.0) -> Store:
     """Open the real store. Importing it costs about 100 ms, so only commands that need it do.
 
     Raises `Failure` (2) for a malformed endpoint.
     """
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")  # its C core would write into our output
-    from reconciler.adapters.etcd import EtcdStore, TlsFiles
+    from reconciler.adapters.etcd import EtcdStore, StoreTiming, TlsFiles
 
     tls = None
     if settings.tls is not None:
         tls = TlsFiles(settings.tls.ca, settings.tls.cert, settings.tls.key)
     try:
-        return EtcdStore.connect(settings.endpoints, tls, clock)
+        return EtcdStore.connect(settings.endpoints, tls, clock, StoreTiming(patience_s=patience_s))
     except ValueError as error:
         raise Failure(f"--endpoints: {error}", ExitCode.USAGE) from None
 

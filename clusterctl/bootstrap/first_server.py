@@ -24,6 +24,8 @@ from reconciler.decide.keys import Keys
 from reconciler.ports.store import Store, Unavailable
 
 START_ETCD = "python -m clusterctl.bootstrap.launcher etcd --config-file /etc/clusterctl/etcd.yaml"
+ELECTION_S = 15.0
+"""Three elections on the slowest timing profile, since a vote may be split."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -129,9 +131,8 @@ async def secure_first_server(
 
 async def protect(layout: Layout, facts: Facts, identity: Identity) -> None:
     """Let a new cluster begin as `store protect` leaves an upgraded one."""
-    store = open_store(
-        layout, facts.cluster, (etcd_member.client_url(identity.addresses[0], facts),)
-    )
+    endpoint = etcd_member.client_url(identity.addresses[0], facts)
+    store = open_store(layout, facts.cluster, (endpoint,), patient=True)
     try:
         await protect_new_cluster(store, Keys(facts.cluster), layout.cluster_key)
     finally:
@@ -149,15 +150,24 @@ def open_admin(layout: Layout, endpoints: Sequence[str], name: str = "admin") ->
 
 
 def open_store(
-    layout: Layout, cluster: str, endpoints: Sequence[str], name: str = "admin"
+    layout: Layout,
+    cluster: str,
+    endpoints: Sequence[str],
+    name: str = "admin",
+    *,
+    patient: bool = False,
 ) -> Store:
-    """Open the store's data with this server's certificate of that name. Raises `StoreError`."""
+    """Open the store's data with this server's certificate of that name. Raises `StoreError`.
+
+    With `patient`, each call outlasts an election. That is for commands, which try only once.
+    """
     tls = Tls(
         str(layout.certificate("ca")),
         str(layout.certificate(name)),
         str(layout.key(name)),
     )
-    return open_etcd(Settings(cluster, tuple(endpoints), tls, 5.0), MonotonicClock())
+    settings = Settings(cluster, tuple(endpoints), tls, 5.0)
+    return open_etcd(settings, MonotonicClock(), ELECTION_S if patient else 0.0)
 
 
 def write_certificates(

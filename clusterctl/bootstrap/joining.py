@@ -17,7 +17,7 @@ from urllib.parse import urlsplit
 
 from cryptography import x509
 
-from clusterctl.bootstrap import certificates, etcd_member, restoring
+from clusterctl.bootstrap import certificates, etcd_member, member_process, restoring
 from clusterctl.bootstrap.certificates import CA_KEYS
 from clusterctl.bootstrap.facts import Facts, read_facts, require_local
 from clusterctl.bootstrap.first_server import (
@@ -125,7 +125,9 @@ async def has_joined(
     keys, member = Keys(config.cluster), layout.etcd_config.exists()
     endpoints = config.endpoints[:1] if member else config.endpoints
     user = _reader_name(layout) if discard_store else "agent"
-    store = open_store(layout, config.cluster, endpoints, user)
+    # A running member must not be enrolled again, or lose its data, because of an election.
+    may_answer = not member or bool(member_process.running(layout))
+    store = open_store(layout, config.cluster, endpoints, user, patient=may_answer)
     try:
         found = await store.get(keys.token(token.token_id) if discard_store else keys.head)
     except StoreError:

@@ -276,7 +276,7 @@ async def fill(todo: Plan, wait_s: float) -> int:
     """
     await first_server.secure_first_server(todo.layout, todo.facts, todo.identity, wait_s)
     await _admit_agents(todo)
-    store = open_store(todo.layout, todo.facts.cluster, (todo.endpoint,))
+    store = open_store(todo.layout, todo.facts.cluster, (todo.endpoint,), patient=True)
     try:
         count = await _put_all(store, todo)
     finally:

@@ -218,7 +218,7 @@ class Rotation:
 async def opened(layout: Layout) -> AsyncIterator[Rotation]:
     """Connect with the certificates that this server has now."""
     config = load_config(layout.agent_config)
-    store = open_store(layout, config.cluster, config.endpoints)
+    store = open_store(layout, config.cluster, config.endpoints, patient=True)
     admin = open_admin(layout, config.endpoints)
     try:
         yield Rotation(layout, store, admin.members)

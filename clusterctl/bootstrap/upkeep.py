@@ -99,7 +99,9 @@ async def follow(layout: Layout, config: AgentConfig, store: Store, *, asked: bo
         key, report = keys.server_keys(config.server), own.to_bytes()
         found = await store.get(key)
         if found is None or found.value != report:
-            await store.commit(Transaction((), (Put(key, report),)))
+            # Only a guarded write is repeated if the store's leader changes meanwhile.
+            unchanged = Unchanged(key, found.mod_revision if found else 0)
+            await store.commit(Transaction((unchanged,), (Put(key, report),), guard=key))
     return outcome
 
 
@@ -246,7 +248,7 @@ async def register(layout: Layout, config: AgentConfig) -> None:
 async def once(layout: Layout) -> Outcome:
     """Do one round for a command. Raises `StoreError` and `BootstrapError`."""
     config = load_config(layout.agent_config)
-    store = open_store(layout, config.cluster, config.endpoints, "agent")
+    store = open_store(layout, config.cluster, config.endpoints, "agent", patient=True)
     try:
         return await follow(layout, config, store, asked=True)
     finally:

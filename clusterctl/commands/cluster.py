@@ -186,7 +186,7 @@ async def _token(layout: Any, request: _TokenRequest) -> str:
     authority = certificates.stored_authority(layout)
     config = load_config(layout.agent_config)
     host = config.endpoints[0].removeprefix("https://").rsplit(":", 1)[0].strip("[]")
-    store = open_store(layout, facts.cluster, config.endpoints)
+    store = open_store(layout, facts.cluster, config.endpoints, patient=True)
     try:
         made = await tokens.create(
             store,

@@ -116,7 +116,7 @@ async def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Site:
     monkeypatch.setattr(joining, "_ask", made.ask)
     monkeypatch.setattr(rotation, "accepts", made.accepts)
     monkeypatch.setattr("clusterctl.bootstrap.etcd_member.require_free", lambda *_: None)
-    monkeypatch.setattr(upkeep, "open_store", lambda *_: MemoryStore(made.state))
+    monkeypatch.setattr(upkeep, "open_store", lambda *_, **__: MemoryStore(made.state))
     first_server.write_first_server(made.layouts["n1"], FACTS, "n1", ["127.0.0.11"])
     for number in (2, 3):
         token = await made.token(admin=number == 2)

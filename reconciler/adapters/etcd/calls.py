@@ -26,13 +26,20 @@ class Calls:
     """The calls of one client.
 
     `hedge_s` is the interval between hedged attempts, `attempt_s` the time-out of the first
-    attempts.
+    attempts. No call gives up before `patience_s`, whatever its own timeout.
     """
 
-    def __init__(self, endpoints: Endpoints, hedge_s: float, attempt_s: float = ATTEMPT_S) -> None:
+    def __init__(
+        self,
+        endpoints: Endpoints,
+        hedge_s: float,
+        attempt_s: float = ATTEMPT_S,
+        patience_s: float = 0.0,
+    ) -> None:
         self._endpoints = endpoints
         self._hedge_s = hedge_s
         self._attempt_s = attempt_s
+        self._patience_s = patience_s
 
     async def in_turn(self, what: str, send: Send[T], timeout_s: float, *, once: bool = False) -> T:
         """Try one member after the other until one answers. The time-outs double with each round.
@@ -41,7 +48,7 @@ class Calls:
         call with `Indeterminate`. Otherwise a time-out ends it with `Unavailable`.
         """
         loop = asyncio.get_running_loop()
-        deadline = loop.time() + timeout_s
+        deadline = loop.time() + max(timeout_s, self._patience_s)
         failures: list[AttemptFailed] = []
         attempt_s = self._attempt_s
         while True:
@@ -79,7 +86,7 @@ class Calls:
         """
         race = _Race(self._endpoints, what, send, conclusive)
         try:
-            return await race.run(timeout_s, self._hedge_s, self._attempt_s)
+            return await race.run(max(timeout_s, self._patience_s), self._hedge_s, self._attempt_s)
         finally:
             await race.cancel()
 

@@ -37,11 +37,15 @@ _LISTING_TRIES = 3
 
 @dataclass(frozen=True, slots=True)
 class StoreTiming:
-    """Times in seconds: between hedged attempts (`hedge_s`), and for one attempt (`attempt_s`)."""
+    """Times in seconds: between hedged attempts (`hedge_s`), and for one attempt (`attempt_s`).
+
+    `patience_s` is the least timeout of any call, for a client that does not repeat failed calls.
+    """
 
     hedge_s: float = 0.05
     attempt_s: float = ATTEMPT_S
     watch: WatchTiming = field(default_factory=WatchTiming)
+    patience_s: float = 0.0
 
 
 class EtcdStore:
@@ -51,7 +55,7 @@ class EtcdStore:
         self._endpoints = endpoints
         self._clock = clock
         self._timing = timing
-        self._calls = Calls(endpoints, timing.hedge_s, timing.attempt_s)
+        self._calls = Calls(endpoints, timing.hedge_s, timing.attempt_s, timing.patience_s)
         self._watermark = Watermark()
         self._members = Members(endpoints, self._calls, self._watermark, clock)
         self.failover = EtcdFailover(endpoints)

@@ -1,0 +1,56 @@
+"""Commands that run on a server outlast a time in which the store answers nothing."""
+
+import asyncio
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from clusterctl.bootstrap import first_server, joining, rotation, tokens, upkeep
+from clusterctl.bootstrap.facts import Facts
+from clusterctl.bootstrap.layout import Layout
+from clusterctl.commands.cluster import _token, _TokenRequest
+from tests.integration.etcd_cluster import OWN_RELEASE, _free_ports
+
+pytestmark = pytest.mark.integration
+
+SILENCE_S = 3.0
+"""As long as an election may take, and longer than the timeout of a single call."""
+
+
+async def view(layout: Layout) -> rotation.View:
+    async with rotation.opened(layout) as opened:
+        return await opened.view()
+
+
+async def test_an_election_fails_no_command_and_undoes_no_join(tmp_path: Path) -> None:
+    OWN_RELEASE.require()
+    layout, (client, peer) = Layout(tmp_path), _free_ports(2)
+    facts = Facts(
+        cluster="demo",
+        networks={"private": "127.0.1.0/24"},
+        etcd_heartbeat_ms=50,
+        etcd_election_ms=500,
+        client_port=client,
+        peer_port=peer,
+    )
+    identity = first_server.write_first_server(layout, facts, "n1", ["127.0.1.1"])
+    request = _TokenRequest(600, None, replace=False, admin=True)
+    argv = [OWN_RELEASE.etcd, "--config-file", str(layout.etcd_config)]
+    with subprocess.Popen(argv, stderr=subprocess.DEVNULL) as etcd:  # noqa: ASYNC220
+        try:
+            await first_server.secure_first_server(layout, facts, identity, 60)
+            first = tokens.decode(await _token(layout, request))
+            etcd.send_signal(signal.SIGSTOP)
+            asyncio.get_running_loop().call_later(SILENCE_S, etcd.send_signal, signal.SIGCONT)
+            second, has_joined, refreshed, seen = await asyncio.gather(
+                _token(layout, request),
+                joining.has_joined(layout, first, identity, discard_store=True),
+                upkeep.once(layout),
+                view(layout),
+            )
+        finally:
+            etcd.kill()
+    assert tokens.decode(second).cluster == "demo"
+    assert (has_joined, refreshed.problems, seen.servers) == (True, [], ("n1",))
