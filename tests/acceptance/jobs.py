@@ -36,7 +36,9 @@ def scenario_job(scenario: Scenario, output: Path) -> Job:
 
 def pytest_job(arguments: str, output: Path) -> Job:
     name = re.sub(r"\W+", "-", re.sub(r"tests/(acceptance/)?|test_|\.py", "", arguments))
-    return Job(output / name[:80], (sys.executable, "-m", "pytest", "-q", *shlex.split(arguments)))
+    # A lab that the other job starts would inherit the mounts of a test, and keep its disks busy.
+    pytest = ("unshare", "--mount", sys.executable, "-m", "pytest", "-q")
+    return Job(output / name[:80], (*pytest, *shlex.split(arguments)))
 
 
 class _Run:
