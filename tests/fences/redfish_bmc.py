@@ -139,7 +139,11 @@ class _Handler(BaseHTTPRequestHandler):
 
     def begin(self) -> dict[str, Any] | None:
         length = int(self.headers.get("Content-Length") or 0)
-        body: dict[str, Any] = json.loads(self.rfile.read(length)) if length else {}
+        data = self.rfile.read(length)
+        if len(data) < length:  # the client has disconnected
+            self.close_connection = True
+            return None
+        body: dict[str, Any] = json.loads(data) if data else {}
         if self.bmc.mode == "hangs":
             self.bmc.released.wait()
             self.close_connection = True

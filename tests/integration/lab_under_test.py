@@ -160,7 +160,7 @@ class LabUnderTest:
     def run(self, node: str, *argv: str) -> tuple[int, str, str]:
         """Exit status, stdout, stderr of a program on a server."""
         lab = self.plan
-        done = inside.run_on(lab, lab.node(node), argv)
+        done = inside.run_on(lab, lab.node(node), argv, timeout_s=COMMAND_TIMEOUT_S)
         return done.returncode, done.stdout, done.stderr
 
     def output(self, node: str, *argv: str) -> str:

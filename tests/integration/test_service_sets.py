@@ -49,7 +49,9 @@ UNITS = {
     "woken.socket": "[Socket]\nListenStream=/run/woken\n",
     "woken.timer": "[Timer]\nOnUnitInactiveSec=1ms\nAccuracySec=1ms\n",
     "woken.path": "[Path]\nPathExists=/run\n",
-    "dog.service": f"{WORKER}WatchdogSec=1\nLimitCORE=0\n",
+    "dog.service": "[Service]\nType=notify\nNotifyAccess=all\nWatchdogSec=900\nLimitCORE=0\n"
+    "ExecStart=/bin/sh -c 'systemd-notify --ready; until test -e /run/quit; do sleep 0.05; done; "
+    "systemd-notify WATCHDOG_USEC=200000; exec sleep 3600'\n",
     "quits.service": "[Service]\nType=notify\nNotifyAccess=all\nExecStart=/bin/sh -c "
     "'systemd-notify --ready; until test -e /run/quit; do sleep 0.05; done; "
     "systemd-notify STOPPING=1; sleep 0.2'\n",

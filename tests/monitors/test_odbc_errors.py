@@ -22,7 +22,7 @@ MICROSOFT = "[Microsoft][ODBC Driver 17 for SQL Server][SQL Server]"
     ],
 )
 def test_results(state: str, text: str, result: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    pyodbc = pytest.importorskip("pyodbc")
+    pyodbc = pytest.importorskip("pyodbc", exc_type=ImportError)
     from reconciler.probe.clients.odbc import check
 
     monkeypatch.setattr(pyodbc, "connect", Mock(side_effect=pyodbc.Error(state, text)))
