@@ -44,10 +44,11 @@ def specs(**disks: str) -> str:
     return "\n---\n".join(json.dumps({"apiVersion": "clusterctl/v1", **one}) for one in documents)
 
 
-def apply(lab: LabUnderTest, **disks: str) -> str:
+def apply(lab: LabUnderTest, *options: str, **disks: str) -> str:
     file = lab.directory.parent / "specs.yaml"
     file.write_text(specs(**disks))
-    return clusterctl("apply", "-f", str(file), *SOURCE, "--prune", "--stop", "--yes").stderr
+    words = ("apply", "-f", str(file), *SOURCE, "--prune", "--stop", "--yes")
+    return clusterctl(*words, *options).stderr
 
 
 def make_image(lab: LabUnderTest, server: str, disk: str, text: str) -> None:
@@ -84,7 +85,10 @@ def test_the_first_copy_goes_from_the_side_with_data(lab: LabUnderTest) -> None:
     make_image(lab, "n1", "mail", "drafts")
     make_image(lab, "n2", "mail", "letters")
     lab.output("n1", "sh", "-c", "mkdir -p /var/books; touch /var/books/forgotten")
-    warnings = apply(lab, books="shop/one", mail="post/two")
+    disks = {"books": "shop/one", "mail": "post/two"}
+    # `lab up` does not wait for the agents, and `apply` asks only those that have reported.
+    eventually(lambda: "blank disk" in apply(lab, "--dry-run", **disks), "both answer", 120)
+    warnings = apply(lab, **disks)
     assert "the blank disk of n1 will be overwritten with the data of n2" in warnings
     assert "hide existing files in /var/books on n1, such as 'forgotten'" in warnings
     until("one", state="in-sync", serves="n2")
