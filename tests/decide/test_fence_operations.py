@@ -5,6 +5,7 @@ from typing import Any
 import pytest
 
 from reconciler.decide.actions import ProbeAddresses
+from reconciler.decide.operations.fence_requests import JUDGE_WITHIN_S
 from reconciler.decide.records import FenceOutcome, OperationKind, OperationPhase
 from reconciler.decide.snapshot import LocalFence, LocalProbe
 from tests.decide.build import KEYS, Scene, boot, granted, result, verdict, written
@@ -114,11 +115,26 @@ def test_a_confirmation_that_nothing_waits_for_is_refused() -> None:
     assert "no confirmation needed" in result(dead().fenced("n3").decide())[1]  # type: ignore[index]
 
 
-def test_a_slow_coordinator_takes_no_confirmation() -> None:
+def late_for(seconds: float) -> Scene:
+    """The confirmation is that old, and the coordinator cannot judge."""
     scene = dead()
+    scene.local_probes["01"] = LocalProbe()
     scene.pulse = {"pulse_alive": True, "paused": True}
+    return scene.put("operations", "01", scene.tables["operations"]["01"].record, age=seconds)
+
+
+def test_a_slow_coordinator_takes_no_confirmation() -> None:
+    old, heard = late_for(JUDGE_WITHIN_S), late_for(1.0).hear("n3")
     text = "n1 ran late itself and cannot judge who is silent; try again"
-    assert result(scene.decide()) == (FAILED, text)
+    assert result(old.decide()) == result(heard.decide()) == (FAILED, text)
+
+
+def test_a_confirmation_waits_for_a_coordinator_that_was_late_for_a_moment() -> None:
+    scene = late_for(0.0)
+    decision = scene.decide()
+    assert (result(decision), written(decision, KEYS.fence("n3"))) == (None, None)
+    scene.pulse = {"pulse_alive": True}
+    assert result(scene.decide()) == (DONE, "n3 is now treated as off")
 
 
 def test_a_confirmation_compares_that_the_server_has_no_session() -> None:

@@ -22,6 +22,9 @@ from reconciler.decide.servers.membership import (
 )
 from reconciler.decide.snapshot import LocalProbe, Snapshot, Stored
 
+JUDGE_WITHIN_S = 10.0
+"""How long a confirmation waits for a coordinator that ran late. That usually passes at once."""
+
 
 def fence_step(snapshot: Snapshot, keys: Keys, stored: Stored[Operation]) -> Write | None:
     operation = stored.record
@@ -64,6 +67,8 @@ def confirm_step(
         return finish(snapshot, keys, stored, False, advice), (), ()
     heard = _why_not_silent(snapshot, victim)
     if heard is not None:
+        if _may_judge_soon(snapshot, victim, stored.seen_at):
+            return None, (), ()
         return finish(snapshot, keys, stored, False, heard), (), ()
     if session_of(snapshot, victim) is not None:
         ttl = snapshot.specs.timing.session_ttl
@@ -96,6 +101,14 @@ def confirm_step(
     )
     done = finish(snapshot, keys, stored, True, f"{victim} is now treated as off")
     return done, (), (proof,)
+
+
+def _may_judge_soon(snapshot: Snapshot, victim: str, asked_at: float) -> bool:
+    """Return whether only this server's own lateness is in the way of a recent confirmation."""
+    peer = snapshot.peers.peers.get(victim)
+    if can_judge(snapshot) or peer is None or snapshot.now - asked_at >= JUDGE_WITHIN_S:
+        return False
+    return peer.heard_at is None or peer.heard_at < asked_at
 
 
 def _why_not_off(snapshot: Snapshot, victim: str, probe: LocalProbe) -> str | None:
