@@ -59,13 +59,20 @@ def test_purge_keeps_disks_and_their_metadata(tmp_path: Path) -> None:
     assert "db.img" in done.stderr
 
 
-def first_start(recipe: Any, disk: Path, used: str = "") -> subprocess.CompletedProcess[str]:
-    """Run the script of a recipe on a folder, with stand-ins for the programs that it calls."""
+def first_start(
+    recipe: Any, disk: Path, used: str = "", code: int = 0
+) -> subprocess.CompletedProcess[str]:
+    """Run the script of a recipe on a folder, with stand-ins for the programs that it calls.
+
+    `used` and `code` are the data directory and the exit code that the database's user gets.
+    """
     programs = f"""
         install() {{ :; }}; sync() {{ :; }}; grep() {{ :; }}; df() {{ echo 1; }}
-        my_print_defaults() {{ echo --datadir={disk}/data; }}
         runuser() {{
-            case $* in *data_directory*) echo {used or disk / "17/main"}; return ;; esac
+            case $* in
+                *data_directory*) echo {used or disk / "17/main"}; return {code} ;;
+                *my_print_defaults*) echo --datadir={used or disk / "data"}; return {code} ;;
+            esac
             mkdir -p $new; echo new >$new/PG_VERSION
         }}
     """
@@ -106,6 +113,28 @@ def test_postgres_does_not_start_on_data_outside_its_disk(tmp_path: Path) -> Non
     done = first_start(postgres, tmp_path, used="/data/main")
     assert (done.returncode, content(tmp_path)) == (1, {})
     assert "/data/main, which is not on the disk" in done.stderr
+
+
+def test_mariadb_is_judged_by_the_settings_that_its_user_can_read(tmp_path: Path) -> None:
+    done = first_start(mariadb, tmp_path, used="/var/lib/mysql")
+    assert (done.returncode, content(tmp_path)) == (1, {})
+    assert "readable by mysql" in done.stderr
+
+
+@pytest.mark.parametrize("recipe", [postgres, mariadb])
+def test_a_database_with_unreadable_settings_does_not_start(tmp_path: Path, recipe: Any) -> None:
+    assert (first_start(recipe, tmp_path, code=1).returncode, content(tmp_path)) == (1, {})
+
+
+@pytest.mark.parametrize(("recipe", "data"), [(postgres, "17/main"), (mariadb, "data")])
+def test_a_database_does_not_start_on_a_link_that_leaves_its_disk(
+    tmp_path: Path, recipe: Any, data: str
+) -> None:
+    fill(tmp_path, "local/PG_VERSION", "disk/17/other")
+    (tmp_path / "disk" / data).symlink_to(tmp_path / "local")
+    done = first_start(recipe, tmp_path / "disk")
+    assert done.returncode == 1
+    assert "local, which is not on the disk" in done.stderr
 
 
 def test_save_replaces_only_its_own_kind(tmp_path: Path) -> None:

@@ -9,11 +9,19 @@ _FIRST_START = """\
 set -eu
 data=MOUNT/data
 # With another directory MariaDB would run, too, but on data that stay on this server.
-found=$(my_print_defaults --mariadbd | sed -n 's/^--datadir=//p' | tail -n 1)
+# It silently skips files that its user cannot read.
+options=$(runuser -u mysql -- my_print_defaults --mariadbd)
+found=$(echo "$options" | sed -n 's/^--datadir=//p' | tail -n 1)
 if [ "$found" != $data ]; then
-    echo "set datadir = $data in /etc/mysql/mariadb.conf.d/90-cluster.cnf on this server" >&2
+    echo "set datadir = $data in /etc/mysql/mariadb.conf.d/90-cluster.cnf, readable by mysql" >&2
     exit 1
 fi
+used=$(realpath -m $data)
+disk=$(realpath MOUNT)
+case $used in "$disk"/*) ;; *)
+    echo "datadir is $used, which is not on the disk: move it to $data" >&2
+    exit 1 ;;
+esac
 if [ ! -d $data ]; then
     other=$(find -H MOUNT -maxdepth 6 -name ibdata1 ! -path '*.clusterctl-init/*')
     if [ -n "$other" ]; then

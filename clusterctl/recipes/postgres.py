@@ -30,8 +30,13 @@ set -eu
 data=/var/lib/postgresql/RELEASE/main
 # With a directory outside the disk PostgreSQL would run, too, but on data that stay on this server.
 used=$(runuser -u postgres -- /usr/lib/postgresql/RELEASE/bin/postgres -C data_directory \\
-    -c config_file=/etc/postgresql/RELEASE/main/postgresql.conf) || used=$data
-case $used in /var/lib/postgresql/*) ;; *)
+    -c config_file=/etc/postgresql/RELEASE/main/postgresql.conf) || {
+    echo "cannot read data_directory: correct /etc/postgresql/RELEASE/main/postgresql.conf" >&2
+    exit 1
+}
+used=$(realpath -m "$used")
+disk=$(realpath /var/lib/postgresql)
+case $used in "$disk"/*) ;; *)
     echo "data_directory is $used, which is not on the disk: move it to $data" >&2
     exit 1 ;;
 esac
