@@ -16,7 +16,13 @@ from clusterctl.recipes._recipe import UNIT, Basics, Piece, Recipe, Step, recipe
     show_default=True,
     help="Port where it speaks HTTP; it is monitored.",
 )
-def command(basics: Basics, unit: str, port: int) -> Recipe:
+@click.option(
+    "--config",
+    metavar="PATH",
+    help="File or folder to keep equal, such as /etc/nginx. The first server's files replace "
+    "those of the others, which are saved.",
+)
+def command(basics: Basics, unit: str, port: int, config: str | None) -> Recipe:
     """Print a group with a web server and its address.
 
     \b
@@ -30,12 +36,17 @@ def command(basics: Basics, unit: str, port: int) -> Recipe:
         "interval": "5s",
         "timeout": "3s",
     }
+    steps = [Step(first, (f"systemctl disable --now {unit}",))]
+    # Only on request: these folders often hold a server's own sites, addresses and keys.
+    if not config:
+        steps.append(Step("Keep its configuration equal, or create the group with --config PATH."))
     return Recipe(
         f"Group {basics.name}: {unit} at {basics.host}, on one server at a time.",
-        (Step(first, (f"systemctl disable --now {unit}",)),),
+        tuple(steps),
         (
             basics.group(),
             basics.floating_ip(),
+            *([basics.config(config, "*.dpkg-*")] if config else []),
             basics.service(unit, "server", "The web server, as systemd runs it."),
             Piece("Monitor", basics.named("answers"), monitor, "Asks as a client does."),
         ),

@@ -35,7 +35,7 @@ LINES: dict[str, Sequence[Sequence[str]]] = {
         ("--start", "ctl open", "--stop", "ctl close", "--status", "ctl check"),
     ),
     "vm": (("--image", "/root/mail.qcow2", *TWO),),
-    "web": (AT,),
+    "web": (AT, (*AT, "--config", "/etc/nginx")),
 }
 CASES = [(name, options) for name, lines in LINES.items() for options in lines]
 
@@ -91,6 +91,14 @@ def test_what_a_person_does_first_is_in_the_comments(capsys: pytest.CaptureFixtu
     assert "clusterctl apply -f web.yaml" in text
 
 
+def test_a_web_server_gets_other_files_only_on_request(capsys: pytest.CaptureFixture[str]) -> None:
+    text = created(capsys, "web", "shop", *AT)
+    assert ("config-sync" in text, "--config PATH" in text) == (False, True)
+    listed = json.loads(created(capsys, "web", "shop", *AT, "--config", "/etc/nginx", "-o", "json"))
+    (paths,) = (one["spec"]["paths"] for one in listed["items"] if "paths" in one["spec"])
+    assert [one["path"] for one in paths] == ["/etc/nginx"]
+
+
 @pytest.mark.parametrize("name", ["123", "null", "1e3", "0x10", "true", "a" * 40])
 def test_any_name_stays_a_text(name: str, capsys: pytest.CaptureFixture[str]) -> None:
     listed = json.loads(created(capsys, "group", name, *AT, "--server", name, "-o", "json"))
@@ -111,6 +119,7 @@ def test_any_name_stays_a_text(name: str, capsys: pytest.CaptureFixture[str]) ->
         (("nfs", "docs", "--address", "10.0.0.9", *TWO), "say who may use the export"),
         (("nfs", "docs", *AT, *TWO, "--client", "10.0.0.9/24"), "has host bits set"),
         (("nfs", "docs", *AT, *TWO, "--client", "fe80::1%a;b"), "names an interface"),
+        (("web", "shop", *AT, "--config", "/etc"), "must stay each server's own"),
         (("haproxy", "web"), "Missing option '--address'"),
         (("postgres", "db", *AT), "a mirrored disk needs exactly two servers"),
         (("postgres", "db", *AT, *TWO, "--size", "10"), "is not a size"),
