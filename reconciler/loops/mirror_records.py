@@ -114,6 +114,9 @@ class StoreMirrorRecords:
     async def _put(self, resource: str, group: str, seen: "_Seen", new: Current) -> bool:
         """Write the record. Return False if one of the compared records has changed meanwhile."""
         state, keys = self._state, self._state.keys
+        fields, side = self._described(resource, seen.record), state.mirror_sides.get(resource)
+        if side is not None and side.serving and side.asynchronous:
+            fields["async_group"] = group  # the spec may say `sync` already
         value = MirrorRecord(
             nonce=state.nonce(),
             resource=resource,
@@ -122,7 +125,7 @@ class StoreMirrorRecords:
             epoch=new.epoch,
             at_wall=state.clock.wall(),
             **_forced(seen.record, new),
-            **self._described(resource, seen.record),
+            **fields,
         )
         names = (keys.group(group), keys.release(group), keys.mirror(resource))
         compares = tuple(Unchanged(key, at) for key, at in zip(names, seen.at, strict=True))

@@ -6,6 +6,7 @@ import pytest
 
 from reconciler.adapters.memory import MemoryStore
 from reconciler.decide.records import MirrorRecord, Ownership, Release
+from reconciler.decide.records.mirror_status import MirrorStatus
 from reconciler.loops.mirror_records import StoreMirrorRecords
 from reconciler.loops.state import AgentState
 from reconciler.mirror.decide import promotion
@@ -205,3 +206,20 @@ async def test_a_handover_no_longer_counts_once_the_side_is_promoted_again() -> 
     assert agent.handed_over == {"data": EPOCH}
     await records.commit("data", "db", EPOCH, _alone("n1", "g2"))
     assert agent.handed_over == {}
+
+
+@pytest.mark.parametrize(("asynchronous", "group"), [(True, "db"), (False, None)])
+async def test_the_record_has_the_mode_of_the_engine_that_still_serves(
+    asynchronous: bool, group: str | None
+) -> None:
+    """The spec says `sync` before the engine is restarted."""
+    world = World()
+    _owned(world, "n1")
+    agent = world.agent("n1")
+    agent.mirror_sides["data"] = MirrorStatus(
+        server="n1", resource="data", boot_id=boot("n1"), serving=True, asynchronous=asynchronous
+    )
+    await StoreMirrorRecords(agent).commit("data", "db", EPOCH, _alone("n1", "g2"))
+    stored = await agent.store.get(KEYS.mirror("data"))
+    assert stored is not None
+    assert MirrorRecord.from_bytes(stored.value).async_group == group

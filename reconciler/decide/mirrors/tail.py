@@ -73,8 +73,11 @@ def keep_tail(snapshot: Snapshot, keys: Keys, ownership: Stored[Ownership]) -> W
 
 def tail_depends(snapshot: Snapshot, keys: Keys, group: str) -> tuple[tuple[str, int], ...]:
     """Return the records that the release compares: the agent's copy of them may be late."""
+    names = {name for name, one in snapshot.mirrors.items() if one.record.async_group == group}
+    for name, resource in snapshot.specs.resources_of(group).items():
+        if (mirror := resource.spec.mirror()) is not None and mirror.asynchronous:
+            names.add(name)
     return tuple(
         (keys.mirror(name), stored.mod_revision if (stored := snapshot.mirrors.get(name)) else 0)
-        for name, resource in sorted(snapshot.specs.resources_of(group).items())
-        if (mirror := resource.spec.mirror()) is not None and mirror.asynchronous
+        for name in sorted(names)
     )
