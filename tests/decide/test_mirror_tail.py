@@ -85,8 +85,12 @@ def test_an_owner_that_never_served_has_no_writes() -> None:
     assert next_owner(made) == "n2"
 
 
-def test_the_release_fails_if_a_late_commit_has_named_both_sides() -> None:
-    made = stopped().copies("n1", epoch=EPOCH)
+@pytest.mark.parametrize("change", ["none", "mode", "removal"])
+def test_the_release_fails_if_a_late_commit_has_named_both_sides(change: str) -> None:
+    made = stopped(mode="sync" if change == "mode" else "async")
+    made.copies("n1", epoch=EPOCH, async_group=None if change == "none" else "web")
+    if change == "removal":
+        del made.resources["data"]
     (release,) = (w for w in made.decide().own_writes if w.key == KEYS.release("web"))
     assert (KEYS.mirror("data"), made.tables["mirrors"]["data"].mod_revision) in release.depends
 
@@ -108,6 +112,43 @@ def test_a_drained_server_takes_the_group_back_until_the_other_side_has_caught_u
     assert not made.tables["ownerships"]["web"].record.releasing
     made.copies("n1", "n2", epoch=EPOCH + 1).settle()
     assert made.tables["ownerships"]["web"].record.releasing
+
+
+def drained() -> Scene:
+    made = stopped(mode="sync").put("cordons", "n1", Cordon(server="n1"))
+    return made.operation(OperationKind.DRAIN, "server/n1")
+
+
+@pytest.mark.parametrize("epoch", [EPOCH, EPOCH - 1])
+def test_a_drained_server_takes_back_a_synchronous_mirror_that_lost_its_peer(epoch: int) -> None:
+    made = drained().copies("n1", epoch=epoch)
+    assert next_owner(made) == "n1"
+    made.local_groups.clear()
+    made.settle()
+    assert made.tables["operations"]["01"].record.phase is OperationPhase.FAILED
+
+
+def test_a_drained_server_takes_the_group_back_if_the_other_copy_is_away() -> None:
+    assert next_owner(drained()) == "n2"
+    assert next_owner(drained().suspect("n2")) == "n1"
+    assert next_owner(drained().cordon("n2")) == "n1"
+
+
+def test_a_drained_server_without_the_data_is_not_waited_for() -> None:
+    made = drained().copies("n2", epoch=EPOCH).suspect("n2")
+    assert next_owner(made) is None
+    assert groups_on(made.snapshot(), "n1") == []
+
+
+def test_a_group_that_stopped_first_returns_with_its_leader() -> None:
+    made = drained().copies("n1", epoch=EPOCH)
+    made.group("app", **{"with": [{"group": "web"}]}).own("n1", "app", epoch=EPOCH, releasing=True)
+    made.release("n1", group="app", epoch=EPOCH)
+    assert next_owner(made) == "n1"
+    made.local_groups.clear()
+    made.settle()
+    record = made.tables["ownerships"]["app"].record
+    assert (record.owner, record.epoch, record.releasing) == ("n1", EPOCH + 1, False)
 
 
 def test_a_server_that_shuts_down_does_not_take_the_group_back() -> None:

@@ -8,7 +8,13 @@ from reconciler.decide.actions import Write
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Cordon, Operation, Wanted
 from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind, drain_end_words
-from reconciler.decide.servers.membership import owned_by, session_of, unreadable
+from reconciler.decide.servers.membership import (
+    Standing,
+    owned_by,
+    session_of,
+    standing,
+    unreadable,
+)
 from reconciler.decide.snapshot import Snapshot
 
 
@@ -45,8 +51,9 @@ def is_leaving(snapshot: Snapshot, server: str) -> bool:
 def takes_back(snapshot: Snapshot, server: str, group: str) -> bool:
     """Return whether a drained server gets a group again that it has just released.
 
-    That is so if no other server has the last writes of an asynchronous mirror. Only a side that
-    serves can send them, so the group would stay down. It leaves again when they have arrived.
+    That is so if no other available server has all data of a mirror. Only a side that serves can
+    send what is missing, so the group would stay down. It leaves again when the data has arrived.
+    A group that must be with a stranded one returns, too.
     """
     stored, release = snapshot.ownerships.get(group), snapshot.releases.get(group)
     if stored is None or release is None or group not in snapshot.specs.groups:
@@ -56,18 +63,33 @@ def takes_back(snapshot: Snapshot, server: str, group: str) -> bool:
         return False
     if cordon_of(snapshot, server) is None or is_leaving(snapshot, server):
         return False
-    for name, resource in snapshot.specs.resources_of(group).items():
-        mirror, copies = resource.spec.mirror(), snapshot.mirrors.get(name)
-        if mirror is None or copies is None or not mirror.asynchronous:
-            continue
-        if copies.record.epoch == record.epoch and len(copies.record.servers) == 1:
-            # The side of a hybrid disk is a server group, all of whose servers have the writes.
-            is_shared = bool(resource.spec.mirrored_groups())
-            site = snapshot.specs.server_groups.get(copies.record.servers[0]) if is_shared else None
-            others = site.spec.servers if site is not None else ()
-            if not any(session_of(snapshot, o) and not cordon_of(snapshot, o) for o in others):
-                return True
-    return False
+    names = snapshot.specs.resources_of(group)
+    if any(_has_last_copy(snapshot, server, name) for name in names):
+        return True
+    return _is_stranded(snapshot, server, snapshot.specs.relations.leader.get(group, ""))
+
+
+def _has_last_copy(snapshot: Snapshot, server: str, name: str) -> bool:
+    """Return whether the server has the data of this mirror, and none that takes groups has."""
+    spec, copies = snapshot.specs.resources[name].spec, snapshot.mirrors.get(name)
+    if copies is None or spec.side_of("", ()) is None:
+        return False
+    holders = set(copies.record.servers)
+    if spec.mirrored_groups():  # The side of a hybrid disk is a server group.
+        sites = snapshot.specs.server_groups
+        holders = {one for side in holders if side in sites for one in sites[side].spec.servers}
+    return server in holders and not any(
+        standing(snapshot, one) is Standing.ONLINE and cordon_of(snapshot, one) is None
+        for one in holders
+    )
+
+
+def _is_stranded(snapshot: Snapshot, server: str, group: str) -> bool:
+    """Return whether the group stays on this drained server, because it has nowhere to go."""
+    stored, verdict = snapshot.ownerships.get(group), snapshot.verdicts.get(group)
+    if stored is None or verdict is None:
+        return False
+    return stored.record.owner == server and not stored.record.releasing and verdict.record.stranded
 
 
 def groups_on(snapshot: Snapshot, server: str) -> list[str]:
