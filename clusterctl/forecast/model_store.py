@@ -7,6 +7,7 @@ from clusterctl.forecast.scenario import Subject
 from clusterctl.views.preview import LEFT_OUT
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.keys import Keys
+from reconciler.decide.mirrors import tail
 from reconciler.decide.records import Coordinator, GroupStatus, Record, Session
 from reconciler.decide.records.links import LinkReport
 from reconciler.decide.records.table import RUN, in_snapshot
@@ -81,7 +82,7 @@ def _just_installed(specs: Specs) -> StoredRecords:
             boot_id=name,
             incarnation=name,
             lease=1,
-            features=(promises.FEATURE,),
+            features=(promises.FEATURE, tail.FEATURE),
             watchdog_s=specs.timing.watchdog_timeout(server.spec.watchdog.timeout)
             if server.spec.watchdog
             else 0.0,

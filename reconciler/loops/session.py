@@ -7,6 +7,7 @@ ownership records. So a server that still owns a group after it has owned it all
 import asyncio
 from dataclasses import replace
 
+from reconciler.decide.mirrors import tail
 from reconciler.decide.records import (
     OLDEST_SCHEMA,
     SCHEMA,
@@ -97,6 +98,7 @@ class SessionLoop:
                 preparations.FEATURE,
                 promises.FEATURE,
                 port_tests.FEATURE,
+                tail.FEATURE,
                 *NEWER_FIELDS,
             ),
             vocabulary=state.vocabulary_id,

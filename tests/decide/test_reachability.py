@@ -1,12 +1,14 @@
 """When a group leaves a server that clients cannot reach, and when it stays."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from clusterctl.notices.routing import item_of
 from reconciler.decide.decide import decide
-from reconciler.decide.records import EventRecord, OperationKind, OperationPhase
+from reconciler.decide.mirrors import tail
+from reconciler.decide.records import EventRecord, OperationKind, OperationPhase, Phase
 from reconciler.decide.records.links import Contact, LinkReport
 from reconciler.decide.settled import Settled
 from reconciler.events import Severity
@@ -172,7 +174,7 @@ def test_what_forbids_the_move_keeps_the_alarm() -> None:
         assert (moves_to(scene), bool(alarm(scene))) == (None, True), number
 
 
-def test_a_group_does_not_move_across_an_asynchronous_mirror(
+def test_an_older_agent_keeps_its_asynchronous_mirror(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(Mirrored, "mirror", lambda _: Mirror(7800, ("private",), asynchronous=True))
@@ -182,6 +184,24 @@ def test_a_group_does_not_move_across_an_asynchronous_mirror(
     found = verdict(scene.decide(), "web")
     assert found is not None
     assert "asynchronous" in found.reasons[-1]
+
+
+@pytest.mark.parametrize(("is_delivered", "target"), [(True, "n2"), (False, "n1")])
+def test_an_asynchronous_mirror_moves_only_with_its_last_writes(
+    monkeypatch: pytest.MonkeyPatch, is_delivered: bool, target: str
+) -> None:
+    monkeypatch.setattr(Mirrored, "mirror", lambda _: Mirror(7800, ("private",), asynchronous=True))
+    scene = pull(site("n1 n2"), "n1").mirrored().copies("n1", "n2", epoch=1)
+    scene.session("n1", features=(tail.FEATURE,)).side("n1", stage="both", connected=True)
+    asked = granted(decision := scene.decide())
+    assert asked is not None
+    assert asked.releasing
+    scene.store(decision).local("web", Phase.OFFLINE, 1).dropped["web"] = 1
+    for _ in range(3):
+        handed_over = {"data": 1} if is_delivered else {}
+        scene.store(decide(replace(scene.snapshot(), handed_over=handed_over)))
+    record = scene.tables["ownerships"]["web"].record
+    assert (record.owner, record.epoch, record.releasing) == (target, 2, False)
 
 
 @pytest.mark.parametrize(("network", "target"), [("front", None), ("private", "n2")])

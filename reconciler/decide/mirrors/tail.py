@@ -14,6 +14,8 @@ from reconciler.decide.mirrors.identity import shares_disk
 from reconciler.decide.records import MirrorRecord, Ownership
 from reconciler.decide.snapshot import Snapshot, Stored
 
+FEATURE = "mirror-tail"
+
 
 def _served(snapshot: Snapshot, owned: Ownership) -> Iterator[tuple[str, Stored[MirrorRecord]]]:
     """Yield the owner's side and the record of each asynchronous mirror that it has served.

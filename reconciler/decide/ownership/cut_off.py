@@ -7,6 +7,7 @@ known to be better and able to run it; a group that stays says so, whatever else
 from dataclasses import replace
 
 from reconciler.decide.actions import Reason
+from reconciler.decide.mirrors import tail
 from reconciler.decide.mirrors.eligibility import side_of
 from reconciler.decide.ownership import addresses
 from reconciler.decide.ownership.case import GroupCase, GroupPlan, verdict_of
@@ -16,6 +17,7 @@ from reconciler.decide.ownership.readiness import lacking
 from reconciler.decide.ownership.retry import recent_failures
 from reconciler.decide.ownership.waits import runs
 from reconciler.decide.records import Candidate, Cause, CauseCode, Ownership, Phase, Verdict
+from reconciler.decide.servers.membership import session_of
 from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.servers.reach import losses
 
@@ -52,12 +54,15 @@ def _is_better(case: GroupCase, server: str) -> bool:
 
 
 def _may_lose_writes(case: GroupCase, server: str) -> bool:
-    """Return whether the move crosses an asynchronous mirror.
+    """Return whether the move crosses an asynchronous mirror that an older agent serves.
 
-    If replication and the store both fail during the stop, the release leaves the last writes
+    If replication and the store both fail during the stop, its release leaves the last writes
     behind. A network fault makes that too likely for a move that nobody asked for.
     """
     snapshot, owner = case.snapshot, case.owner or ""
+    session = session_of(snapshot, owner)
+    if session is not None and tail.FEATURE in session.record.features:
+        return False
     return any(
         (mirror := resource.spec.mirror()) is not None
         and mirror.asynchronous
@@ -115,7 +120,7 @@ def _why_it_stays(case: GroupCase) -> str:
         return "the group stays, because its failover is manual"
     best = choose(_candidates(case))
     if best is not None and _may_lose_writes(case, best.server):
-        return "the group stays, because its mirror is asynchronous"
+        return "the group stays, because its mirror is asynchronous and its agent is not upgraded"
     return "the group stays until a server that clients reach can take it"
 
 
