@@ -86,6 +86,7 @@ VOID: dict[str, Callable[[Scene], object]] = {
     "degraded": lambda made: made.copies("n2"),
     "no record": lambda made: made.tables["mirrors"].clear(),
     "asynchronous": lambda made: with_mirror(made, "async").group("web", proofs=PROOFS),
+    "still asynchronous": lambda made: made.copies("n1", "n2", async_group="web"),
     "no disk": lambda made: made.resources.clear(),
     "not listed": lambda made: made.group("web", proofs=["released", "fenced", "confirmed"]),
 }

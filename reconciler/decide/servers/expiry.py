@@ -171,6 +171,8 @@ def degraded_mirror(snapshot: Snapshot, group: str) -> str | None:
         is_mirror = resource.spec.side_of("", ()) is not None
         if is_mirror and (stored is None or len(stored.record.servers) <= 1):
             return name
+        if stored is not None and stored.record.async_group:
+            return name  # the spec may say `sync` before the engine is restarted
     return None
 
 
