@@ -50,6 +50,9 @@ def check_changes(caller: Caller, proposal: Proposal) -> None:
                     raise Forbidden(f"{text}, so this needs an editor of the whole cluster")
         if (new := proposal.new.objects.get(ref)) is not None:
             _check_fields(caller, ref, proposal.old.objects.get(ref), new)
+        if caller.groups and _may_break_a_stop(ref, proposal.old, proposal.new):
+            text = f"this change of {short(ref)} can make a stop fail, which resets the server"
+            raise Forbidden(f"{text}, so this needs an editor of the whole cluster")
     for change in proposal.changes:
         # Even its default value has an effect, which `_written` does not see.
         if any(field.path == "spec.proofs" for field in change.fields):
@@ -88,6 +91,26 @@ def _check_stop_limits(old: LoadedObject | None, new: LoadedObject) -> None:
             # None stands for the limit of a unit or an agent, which is not known here.
             if now != least and (None in (now, least) or now < least):
                 raise Forbidden(f"{new.source}:{new.line}: only an admin may lower spec.{path}")
+
+
+def _may_break_a_stop(ref: ObjectRef, old: SpecSet, new: SpecSet) -> bool:
+    """Return whether a stop could meet what nobody with a right to fence has set up.
+
+    That is another order, a missing resource, a start that was cut short, or another server.
+    """
+    if ref.kind == "Group" and ref.name in new.groups:
+        before = old.eligible_servers(ref.name) if ref.name in old.groups else ()
+        return not set(new.eligible_servers(ref.name)) <= set(before)
+    if ref.kind != "Resource" or ref.name not in old.resources:
+        return False
+    was = old.resources[ref.name].spec
+    if ref.name not in new.resources:
+        return was.group in new.groups
+    now = new.resources[ref.name].spec
+    # None stands for the limit of a unit or an agent.
+    limits: tuple[Any, Any] = (now.start_timeout, was.start_timeout)
+    is_shorter = limits[0] != limits[1] and (None in limits or limits[0] < limits[1])
+    return is_shorter or now.depends_on != was.depends_on
 
 
 def _with_server_actions(specs: SpecSet) -> set[str | None]:

@@ -135,6 +135,37 @@ async def test_an_editor_cannot_make_a_stop_fail(
     assert (await admin.post(f"{V1}/plan", json=body)).is_success
 
 
+@pytest.mark.parametrize(
+    "body",
+    [
+        {"yaml": document("Resource", "web-server", SERVER % ", dependsOn: []")},
+        {"yaml": document("Resource", "web-server", SERVER % ", startTimeout: 100ms")},
+        {"yaml": document("Group", "web", "{servers: [n1, n2, n3]}")},
+        {"yaml": document("Group", "web", "{}")},
+        {"remove": ["resource/web-ip"]},
+    ],
+)
+async def test_a_scoped_editor_cannot_change_what_a_stop_meets(
+    world: World, body: dict[str, object]
+) -> None:
+    scoped = await world.client("editor", "web")
+    answer = await scoped.post(f"{V1}/plan", json=body)
+    assert (answer.status_code, "editor of the whole cluster" in answer.text) == (403, True)
+    assert (await (await world.program("editor")).post(f"{V1}/plan", json=body)).is_success
+
+
+async def test_a_scoped_editor_keeps_the_harmless_changes(world: World) -> None:
+    scoped = await world.program("editor", "web", "payroll")
+    for body in (
+        {"yaml": document("Resource", "web-server", SERVER % ", startTimeout: 5m")},
+        {"yaml": document("Group", "web", "{servers: [n2, n1]}")},
+        {"yaml": document("Group", "payroll", "{servers: [n3]}")},
+        {"remove": ["group/payroll", "resource/pay"]},
+    ):
+        answer = await scoped.post(f"{V1}/plan", json=body)
+        assert answer.is_success, answer.text
+
+
 @pytest.mark.parametrize("declined_first", [True, False])
 async def test_an_editor_cannot_switch_failover_by_time(world: World, declined_first: bool) -> None:
     world.site = site_of(world.cluster.state, all_types())
@@ -167,7 +198,7 @@ async def test_an_editor_cannot_switch_failover_by_time(world: World, declined_f
 async def test_a_scoped_editor_cannot_provoke_a_final_action(world: World, fatal: str) -> None:
     world.site = site_of(world.cluster.state, all_types())
     admin, scoped = await world.program("admin"), await world.program("editor", "web")
-    hasty = {"yaml": document("Resource", "web-server", SERVER % ", startTimeout: 1s")}
+    hasty = {"yaml": document("Resource", "web-server", SERVER % ", driftPolicy: report")}
     assert (await scoped.post(f"{V1}/plan", json=hasty)).is_success
     applied = await admin.post(f"{V1}/apply", json={"yaml": fatal})
     assert applied.is_success, applied.text
