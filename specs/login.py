@@ -89,7 +89,7 @@ class LoginSpec(Model):
     )
     any_address: bool = live_field(
         "Let a session be used from other addresses than that of its login, as behind several "
-        "proxies. Its cookie then also works for other web services of the same host.",
+        "proxies.",
         default=False,
     )
     client_ca_file: Directory | None = live_field(

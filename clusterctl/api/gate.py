@@ -4,6 +4,7 @@ Everything needs a login unless it is listed as public, so a new page cannot for
 """
 
 import hmac
+import re
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -12,12 +13,13 @@ from urllib.parse import parse_qsl
 from starlette.datastructures import FormData, MutableHeaders
 from starlette.exceptions import HTTPException
 from starlette.requests import Request
-from starlette.responses import Response
+from starlette.responses import RedirectResponse, Response
 from starlette.routing import BaseRoute, Router
 from starlette.types import Message, Receive, Scope, Send
 
 from clusterctl.access.limits import TooOften
 from clusterctl.access.roles import ANY_GROUP, Forbidden, Method, NotLoggedIn, Role
+from clusterctl.api import session_key
 from clusterctl.api.body import read_body
 from clusterctl.api.problems import failure_of, headers_for, problem_response
 from clusterctl.api.site import Site
@@ -41,7 +43,8 @@ _POLICY = (
 _HEADERS = {
     "Cache-Control": "no-store",
     "X-Content-Type-Options": "nosniff",
-    "Referrer-Policy": "strict-origin",  # a stricter one would blank the Origin of a hand-over
+    # A stricter one would blank the Origin of a hand-over, or lose the key without scripts.
+    "Referrer-Policy": "strict-origin-when-cross-origin",
 }
 
 FailurePage = Callable[[Request, Failure, int], Response]
@@ -63,8 +66,10 @@ class Gate:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         # Without the handlers of an application around this one, all errors arrive here.
         scope = {**scope, "app": self, "starlette.exception_handlers": ({}, {})}
+        key, query = session_key.take_key(scope["query_string"].decode("latin-1"))
+        scope["query_string"] = query.encode("latin-1")
         request, has_begun = Request(scope, receive), False
-        visit = scope["visit"] = Visit(self.site, self.listener, self.name, request)
+        visit = scope["visit"] = Visit(self.site, self.listener, self.name, request, key=key)
 
         async def send_with_headers(message: Message) -> None:
             nonlocal has_begun
@@ -74,7 +79,13 @@ class Gate:
             await send(message)
 
         try:
-            await self._serve(visit, await _admit(visit, request), receive, send_with_headers)
+            visit.site.requests.take(visit.client)
+            kept = session_key.key_of_referrer(request) if visit.lacks_key else ""
+            if kept and session_key.opens_page(request):
+                again = RedirectResponse(session_key.with_key(query and f"?{query}", kept), 307)
+                await again(scope, receive, send_with_headers)
+            else:
+                await self._serve(visit, await _admit(visit, request), receive, send_with_headers)
         except Exception as error:  # noqa: BLE001 - every client gets an answer
             failure, status = failure_of(error)
             if has_begun:
@@ -109,7 +120,6 @@ class Gate:
 async def _admit(visit: Visit, request: Request) -> bytes:
     """Make all checks, and return the body."""
     path, reads = request.scope["path"], request.method in ("GET", "HEAD")
-    visit.site.requests.take(visit.client)
     if path not in PUBLIC and not path.startswith(_PUBLIC_FOLDERS):
         await visit.recognise(or_old=reads or path == "/logout")
     if reads:
@@ -148,5 +158,7 @@ def _add_headers(visit: Visit, headers: MutableHeaders) -> None:
     view = visit.site.live.latest if visit.caller.method is not Method.NONE else None
     consoles = " ".join(("'self'", *(visit.other_consoles(view).values() if view else ())))
     headers["Content-Security-Policy"] = _POLICY.format(consoles=consoles)
+    if visit.key and re.match(r"/(?![/\\])", headers.get("location", "")):
+        headers["location"] = session_key.with_key(headers["location"], visit.key)
     for name, value in _HEADERS.items():
         headers.setdefault(name, value)

@@ -27,6 +27,7 @@ from clusterctl.access.roles import (
     Role,
 )
 from clusterctl.access.sessions import Session, csrf_of, ticket_of
+from clusterctl.api import session_key
 from clusterctl.api.live import View
 from clusterctl.api.site import Site
 from clusterctl.connection import Connection
@@ -41,7 +42,10 @@ KNOWN_S = 365 * 86400
 
 @dataclass
 class Visit:
-    """One request. `cookie` is empty unless a session is what the caller was recognised by."""
+    """One request. `cookie` is empty unless a session is what the caller was recognised by.
+
+    It is the whole secret. A browser has it in two halves, and `key` is the second one.
+    """
 
     site: Site
     listener: ListenerSpec
@@ -50,6 +54,7 @@ class Visit:
     caller: Caller = NOBODY
     cookie: str = ""
     form: FormData = field(default_factory=FormData)
+    key: str = ""
 
     @property
     def connection(self) -> Connection:
@@ -74,6 +79,10 @@ class Visit:
     @property
     def ticket(self) -> str:
         return self.cookie and ticket_of(self.cookie)
+
+    @property
+    def lacks_key(self) -> bool:
+        return not self.key and session_key.is_half(self.http.cookies.get(self.cookie_name(), ""))
 
     @property
     def auditor(self) -> Auditor:
@@ -140,6 +149,7 @@ class Visit:
         if user is not None and user.account.login is Method.CERTIFICATE:
             self.caller = user.caller
         elif cookie := self.http.cookies.get(self.cookie_name()):
+            cookie += self.key if session_key.is_half(cookie) else ""
             login = self.listener.login
             self.caller = await site.sessions.caller(cookie, self.client, login, or_old=or_old)
             self.cookie = cookie

@@ -8,13 +8,13 @@ import pytest
 
 from clusterctl.access.accounts import NewUser
 from clusterctl.access.roles import NotLoggedIn
-from clusterctl.access.sessions import ticket_of
+from clusterctl.access.sessions import csrf_of, ticket_of
 from clusterctl.api.app import application
 from clusterctl.web.ports import listen, serve
 from specs.listener import ListenerSpec
 from tests.api.conftest import V1, World
-from tests.api.given import PASSWORD, app_of, log_in, login_url
-from tests.console.chromium import Chromium
+from tests.api.given import PASSWORD, app_of, log_in, login_url, served
+from tests.console.chromium import Chromium, link_is
 from tests.console.conftest import chromium
 
 __all__ = ["chromium"]
@@ -93,3 +93,72 @@ async def test_other_local_ports_get_no_cookie(world: World, chromium: Chromium)
         for connection in tuple(port.state.connections):
             connection.transport.abort()
         await world.site.live.close()
+
+
+PAGE = {"Accept": "text/html"}
+
+
+@pytest.mark.usefixtures("ann")
+@pytest.mark.parametrize("way", ["password", "link", "handover"])
+async def test_a_browsers_cookie_alone_is_no_session(world: World, way: str) -> None:
+    browser, other = await client_at(world, 1), await client_at(world, 1)  # as behind a proxy
+    if way == "link":
+        image = {"Accept": "image/*", "User-Agent": "Mozilla/5.0"}
+        answer = await browser.get(await login_url(world.site, ""), headers=image)
+    elif way == "password":
+        form = {"name": "ann", "password": PASSWORD}
+        answer = await browser.post("/login", data=form, headers=PAGE)
+    else:
+        await log_in(other, "ann")
+        form = {"ticket": ticket_of(*other.cookies.values())}
+        answer = await browser.post("/handover", data=form, headers=PAGE)
+    other.cookies = browser.cookies
+    cookie, key = (
+        other.cookies[f"session-demo-{ListenerSpec().port}"],
+        answer.headers["location"][-32:],
+    )
+    for path in ("/", "/settings", f"{V1}/me", f"{V1}/me?session-key={'0' * 32}"):
+        refused = await other.get(path, headers=PAGE)
+        assert (refused.status_code, key in refused.text) == (401, False)
+    guessed = {"X-CSRF-Token": csrf_of(cookie)}
+    assert (await other.post(f"{V1}/logout", headers=guessed)).status_code == 401
+    assert (await other.post("/handover", data={"ticket": ticket_of(cookie)})).status_code == 401
+    assert (await browser.get(answer.headers["location"])).status_code == 200
+    other.cookies.clear()
+    assert (await other.get(f"{V1}/me?session-key={key}")).status_code == 401
+
+
+async def test_the_key_is_sent_to_no_other_site(world: World) -> None:
+    browser = await client_at(world, 1)
+    address = f"/login?session-key={'0' * 32}"
+    answer = await browser.get(await login_url(world.site, ""), headers=PAGE)
+    assert answer.headers["referrer-policy"] == "strict-origin-when-cross-origin"
+    local = application(world.site, "", ListenerSpec(serve=("console",)))
+    async with httpx2.AsyncClient(transport=httpx2.ASGITransport(local)) as client:
+        away = await client.get(f"http://127.0.0.1{address}", headers={"User-Agent": "Chrome/"})
+    assert "session-key" not in away.headers["location"]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("scripts", [True, False])
+async def test_a_browser_keeps_the_key_from_page_to_page(
+    world: World, chromium: Chromium, scripts: bool
+) -> None:
+    async with served(world.site) as url:
+        page = await chromium.open(await login_url(world.site, url), java_script_enabled=scripts)
+        (cookie,) = await page.context.cookies(["http://127.0.0.1:8080"])
+        async with httpx2.AsyncClient(cookies={cookie["name"]: cookie["value"]}) as other:
+            assert (await other.get(f"{url}{V1}/me")).status_code == 401
+        for name in ("Groups", "Events"):
+            await page.get_by_role("link", name=name, exact=True).click()
+            await page.get_by_role("heading", name=name, exact=True).wait_for()
+        if scripts:
+            page = await page.context.new_page()
+            await page.goto(f"{url}/groups?q=web")
+            await link_is(page, "live")
+            assert page.url == f"{url}/groups?q=web"
+        await page.locator(".account summary").click()
+        await page.get_by_role("button", name="Log out").click()
+        await page.wait_for_url(f"{url}/login")
+        assert not await page.context.cookies()
+        await page.context.close()

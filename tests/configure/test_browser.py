@@ -64,14 +64,14 @@ async def test_nothing_typed_is_lost(chromium: Chromium, site: Site, cluster: Fa
 
     async with served(site) as url:
         page = await chromium.open(url + WEB)
-        await page.route("**/choices", lambda route: route.abort(), times=1)
+        await page.route("**/choices*", lambda route: route.abort(), times=1)
         await log_in(page)
         await sees(page, "found on n1, n2, n3")
         await page.locator("#text").fill(f"{before}  activationRetries: 1 # {MARKUP}\n")
         retries = field(page, "spec.activationRetries")
         await retries.fill("2")
-        await page.route(url + WEB, slowly)
-        async with page.expect_request(url + WEB):
+        await page.route(f"{url}{WEB}*", slowly)
+        async with page.expect_request(f"{url}{WEB}*"):
             await retries.blur()
         await field(page, "spec.servers", 2).fill("n3")
         let_through.set()

@@ -12,6 +12,7 @@ from starlette.routing import Route
 from clusterctl.access.accounts import bind_subject, find_user
 from clusterctl.access.login import session_for
 from clusterctl.access.roles import NOBODY, Method, NotFound, NotLoggedIn, PasswordNeeded
+from clusterctl.api import session_key
 from clusterctl.api.visit import Visit, visit_of
 from clusterctl.console.app import failure_page
 from clusterctl.console.frame.render import local_path, render
@@ -43,6 +44,9 @@ def refusal_page(request: Request, failure: Failure, status: int) -> Response:
     is_script = request.headers.get("sec-fetch-mode", "navigate") != "navigate"
     if is_script or request.method != "GET" or "event-stream" in request.headers.get("accept", ""):
         return _login_page(request, failure, status)
+    if visit.lacks_key:  # the page's script comes back with the key, if this browser has it
+        return render(request, "access/login.html", status, problem=None, next=here, resume=True)
+    visit.key = ""
     return RedirectResponse(url("/login", next=here), 303)
 
 
@@ -56,7 +60,9 @@ def _login_page(request: Request, problem: Failure | None = None, status: int = 
 
 
 def _enter(visit: Visit, path: str) -> Response:
-    return visit.set_cookie(RedirectResponse(path, 303), visit.cookie)
+    is_browser = session_key.is_browser(visit.http)
+    cookie, visit.key = session_key.split(visit.cookie) if is_browser else (visit.cookie, "")
+    return visit.set_cookie(RedirectResponse(path, 303), cookie)
 
 
 async def _login(request: Request) -> Response:

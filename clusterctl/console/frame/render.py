@@ -89,6 +89,7 @@ def _frame(request: Request, visit: Visit) -> dict[str, Any]:
         "parts": verdict_parts(visit, view) if view else {},
         "others": list(visit.other_consoles(view).values()) if view else [],
         "ticket": visit.ticket,
+        "key": visit.key if visit.cookie.endswith(visit.key) else "",
     }
 
 

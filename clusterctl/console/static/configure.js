@@ -47,7 +47,7 @@ function morph(old, fresh) {
 async function send(button, fields = typed()) {
   if (isLeaving) return;
   const sentAt = keystrokes;
-  const answer = await fetch(location.href, {
+  const answer = await fetch(withKey(location.href), {
     method: "POST",
     headers,
     body: new URLSearchParams([...fields, ["csrf", form.elements.csrf.value], ...(button ? [button] : [])]),
@@ -80,6 +80,7 @@ async function send(button, fields = typed()) {
 function leaveWith([name, value]) {
   forget();
   form.append(Object.assign(document.createElement("input"), { type: "hidden", name, value }));
+  addKeyTo(form);
   form.submit();
 }
 
@@ -113,7 +114,7 @@ async function restore(fields) {
 async function follow(part) {
   if (!document.hidden) {
     const signal = AbortSignal.timeout(CHECK_TIMEOUT_MS);
-    const page = await fetch(location.href, { headers, signal }).then(pageOf).catch(() => null);
+    const page = await fetch(withKey(location.href), { headers, signal }).then(pageOf).catch(() => null);
     const fresh = page?.getElementById(part.id);
     part.classList.toggle("old", !fresh);
     if (fresh) morph(part, fresh);

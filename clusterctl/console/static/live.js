@@ -12,7 +12,7 @@ const page = document.body.dataset;
 const language = document.documentElement.lang;
 const relative = new Intl.RelativeTimeFormat(language, { style: "short" });
 const byId = (id) => document.getElementById(id);
-const ask = (address) => fetch(address, { signal: AbortSignal.timeout(SILENCE_MS) });
+const ask = (address) => fetch(withKey(address), { signal: AbortSignal.timeout(SILENCE_MS) });
 
 let stream, timer, isSearching, wasLive;
 let wall = Number(page.wall); // the server's clock: the browser's may be wrong
@@ -20,7 +20,7 @@ let wall = Number(page.wall); // the server's clock: the browser's may be wrong
 function connect() {
   disconnect();
   let leastDelay = Infinity;
-  stream = new EventSource(page.stream);
+  stream = new EventSource(withKey(page.stream));
   timer = setTimeout(lose, SILENCE_MS, PATIENCE_MS);
   stream.onerror = () => {
     if (stream.readyState === EventSource.CLOSED) checkSession(); // the server refused it
