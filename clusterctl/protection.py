@@ -8,6 +8,7 @@ from collections.abc import Collection, Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from clusterctl.bootstrap import cluster_key
 from clusterctl.bootstrap.layout import Layout
 from clusterctl.cluster_state import read_cluster_state
 from clusterctl.connection import Connection
@@ -15,7 +16,13 @@ from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.views.stored import StoredRecords
 from reconciler.config_sync.archive import ArchiveError, ConfigArchive, Overtaken
-from reconciler.config_sync.encryption import Protection, id_of, key_id_in, read_files_keys
+from reconciler.config_sync.encryption import (
+    Protection,
+    id_of,
+    key_for_files,
+    key_id_in,
+    read_files_keys,
+)
 from reconciler.decide.keys import Keys
 from reconciler.ports.store import Put, Store, Transaction, Unchanged
 from specs.spec_set import SpecSet
@@ -38,9 +45,9 @@ def open_archive(connection: Connection, resource: str) -> ConfigArchive:
     return ConfigArchive(store, keys, resource, lambda: own_files_keys(connection))
 
 
-async def protect_new_cluster(store: Store, keys: Keys, cluster_key: Path) -> None:
+async def protect_new_cluster(store: Store, keys: Keys, key_file: Path) -> None:
     """Protect a cluster that has no specs yet. One with specs may have older agents."""
-    for key in read_files_keys(cluster_key)[:1]:
+    for key in read_files_keys(key_file)[:1]:
         is_new = (Unchanged(keys.head, 0), Unchanged(keys.protection, 0))
         put = Put(keys.protection, Protection(files_key=id_of(key)).to_bytes())
         await store.commit(Transaction(is_new, (put,)))
@@ -64,6 +71,57 @@ async def protect(connection: Connection) -> None:
             await _encrypt(archive, Protection.from_bytes(found.value).files_key)
     except ArchiveError as error:
         raise Failure(str(error), ExitCode.FAILED, PROTECT) from None
+
+
+async def replace_files_key(store: Store, keys: Keys, layout: Layout) -> None:
+    """Encrypt all versions with the key that follows from the present heartbeat key.
+
+    Every server must have that one. This can be repeated. Raises `Failure`.
+    """
+    if await store.get(keys.protection) is None:
+        return
+    new = id_of(key_for_files(cluster_key.read_keys(layout)[0]))
+    await store.commit(
+        Transaction((), (Put(keys.protection, Protection(files_key=new).to_bytes()),))
+    )
+    any_archive = ConfigArchive(store, keys, "", lambda: read_files_keys(layout.cluster_key))
+    try:
+        for archive in await any_archive.others(None):
+            await _encrypt(archive, new)
+    except ArchiveError as error:
+        raise Failure(str(error), ExitCode.FAILED, "clusterctl cluster rotate-ca") from None
+
+
+async def reset_files_key(connection: Connection, *, confirmed: bool) -> list[str]:
+    """Give up the versions whose key no server has, and return their resources.
+
+    No local file is touched. Raises `Failure`.
+    """
+    store, keys, own = connection.store, connection.keys, own_files_keys(connection)
+    cluster = await read_cluster_state(connection)
+    # This also shows that no server is away, which might have the key.
+    common = _common_key(own[::-1], [ref.name for ref in cluster.refs("Server")], cluster.records)
+    reports = cluster.records.server_status.values()
+    known = {"", *map(id_of, own), *(one for report in reports for one in report.files_keys)}
+    lost = {}
+    for archive in await open_archive(connection, "").others(None):
+        head = await store.get(keys.config_head(archive.resource))
+        if head is not None and key_id_in(head.value) not in known:
+            lost[archive.resource] = Unchanged(head.key, head.mod_revision)
+    found = await store.get(keys.protection)
+    is_lost = found is not None and Protection.from_bytes(found.value).files_key not in known
+    if not (lost or is_lost):
+        text = "refused: no key is lost. If a server lacks one, copy cluster.key from another"
+        raise Failure(text, ExitCode.REFUSED)
+    if lost and not confirmed:
+        text = f"refused: this deletes all stored versions of {', '.join(lost)}; local files stay"
+        raise Failure(text, ExitCode.REFUSED, f"--yes-i-mean {keys.cluster}")
+    if is_lost:
+        put = Put(keys.protection, Protection(files_key=common).to_bytes())
+        await store.commit(Transaction((), (put,)))
+    for name, unchanged in lost.items():
+        await open_archive(connection, name).forget(unchanged)
+    return list(lost)
 
 
 async def is_exposed(connection: Connection, specs: SpecSet) -> bool:
@@ -91,7 +149,7 @@ async def _encrypt(archive: ConfigArchive, key_id: str) -> None:
 
 
 def _common_key(own: Sequence[str], servers: Collection[str], records: StoredRecords) -> str:
-    """Return the id of the oldest key that this machine and every server's running agent has."""
+    """Return the id of the first of these keys that every server's running agent has."""
     ids = [id_of(key) for key in own]
     if not ids:
         text = "refused: this needs /etc/clusterctl/cluster.key; run it as root on a server"

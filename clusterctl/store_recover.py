@@ -37,6 +37,7 @@ def recover(lost: str, accept_data_loss: bool, wait_s: float, output: str) -> Ex
     This is refused while a lost server answers. The old data are kept. No group is started before
     `clusterctl store restored`. If this command was interrupted, repeat it.
     """
+    from clusterctl.bootstrap import departed
     from clusterctl.bootstrap.layout import BootstrapError, Layout
 
     names = sorted({name.strip() for name in lost.split(",")} - {""})
@@ -58,15 +59,19 @@ def recover(lost: str, accept_data_loss: bool, wait_s: float, output: str) -> Ex
     unspecified = [server for server in names if server not in found.specified]
     options = [f"--{'off' if one in unspecified else 'without'} {one}" for one in names]
     confirm = f"clusterctl store restored --yes-i-mean {todo.facts.cluster} {' '.join(options)}"
+    valid, rotate = departed.still_valid(gone), departed.rotate_command(todo.facts.cluster)
     if output == "json":
         data = {"server": name, "keys": count, "revision": todo.backup.manifest.revision}
         data |= {"lost": names, "survivors": found.survivors, "uncompared": found.uncompared}
-        click.echo(json.dumps(data | revival_json(todo.revival) | {"next": confirm}))
+        click.echo(
+            json.dumps(data | revival_json(todo.revival) | {"next": confirm, "stillValid": valid})
+        )
         return ExitCode.DONE
     lines = [f"{count} keys are in a new store on {name}; no agent acts on it yet"]
     lines += revival_lines(todo.revival)
     if uncompared := ", ".join(found.uncompared):
         lines.append(f"warning: the store member of {uncompared} is silent; it may have newer data")
+    lines += [valid, f"when {gone} have left or are replaced: {rotate}"]
     lines.append(f"keep {gone} off unless they can hear {name}")
     if survivors := ", ".join(found.survivors):
         lines.append(f"next: on {survivors}: clusterctl cluster join - --discard-store …")
@@ -93,7 +98,7 @@ def _alone(folder: Path) -> Iterator[None]:
 
 async def rebuild(layout: "Layout", lost: list[str], wait_s: float) -> "tuple[Plan, Export, int]":
     """Export and restore, or finish the restore of an interrupted attempt."""
-    from clusterctl.bootstrap import backup, recovery, restoring
+    from clusterctl.bootstrap import backup, departed, first_server, recovery, restoring
 
     path = recovery.export_path(layout)
     if (found := recovery.interrupted(layout)) is None:
@@ -102,5 +107,10 @@ async def rebuild(layout: "Layout", lost: list[str], wait_s: float) -> "tuple[Pl
         await recovery.check_again(layout, found, lost)
     todo = restoring.plan(layout, backup.read(path), None, ())
     count = await restoring.restore(todo, wait_s, lambda text: click.echo(text, err=True))
+    store = first_server.open_store(layout, todo.facts.cluster, (todo.endpoint,))
+    try:
+        await departed.note(store, todo.keys, found.lost)
+    finally:
+        await store.close()
     recovery.forget(layout)
     return todo, found, count

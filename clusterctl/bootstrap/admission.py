@@ -15,7 +15,7 @@ from typing import Any, Protocol
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from clusterctl.bootstrap import certificates, etcd_member, renewal, tokens
+from clusterctl.bootstrap import certificates, departed, etcd_member, renewal, tokens
 from clusterctl.bootstrap.facts import Facts, by_network
 from clusterctl.bootstrap.layout import BootstrapError
 from reconciler.adapters.etcd.admin import EtcdMember, MemberAway, NotCaughtUp, TooManyLearners
@@ -290,6 +290,8 @@ class Enrolment:
         record = ServerRecord(
             nonce=nonce, server=request.server, key_digest=digest, addresses=request.addresses
         )
+        is_same = previous and ServerRecord.from_bytes(previous.value).key_digest == digest
+        replaces = token.replace and not is_same
         result = await self._store.commit(
             Transaction(
                 (
@@ -299,6 +301,7 @@ class Enrolment:
                 (
                     Put(token_key, used.to_bytes(), found.lease),
                     Put(record_key, record.to_bytes()),
+                    *([departed.record(self._keys, request.server)] if replaces else []),
                 ),
                 guard=token_key,
             )

@@ -41,6 +41,9 @@ def names(keys: Sequence[str]) -> list[str]:
 
 def write_keys(layout: Layout, keys: Sequence[str], for_files: Sequence[str] = ()) -> None:
     """Replace the keys of the heartbeats. No key for synchronised files is ever dropped."""
+    if layout.cluster_key.exists() and not read_files_keys(layout.cluster_key):
+        # A person may still be able to take such a key from it.
+        layout.cluster_key.rename(f"{layout.cluster_key}.damaged-{secrets.token_hex(4)}")
     files = list(dict.fromkeys((*read_files_keys(layout.cluster_key), *for_files)))
     write_file(layout.cluster_key, json.dumps({"keys": list(keys), "files": files}) + "\n")
 

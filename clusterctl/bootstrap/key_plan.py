@@ -27,7 +27,8 @@ class KeyPlan(Record):
     """spec/keys. An empty field leaves each server with what it has.
 
     `authorities` is the content of ca.crt, the signing CA first. `heartbeats` are the public names
-    of the heartbeat keys, and `retired` those that the present rotation must replace.
+    of the heartbeat keys, and `retired` those that the present rotation must replace. `departures`
+    are those that it will settle, see `departed`.
     """
 
     store_id: str = ""
@@ -35,6 +36,7 @@ class KeyPlan(Record):
     authorities: str = ""
     heartbeats: tuple[str, ...] = ()
     retired: tuple[str, ...] = ()
+    departures: tuple[str, ...] = ()
 
 
 async def read(store: Store, keys: Keys) -> tuple[KeyPlan, int]:

@@ -8,6 +8,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from clusterctl.bootstrap import departed
 from clusterctl.bootstrap.certificates import agent_user
 from clusterctl.cluster_state import read_run, read_stored_specs
 from clusterctl.exit_codes import ExitCode
@@ -63,6 +64,7 @@ async def leave(
     if str(ref) in stored.objects:
         await _forget_spec(connection, types, ref)
         tell(f"server/{server} was removed from the specs")
+    await departed.note(connection.store, connection.keys, [server])
     for member in await admin.members():
         if member.name == server:
             await admin.remove(member.member_id)

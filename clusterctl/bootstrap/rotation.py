@@ -1,4 +1,4 @@
-"""Rotates the CA and the heartbeat key without an outage: `cluster rotate-ca` and `rotate-key`.
+"""Rotates the CA and the other keys without an outage: `cluster rotate-ca` and `rotate-key`.
 
 The stage is kept in the store (`key_plan`), so any server with the CA key can go on. Servers follow
 each stage by themselves (`upkeep`). A stage ends only when every server has reported it and, since
@@ -6,6 +6,7 @@ etcd reads ca.crt only at its start, when every member has shown in a handshake 
 """
 
 import asyncio
+import secrets
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
@@ -13,18 +14,21 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from clusterctl.bootstrap import certificates, cluster_key, key_plan, upkeep
+from clusterctl.bootstrap import certificates, cluster_key, departed, key_plan, upkeep
 from clusterctl.bootstrap.first_server import open_admin, open_store
 from clusterctl.bootstrap.key_plan import KeyPlan, Stage
 from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
+from clusterctl.protection import replace_files_key
 from clusterctl.views.stored import StoredRecords, read_records
 from reconciler.adapters.etcd import handshake
 from reconciler.adapters.etcd.admin import EtcdMember
 from reconciler.cluster_identity import cluster_identity
 from reconciler.config import load_config
+from reconciler.config_sync.encryption import read_files_keys
 from reconciler.decide.keys import Keys
+from reconciler.decide.records.maintenance import CLUSTER, pause_name
 from reconciler.decide.records.server_keys import ServerKeys
 from reconciler.ports.store import Store
 from reconciler.repository import SpecRepository
@@ -111,6 +115,25 @@ class Rotation:
             cluster_key.write_keys(self._layout, keys)
         return keys
 
+    async def replace_lost_key(self, view: View) -> None:
+        """Make a heartbeat key where no copy of cluster.key is left. Raises `Failure`.
+
+        Servers do not hear each other until both have it, so nobody must be fenced meanwhile.
+        """
+        layout = self._layout
+        certificates.stored_authority(layout)
+        await upkeep.follow(layout, self._config, self._store, asked=True)
+        async with upkeep.locked(layout):
+            if read_files_keys(layout.cluster_key):
+                text = f"refused: {layout.cluster_key} is intact, or was fetched just now"
+                raise Failure(text, ExitCode.REFUSED, "clusterctl doctor")
+            if pause_name(CLUSTER) not in view.records.pauses:
+                text = "refused: heartbeats are interrupted until every server has the new key"
+                raise Failure(text, ExitCode.REFUSED, "clusterctl pause --now")
+            keys = [secrets.token_hex(32)]
+            await self._write(view, heartbeats=tuple(cluster_key.names(keys)))
+            cluster_key.write_keys(layout, keys)
+
     async def begin(self, view: View) -> Waiting | None:
         """Make a new CA, and have all servers trust it. The old CA's key is not needed."""
         layout, sessions = self._layout, view.records.sessions
@@ -122,11 +145,13 @@ class Rotation:
             )
         if silent := view.lacking(lambda _: True):
             return Waiting("no keys are reported by", silent)
+        departures = await departed.marks(self._store, self._keys)
         async with upkeep.locked(layout):
             present = certificates.to_pem(next(iter(certificates.trusted(layout).values())))
             new = certificates.make_authority(self._keys.cluster, cluster_identity(present))
             write_file(layout.key("ca-next"), certificates.key_to_pem(new.key))
-            await self._write(view, stage=Stage.TRUST, authorities=(present + new.pem).decode())
+            both = (present + new.pem).decode()
+            await self._write(view, stage=Stage.TRUST, authorities=both, departures=departures)
         return None
 
     async def advance(self, view: View) -> Waiting | None:
@@ -186,7 +211,9 @@ class Rotation:
         if set(names) & set(view.plan.retired):
             await self.exchange_heartbeat_key(view)
         else:
-            await self._write(view, stage=Stage.DONE, retired=())
+            await replace_files_key(self._store, self._keys, self._layout)
+            await departed.forget(self._store, self._keys, view.plan.departures)
+            await self._write(view, stage=Stage.DONE, retired=(), departures=())
         return None
 
     async def _probe(self, view: View, certificate: Path, *, accepted: bool) -> Waiting | None:

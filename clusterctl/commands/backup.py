@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from clusterctl.bootstrap.explained import explained
 from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
 from clusterctl.global_options import SECONDS, ClusterCommand, output_option
 from clusterctl.views.backup import omitted_text, revival_json, revival_lines
 
@@ -32,17 +32,13 @@ def command() -> None:
 )
 @output_option("text", "json")
 @click.pass_obj
+@explained
 def save(cli: CliContext, file: Path, with_secrets: bool, output: str) -> ExitCode:
     """Write specs, accounts, the audit, pauses, drains and sync state into FILE (mode 0600).
 
     A backup with secrets lets its reader become a server of the cluster: keep it like a password.
     """
-    from clusterctl.bootstrap.layout import BootstrapError
-
-    try:
-        saved = asyncio.run(_save(cli, file, with_secrets=with_secrets))
-    except BootstrapError as error:
-        raise Failure(str(error), ExitCode.FAILED) from error
+    saved = asyncio.run(_save(cli, file, with_secrets=with_secrets))
     manifest = saved.manifest
     text = f"{file}: {manifest.keys} keys of cluster {manifest.cluster}, {_holds(manifest)}"
     _report(output, saved, [text, omitted_text(saved.omitted)])
@@ -64,15 +60,12 @@ async def _save(cli: CliContext, file: Path, *, with_secrets: bool) -> "Backup":
 @command.command(cls=ClusterCommand)
 @click.argument("file", type=FILE)
 @output_option("text", "json")
+@explained
 def show(file: Path, output: str) -> ExitCode:
     """Check FILE and show what it contains."""
     from clusterctl.bootstrap import backup, restoring
-    from clusterctl.bootstrap.layout import BootstrapError
 
-    try:
-        found = backup.read(file)
-    except BootstrapError as error:
-        raise Failure(str(error), ExitCode.FAILED) from error
+    found = backup.read(file)
     manifest, revival = found.manifest, restoring.revival_of(found)
     text = f"cluster {manifest.cluster}, {manifest.created}, {_holds(manifest)}; checksums hold"
     lines = [text, *revival_lines(revival), omitted_text(found.omitted)]
@@ -112,6 +105,7 @@ def _report(
 )
 @click.option("--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for etcd.")
 @output_option("text", "json")
+@explained
 def restore(
     file: Path,
     server: str | None,
@@ -125,12 +119,7 @@ def restore(
     The other servers must join the new store. No group is started before `clusterctl store
     restored`. If this command was interrupted, repeat it.
     """
-    from clusterctl.bootstrap.layout import BootstrapError
-
-    try:
-        todo, count = asyncio.run(_restore(file, server, addresses, without, wait_s, output))
-    except BootstrapError as error:
-        raise Failure(str(error), ExitCode.FAILED) from error
+    todo, count = asyncio.run(_restore(file, server, addresses, without, wait_s, output))
     name = todo.identity.server
     data = {"server": name, "keys": count, "endpoint": todo.endpoint, "next": NEXT}
     data |= {"omitted": todo.backup.omitted, **revival_json(todo.revival)}

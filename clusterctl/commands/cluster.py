@@ -3,13 +3,13 @@
 import asyncio
 import json
 import sys
-from collections.abc import Callable, Coroutine
+from collections.abc import Coroutine
 from dataclasses import dataclass
-from functools import wraps
-from typing import Any, ParamSpec, TypeVar
+from typing import Any, TypeVar
 
 import click
 
+from clusterctl.bootstrap.explained import explained
 from clusterctl.connection import CliContext, connected
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
@@ -22,7 +22,6 @@ from clusterctl.maintenance.options import (
 )
 from clusterctl.store_ports import store_ports_option
 
-P = ParamSpec("P")
 R = TypeVar("R")
 
 START = (
@@ -35,21 +34,6 @@ TOKEN_LIMIT = 16 * 1024
 @click.group()
 def command() -> None:
     """Create a cluster, let servers join and leave it, or shut it down."""
-
-
-def _explained(function: Callable[P, R]) -> Callable[P, R]:
-    """Turn `BootstrapError`, which asks the operator for a change, into a `Failure`."""
-
-    @wraps(function)
-    def wrapper(*args: P.args, **kwargs: P.kwargs) -> R:
-        from clusterctl.bootstrap.layout import BootstrapError
-
-        try:
-            return function(*args, **kwargs)
-        except BootstrapError as error:
-            raise Failure(str(error), ExitCode.FAILED) from error
-
-    return wrapper
 
 
 @command.command(cls=ClusterCommand)
@@ -74,7 +58,7 @@ def _explained(function: Callable[P, R]) -> Callable[P, R]:
 @store_ports_option
 @click.option("--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for etcd.")
 @output_option("text", "json")
-@_explained
+@explained
 def init(
     name: str,
     server: str,
@@ -155,7 +139,7 @@ def init(
     "--admin/--no-admin", default=True, help="Whether clusterctl may administer from that server."
 )
 @output_option("text", "json")
-@_explained
+@explained
 def token(ttl_s: float, server: str | None, replace: bool, admin: bool, output: str) -> None:
     """Print a one-time token that lets one server join. It is a secret: use a secure channel."""
     from clusterctl.bootstrap.layout import Layout
@@ -163,6 +147,12 @@ def token(ttl_s: float, server: str | None, replace: bool, admin: bool, output: 
     if not 60 <= ttl_s <= 7 * 86400:
         raise Failure("--ttl must be between 1 minute and 7 days", ExitCode.USAGE)
     made = _run(_token(Layout(), _TokenRequest(ttl_s, server, replace, admin)))
+    if replace and output == "text":
+        from clusterctl.bootstrap import departed, tokens
+
+        rotate = departed.rotate_command(tokens.decode(made).cluster)
+        click.echo(departed.still_valid(server or "the lost server"), err=True)
+        click.echo(f"after the join: {rotate}", err=True)
     _report(output, {"token": made, "validFor": ttl_s}, made)
 
 
@@ -222,7 +212,7 @@ async def _token(layout: Any, request: _TokenRequest) -> str:
     help="Move the data of a lost store aside, to join its replacement.",
 )
 @output_option("text", "json")
-@_explained
+@explained
 def join(
     token: str,
     server: str,
@@ -283,7 +273,7 @@ def join(
 @click.option("--yes-i-mean", "said", metavar="SERVER", help="Repeat the server's name.")
 @output_option("text", "json")
 @click.pass_obj
-@_explained
+@explained
 def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
     """Remove SERVER from the cluster for good: its spec, its vote in the store, its access.
 
@@ -291,6 +281,8 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
     must be stopped. The other servers must keep the store's quorum. If this command was
     interrupted, repeat it.
     """
+    from clusterctl.bootstrap import departed
+
     name = server.removeprefix("server/")
     if said != name:
         text = f"refused: {name} leaves for good. Say so by repeating its name"
@@ -312,13 +304,9 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
     wipe = "systemctl disable --now clusterctl-etcd clusterctl-enrolment"
     todo = [
         f"on {name}: {wipe}, then remove /etc/clusterctl",
-        "to make its keys useless: clusterctl cluster rotate-ca",
+        f"to make its keys useless: {departed.rotate_command(cli.settings().cluster)}",
     ]
-    valid = (
-        f"until the CA is rotated, these keys of {name} still work: its administrator's key and "
-        "its copy of the CA key, if it had them (full access to the store); its member's key (the "
-        "store's peer port); the heartbeat key (heartbeats and mirrors)"
-    )
+    valid = departed.still_valid(name)
     text = "\n".join([*steps, valid, *(f"next: {line}" for line in todo)])
     data = {"server": name, "done": steps, "membersLeft": left, "next": todo, "stillValid": valid}
     _report(output, data, text)
@@ -331,7 +319,7 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
     help="Restart the member even if the store has fewer than 3 and stops meanwhile.",
 )
 @output_option("text", "json")
-@_explained
+@explained
 def refresh(allow_outage: bool, output: str) -> None:
     """Update this server's list of store members, its keys, and the settings of its etcd.
 
@@ -373,9 +361,10 @@ def refresh(allow_outage: bool, output: str) -> None:
 
 
 @command.command("rotate-key", cls=ClusterCommand)
+@click.option("--lost", is_flag=True, help="Make a new key after every cluster.key was lost.")
 @output_option("text", "json")
-@_explained
-def rotate_key(output: str) -> None:
+@explained
+def rotate_key(lost: bool, output: str) -> None:
     """Replace the key that signs heartbeats, in two steps that do not interrupt them.
 
     Run this twice, on any server with the CA key; the other servers fetch the keys by themselves. A
@@ -388,6 +377,9 @@ def rotate_key(output: str) -> None:
         certificates.stored_authority(Layout())
         async with rotation.opened(Layout()) as rotating:
             view = await rotating.view()
+            if lost:
+                await rotating.replace_lost_key(view)
+                return 1, view.specified
             return len(await rotating.exchange_heartbeat_key(view)), view.specified
 
     count, others = _run(work())
@@ -395,6 +387,8 @@ def rotate_key(output: str) -> None:
     if count > 1:
         done = "the new key is now valid beside the old one"
     again = f"\nnext: {cluster_key.AGAIN}" if count > 1 else ""
+    if lost:
+        again = "\nnext: clusterctl config reset-key; then clusterctl resume"
     _report(output, {"done": done, "fetchOn": list(others), "keys": count}, done + again)
 
 
@@ -404,9 +398,9 @@ def rotate_key(output: str) -> None:
     "--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for the other servers."
 )
 @output_option("text", "json")
-@_explained
+@explained
 def rotate_ca(said: str | None, wait_s: float, output: str) -> None:
-    """Replace the CA, all certificates and the heartbeat key, so that all former keys stop working.
+    """Replace the CA, all certificates and the other keys, so that all former keys stop working.
 
     Begin with --yes-i-mean. Twice this stops with exit 5 and names the servers whose store member
     must be restarted. Then repeat it without that option, on any voting server.
@@ -418,9 +412,9 @@ def rotate_ca(said: str | None, wait_s: float, output: str) -> None:
     _report(
         output,
         {"done": True},
-        "the CA, all certificates and the heartbeat key are new; former keys no longer work\n"
-        "next: copy ca.crt and admin.crt to clients outside the cluster, and save a backup with "
-        "--with-secrets",
+        "the CA, all certificates and the other keys are new; former keys no longer work\n"
+        "next: copy ca.crt, admin.crt and cluster.key to the clients that have a copy, and save a "
+        "backup with --with-secrets",
     )
 
 

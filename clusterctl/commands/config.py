@@ -13,7 +13,7 @@ from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
 from clusterctl.global_options import SECONDS, ClusterCommand, output_option
 from clusterctl.operations import who
-from clusterctl.protection import open_archive
+from clusterctl.protection import open_archive, reset_files_key
 from clusterctl.render.config_diff import diff_lines
 from clusterctl.render.table import clean, table
 from clusterctl.views.group import iso
@@ -155,6 +155,26 @@ def forget(cli: CliContext, resource: str) -> ExitCode:
         return ExitCode.DONE
 
     return _with_archive(cli, resource, work)
+
+
+@command.command("reset-key", cls=ClusterCommand)
+@click.option("--yes-i-mean", "said", metavar="CLUSTER", help="Repeat the cluster's name.")
+@click.pass_obj
+def reset_key(cli: CliContext, said: str | None) -> ExitCode:
+    """Begin again after the key of synchronised files was lost. Files on servers stay.
+
+    This deletes the stored versions that no server can decrypt. The server that runs a resource,
+    or starts it next, then publishes its files as the first version.
+    """
+
+    async def work() -> list[str]:
+        async with connected(cli) as connection:
+            return await reset_files_key(connection, confirmed=said == connection.keys.cluster)
+
+    for resource in asyncio.run(work()):
+        click.echo(f"all versions of {resource} are removed")
+    click.echo("next: clusterctl backup save FILE --with-secrets")
+    return ExitCode.DONE
 
 
 @command.command(cls=ClusterCommand)

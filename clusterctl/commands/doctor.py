@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 import click
 
+from clusterctl.bootstrap import departed
 from clusterctl.cluster_state import read_cluster_state
 from clusterctl.connection import CliContext, connected
 from clusterctl.doctor_checks import Check, CheckContext, Result, run_checks
@@ -50,6 +51,7 @@ async def _run(cli: CliContext) -> tuple[Check, ...]:
         if cluster.specs is None:
             raise ValueError("specs were asked for")
         exposed = await is_exposed(connection, cluster.specs)
+        gone = await departed.read(connection.store, connection.keys)
         stalls = longest_stalls(await read_events(connection))
         context = CheckContext(
             cluster.specs,
@@ -63,7 +65,10 @@ async def _run(cli: CliContext) -> tuple[Check, ...]:
         ports = await check_ports(connection, context)
     text = "synchronised files or password hashes lie unprotected in the store"
     more = (Check("protection", "cluster", Result.WARN, text, PROTECT),) if exposed else ()
-    return more + run_checks(context) + ports
+    text = "it has left or was lost, but its keys still work"
+    rotate = departed.rotate_command(connection.keys.cluster)
+    valid = tuple(Check("departed-keys", name, Result.WARN, text, rotate) for name in gone)
+    return more + valid + run_checks(context) + ports
 
 
 def _lines(checks: Sequence[Check], everything: bool, style: Style) -> list[str]:

@@ -21,7 +21,7 @@ from reconciler.config_sync.encryption import Cipher, Protection, key_id_in
 from reconciler.config_sync.manifest import FILE_BYTES, Manifest, differences, digest_of
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Ownership, Record, Release
-from reconciler.ports.store import Delete, Put, Store, Transaction, Unchanged, WatchBatch
+from reconciler.ports.store import Delete, KeyValue, Put, Store, Transaction, Unchanged, WatchBatch
 
 HISTORY_BYTES = 8 << 20
 """Old versions are dropped early once later ones have added this much."""
@@ -95,7 +95,7 @@ class ConfigArchive:
         self._files_keys = files_keys
         self._cipher: Cipher | None = None
         self._key = keys.config_head(resource)
-        self._revision = 0
+        self._revision = self._protected_at = 0
         self._digests: dict[str, frozenset[str]] = {}
         self._last = ("", Manifest())
         self.head = Head()
@@ -103,7 +103,7 @@ class ConfigArchive:
     async def refresh(self) -> None:
         found = await self._store.get(self._key, timeout_s=CALL_S)
         if found is None:
-            _, protection = await self._record(self._keys.protection, Protection)
+            self._protected_at, protection = await self._record(self._keys.protection, Protection)
             self._cipher = self._cipher_of(protection.files_key if protection else "")
             self._revision, self.head = 0, Head()
             return
@@ -112,8 +112,8 @@ class ConfigArchive:
         self._revision, self.head = found.mod_revision, _parsed(value, Head, self._key)
 
     @property
-    def is_plain(self) -> bool:
-        return self._cipher is None
+    def resource(self) -> str:
+        return self._resource
 
     @property
     def published_at(self) -> float:
@@ -206,26 +206,42 @@ class ConfigArchive:
         """Record that the files are those of the chosen version."""
         await self._commit(await self._ownership(who), (), pending=False)
 
-    async def forget(self) -> None:
+    async def forget(self, *only_if: Unchanged) -> None:
         """Delete all versions."""
         everything = (Delete(self._key), self._no_plain_blobs, self._no_encrypted_blobs)
-        await self._store.commit(Transaction((), everything), timeout_s=CALL_S)
+        await self._store.commit(Transaction(only_if, everything), timeout_s=CALL_S)
 
     async def encrypt(self, key_id: str) -> None:
-        """Encrypt a plain archive. It stays whole and plain until the last transaction.
+        """Encrypt all versions with this key. They stay whole as they were until the head changes.
 
         Every step rewrites the head, so of this and a publisher one is `Overtaken`.
         """
-        if not self.is_plain or not self._revision:
+        if not self._revision:
             return
-        cipher, prefix = self._cipher_of(key_id), self._no_plain_blobs.key
-        await self._commit((), (self._no_encrypted_blobs,))  # of an interrupted attempt
-        listing = await self._store.list(prefix, timeout_s=4 * CALL_S, page_keys=LISTED_BLOBS)
-        puts = (self._put(one.key.removeprefix(prefix), one.value, cipher) for one in listing.items)
+        old, new = self._cipher, self._cipher_of(key_id)
+        await self._delete_other_blobs()  # of an interrupted attempt
+        if old is not None and old.key_id == key_id:
+            return
+        blobs = await self._listed(self._no_encrypted_blobs if old else self._no_plain_blobs)
+        packed = (old.decrypt(one.value, one.key) if old else one.value for one in blobs)
+        puts = (self._put(digest_of(_unpacked(one)), one, new) for one in packed if one)
         for batch in _batches(puts):
             await self._commit((), batch)
-        self._cipher = cipher
+        self._cipher = new
         await self._commit((), (self._no_plain_blobs,))
+        await self._delete_other_blobs()
+
+    async def _delete_other_blobs(self) -> None:
+        """Delete the encrypted blobs that have another key than the head."""
+        own = self._cipher.key_id if self._cipher else ""
+        blobs = await self._listed(self._no_encrypted_blobs)
+        others = [Delete(one.key) for one in blobs if key_id_in(one.value) != own]
+        for start in range(0, len(others), BATCH_KEYS):
+            await self._commit((), others[start : start + BATCH_KEYS])
+
+    async def _listed(self, blobs: Delete) -> Sequence[KeyValue]:
+        listing = await self._store.list(blobs.key, timeout_s=4 * CALL_S, page_keys=LISTED_BLOBS)
+        return listing.items
 
     @property
     def _no_plain_blobs(self) -> Delete:
@@ -241,7 +257,8 @@ class ConfigArchive:
         except KeyError:
             text = (
                 f"the files of {self._resource} are encrypted, and their key is not here: "
-                "copy /etc/clusterctl/cluster.key from a server of the cluster"
+                "copy /etc/clusterctl/cluster.key from a server of the cluster; if none has it: "
+                "clusterctl config reset-key"
             )
             raise ArchiveError(text) from None
 
@@ -283,8 +300,8 @@ class ConfigArchive:
     ) -> None:
         head = self.head.model_copy(update={**changes, "nonce": secrets.token_hex(8)})
         compares = (*guards, Unchanged(self._key, self._revision))
-        if self.is_plain and not self._revision:  # `store protect` would miss a new plain archive
-            compares += (Unchanged(self._keys.protection, 0),)
+        if not self._revision:  # a change of the key would miss a new archive
+            compares += (Unchanged(self._keys.protection, self._protected_at),)
         value = (
             self._cipher.encrypt(head.to_bytes(), self._key) if self._cipher else head.to_bytes()
         )
@@ -302,17 +319,14 @@ class ConfigArchive:
     async def _content(self, digest: str) -> bytes:
         cipher = self._cipher
         found = await self._store.get(self._blob(digest, cipher), timeout_s=CALL_S)
-        if found is None and cipher is None:  # it may have been encrypted since `refresh`
+        if found is None:  # it may have got another key since `refresh`
             head = await self._store.get(self._key, timeout_s=CALL_S)
             if head and (cipher := self._cipher_of(key_id_in(head.value))):
                 found = await self._store.get(self._blob(digest, cipher), timeout_s=CALL_S)
         packed = found.value if found else b""
         if cipher is not None:
             packed = cipher.decrypt(packed, self._blob(digest, cipher))
-        try:
-            content = zlib.decompressobj().decompress(packed, FILE_BYTES)
-        except zlib.error:
-            content = b""
+        content = _unpacked(packed)
         if digest_of(content) != digest:
             raise ArchiveError(f"{self._blob(digest, cipher)} is missing or damaged in the store")
         return content
@@ -332,6 +346,13 @@ def _parsed(value: bytes, model: type[_R], what: str) -> _R:
         return model.from_bytes(value)
     except ValidationError:
         raise ArchiveError(f"{what} is damaged, or was written by a newer version") from None
+
+
+def _unpacked(packed: bytes) -> bytes:
+    try:
+        return zlib.decompressobj().decompress(packed, FILE_BYTES)
+    except zlib.error:
+        return b""
 
 
 def _sorted(digests: Iterable[str]) -> tuple[str, ...]:

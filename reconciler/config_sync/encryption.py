@@ -28,11 +28,15 @@ def files_keys(cluster_key: str | bytes) -> list[str]:
     """Return the keys for files in the text of a cluster.key, oldest first; none if damaged."""
     try:
         found = json.loads(cluster_key)
-        derived = [_derive(key, b"files").hex() for key in reversed(found["keys"])]
+        derived = [key_for_files(key) for key in reversed(found["keys"])]
         kept = [bytes.fromhex(key).hex() for key in found.get("files", ())]
     except (ValueError, KeyError, TypeError):
         return []
     return list(dict.fromkeys((*kept, *derived)))
+
+
+def key_for_files(heartbeat_key: str) -> str:
+    return _derive(heartbeat_key, b"files").hex()
 
 
 def read_files_keys(*paths: Path) -> list[str]:
@@ -64,6 +68,7 @@ class Cipher:
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # most agents never need it
 
         self._key = {id_of(key): key for key in keys}[key_id]
+        self.key_id = key_id
         self._header = _MARK + key_id.encode()
         self._aes = AESGCM(_derive(self._key, b"contents"))
 

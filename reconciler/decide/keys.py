@@ -104,6 +104,9 @@ class Keys:
     def key_plan(self) -> str:
         return f"{self.root}spec/keys"
 
+    def departed(self, server: str) -> str:
+        return f"{self.root}spec/departed/{server}"
+
     def job(self, resource: str) -> str:
         return f"{self.root}run/jobs/{resource}"
 

@@ -10,10 +10,10 @@ from clusterctl.access.accounts import NewUser, UserChange
 from clusterctl.bootstrap.backup import collect
 from clusterctl.connection import Connection
 from clusterctl.failure import Failure
-from clusterctl.protection import is_exposed, own_files_keys, protect
+from clusterctl.protection import is_exposed, own_files_keys, protect, reset_files_key
 from clusterctl.settings import Tls
 from reconciler.adapters.memory.faults import Fate
-from reconciler.config_sync.encryption import id_of
+from reconciler.config_sync.encryption import Cipher, Protection, id_of
 from reconciler.decide.records import ServerStatus, Session
 from reconciler.ports.store import Denied
 from specs.spec_set import SpecSet
@@ -79,3 +79,43 @@ async def test_a_server_without_the_admin_key_names_another(world: World, tmp_pa
     form = {"name": "ann", "password": PASSWORD}
     answer = await (await world.client()).post(f"{V1}/login", json=form)
     assert (answer.status_code, "another one" in answer.text) == (401, True)
+
+
+async def test_a_hash_counts_only_for_the_account_that_it_was_made_for(
+    world: World, tmp_path: Path
+) -> None:
+    await protect(upgraded(world, tmp_path, "n1", "n2", "n3"))
+    await world.accounts.add_user(NewUser(name="ann", password=PASSWORD))
+    assert not agents_see_a_hash(world)
+    former = world.cluster.records(KEYS.password("ann"))
+    await world.accounts.remove("user", "ann")
+    await world.accounts.add_user(NewUser(name="ann", password="another password"))
+    world.cluster.put(*former.popitem())
+    assert await log_in(await world.client(), "ann") == 401
+
+
+async def test_only_versions_that_nobody_can_read_are_given_up(
+    world: World, tmp_path: Path
+) -> None:
+    cluster, lost, elsewhere = world.cluster, "cd" * 32, "ef" * 32
+    connection = upgraded(world, tmp_path, "n1", "n3")
+    (own,) = own_files_keys(connection)
+    cluster.put(KEYS.protection, Protection(files_key=id_of(lost)))
+    for name, key in (("lost", lost), ("own", own), ("elsewhere", elsewhere)):
+        cluster.put(KEYS.config_head(name), Cipher(id_of(key), [key]).encrypt(b"{}", ""))
+    cluster.put(KEYS.config_head("plain"), b"{}")
+    before = cluster.records(KEYS.config)
+    with pytest.raises(Failure, match="agent on n2"):
+        await reset_files_key(connection, confirmed=True)
+    upgraded(world, tmp_path, "n2")
+    status = ServerStatus.from_bytes(*cluster.records(KEYS.server_status("n2")).values())
+    more = {"files_keys": (id_of(own), id_of(elsewhere))}
+    cluster.put(KEYS.server_status("n2"), status.model_copy(update=more))
+    with pytest.raises(Failure, match="all stored versions of lost;"):
+        await reset_files_key(connection, confirmed=False)
+    assert cluster.records(KEYS.config) == before
+    assert await reset_files_key(connection, confirmed=True) == ["lost"]
+    assert before.keys() - cluster.records(KEYS.config).keys() == {KEYS.config_head("lost")}
+    assert id_of(own).encode() in cluster.records(KEYS.protection)[KEYS.protection]
+    with pytest.raises(Failure, match="no key is lost"):
+        await reset_files_key(connection, confirmed=True)

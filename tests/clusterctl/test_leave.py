@@ -1,7 +1,10 @@
 """cluster leave: refused while the server is a part of what runs, or the store needs its vote."""
 
+from unittest.mock import AsyncMock
+
 import pytest
 
+from clusterctl.bootstrap import leaving
 from clusterctl.bootstrap.leaving import members_left, refuse_last_ca_key, refuse_needed
 from clusterctl.exit_codes import ExitCode
 from clusterctl.failure import Failure
@@ -16,7 +19,7 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.records.server_keys import ServerKeys
 from reconciler.ports.store import MemberHealth
-from tests.clusterctl.conftest import FakeCluster
+from tests.clusterctl.conftest import KEYS, FakeCluster
 
 WEB = Ownership(group="web", epoch=3, owner="n3", boot_id="b3")
 GIVEN_UP = Release(group="web", epoch=3, server="n3", boot_id="b3")
@@ -90,3 +93,20 @@ def test_the_only_ca_key_does_not_leave_while_it_can_be_copied() -> None:
 def test_the_name_is_wanted_twice(cluster: FakeCluster) -> None:
     result = cluster.run("cluster", "leave", "n3")
     assert (result.code, "--yes-i-mean n3" in result.err) == (5, True)
+
+
+def test_doctor_warns_of_the_keys_of_a_server_that_has_left(
+    cluster: FakeCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(
+        leaving, "open_admin", lambda *_: AsyncMock(members=AsyncMock(return_value=()))
+    )
+    cluster.online().put(KEYS.token("server-n4"), b"{}")
+    assert "departed-keys" not in cluster.run("doctor").out
+    told = cluster.run("cluster", "leave", "n4", "--yes-i-mean", "n4").out
+    assert "these keys of n4 still work" in told
+    (warning,) = (
+        line for line in cluster.run("doctor").out.splitlines() if "departed-keys" in line
+    )
+    assert "n4" in warning
+    assert all("cluster rotate-ca --yes-i-mean demo" in text for text in (told, warning))

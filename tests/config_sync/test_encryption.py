@@ -1,5 +1,6 @@
 """Encrypted archives, and the way to them from plain ones."""
 
+import asyncio
 import json
 import zlib
 from contextlib import suppress
@@ -14,18 +15,25 @@ from clusterctl.bootstrap.layout import Layout
 from clusterctl.protection import protect_new_cluster
 from reconciler.config_sync import archive as archives
 from reconciler.config_sync.archive import Overtaken, Publisher
-from reconciler.config_sync.encryption import Cipher, Protection, files_keys, id_of, read_files_keys
+from reconciler.config_sync.encryption import (
+    Cipher,
+    Protection,
+    files_keys,
+    id_of,
+    key_id_in,
+    read_files_keys,
+)
 from reconciler.config_sync.manifest import Manifest, digest_of
 from reconciler.ports.driver import ResourceError
 from reconciler.ports.store import Put, Transaction, Unavailable
 from tests.config_sync.servers import KEYS, Servers
 
-KEY = "ab" * 32
+KEY, NEW = "ab" * 32, "ef" * 32
 
 
-async def protect(servers: Servers) -> None:
-    servers.files_keys = [KEY]
-    put = Put(KEYS.protection, Protection(files_key=id_of(KEY)).to_bytes())
+async def protect(servers: Servers, key: str = KEY) -> None:
+    servers.files_keys = [key]
+    put = Put(KEYS.protection, Protection(files_key=id_of(key)).to_bytes())
     await servers.store.commit(Transaction((), (put,)))
 
 
@@ -64,7 +72,7 @@ async def test_without_the_key_nothing_starts_or_changes(servers: Servers) -> No
     assert (await readable(servers), servers.files()) == (before, {"secrets": "hunter2"})
 
 
-@pytest.mark.parametrize("commits", range(5))
+@pytest.mark.parametrize("commits", range(4))
 async def test_an_interrupted_conversion_loses_no_version(
     servers: Servers, commits: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -91,6 +99,84 @@ async def test_an_interrupted_conversion_loses_no_version(
         old = await archive.manifest(archive.head.versions[-2])
         assert list((await archive.contents(old.digests)).values()) == [b"hunter2"]
     assert await servers.published() == {"secrets": "hunter2", "more": "1"}
+
+
+@pytest.mark.parametrize("commits", range(6))
+async def test_an_interrupted_change_of_the_key_loses_no_version(
+    servers: Servers, commits: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await protect(servers)
+    await servers.change(secrets="hunter2")
+    servers.files_keys = [KEY, NEW]
+    commit, left = servers.store.commit, iter(range(commits))
+
+    async def failing(*args: Any, **more: Any) -> Any:
+        if next(left, None) is None:
+            raise Unavailable("cut")
+        return await commit(*args, **more)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(archives, "BATCH_KEYS", 1)
+        patch.setattr(servers.store, "commit", failing)
+        with pytest.raises(Unavailable):
+            await (await servers.archive()).encrypt(id_of(NEW))
+    await servers.change(more="1")
+    reader = await servers.archive()
+    await (await servers.archive()).encrypt(id_of(NEW))
+    stored = (await servers.store.list(KEYS.config)).items
+    assert {key_id_in(item.value) for item in stored} == {id_of(NEW)}
+    servers.files_keys = [NEW]
+    for archive in (reader, await servers.archive()):
+        old = await archive.manifest(archive.head.versions[-2])
+        assert list((await archive.contents(old.digests)).values()) == [b"hunter2"]
+    assert await servers.published() == {"secrets": "hunter2", "more": "1"}
+
+
+async def test_no_archive_begins_with_a_replaced_key(servers: Servers) -> None:
+    await protect(servers)
+    await servers.next_owner()
+    archive = await servers.archive()
+    await protect(servers, NEW)
+    with pytest.raises(Overtaken):
+        await archive.publish(Publisher("n1", "web", 1), Manifest(), {}, 0.0, 3)
+
+
+def test_a_value_is_read_only_unchanged_and_in_its_place() -> None:
+    cipher = Cipher(id_of(KEY), [KEY])
+    value = cipher.encrypt(b"hunter2", "here")
+    assert b"hunter2" not in value
+    assert value != cipher.encrypt(b"hunter2", "here"), "a nonce is never used twice"
+    assert [cipher.decrypt(value, place) for place in ("here", "there")] == [b"hunter2", b""]
+    assert cipher.decrypt(value[:-1] + bytes([value[-1] ^ 1]), "here") == b""
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+async def test_files_outlive_the_loss_of_their_key(servers: Servers, is_running: bool) -> None:
+    await protect(servers)
+    servers.switch_to("b")
+    await servers.change(shared="old")
+    servers.switch_to("a")
+    driver = await servers.start()
+    servers.write(shared="new")
+    await driver.deactivate(servers.epoch)
+    servers.switch_to("b")
+    servers.write(draft="only here")
+    servers.switch_to("a")
+    running = await servers.start(watching=True) if is_running else None
+    await protect(servers, NEW)
+    await servers.open(servers.name).forget()
+    if running is None:
+        await servers.start()
+    async with asyncio.timeout(60):
+        while not await servers.published():  # noqa: ASYNC110
+            await asyncio.sleep(0.01)
+    assert await servers.published() == servers.files() == {"shared": "new"}
+    await servers.close()
+    servers.switch_to("b")
+    await servers.start()
+    saved = servers.folder.with_name("state-b").rglob("shared")
+    assert [path.read_text() for path in saved] == ["old"]
+    assert servers.files() == {"shared": "new", "draft": "only here"}
 
 
 async def test_no_plain_archive_begins_after_the_step(servers: Servers) -> None:

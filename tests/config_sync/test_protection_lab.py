@@ -45,3 +45,19 @@ def test_files_are_converted_while_their_group_runs(tmp_path: Path) -> None:
         assert lab.output("n2", "cat", "/etc/shop/secret") == "two\n"
         ctl("config", "restore", "files", "--to", "v1", "--timeout", "120s")
         assert lab.output("n2", "cat", "/etc/shop/secret") == "one\n"
+
+        # Every copy of the key is lost.
+        for name in ("n1", "n2", "n3"):
+            lab.output(name, "sh", "-c", "echo damaged >/etc/clusterctl/cluster.key")
+        lab.output("n2", "sh", "-ec", "echo three >/etc/shop/secret")
+        ctl("pause", "--now")
+        lab.output("n1", "clusterctl", "cluster", "rotate-key", "--lost")
+        cluster = resolve(Choice(context=str(lab.directory / "context.yaml"))).cluster
+        reset = ("clusterctl", "config", "reset-key", "--yes-i-mean", cluster)
+        eventually(lambda: lab.run("n1", *reset)[0] == 0, "all servers have the new key")
+        history = ("clusterctl", "config", "history", "files")
+        eventually(lambda: lab.run("n1", *history)[0] == 0, "the owner publishes its files")
+        ctl("resume", "--yes")
+        ctl("move", "group/shop", "--to", "n1")
+        assert lab.output("n1", "cat", "/etc/shop/secret") == "three\n"
+        assert "two" in lab.output("n1", "grep", "-rh", "two", "/var/lib/clusterctl/replaced")

@@ -11,7 +11,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
-from clusterctl.bootstrap import certificates, first_server, joining, layout, tokens
+from clusterctl.bootstrap import certificates, departed, first_server, joining, layout, tokens
 from clusterctl.bootstrap.admission import STORE_MEMBER_LIMIT, Enrolment
 from clusterctl.bootstrap.facts import Facts
 from clusterctl.bootstrap.layout import BootstrapError, Layout
@@ -185,8 +185,27 @@ async def test_another_machine_can_not_take_a_name(cluster: Cluster) -> None:
     thief = Joiner("n2", ("127.0.0.2",))
     refused = await cluster.enrolment.answer(thief.ask(await cluster.token()))
     assert "already joined with another key" in refused["error"]
+    await cluster.enrolment.answer(N2.ask(await cluster.token(replace=True)))
+    assert not await departed.read(cluster.store, KEYS), "it has kept its keys"
     allowed = await cluster.enrolment.answer(thief.ask(await cluster.token(replace=True)))
     assert "error" not in allowed
+    assert list(await departed.read(cluster.store, KEYS)) == ["n2"]
+
+
+async def test_two_services_do_not_both_accept_one_token(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    token, commit = await cluster.token(), cluster.store.commit
+    other = Enrolment(cluster.authority, FACTS, lambda: cluster.key, cluster.store, cluster.admin)
+
+    async def overtaken(*args: Any, **more: Any) -> Any:
+        monkeypatch.undo()
+        assert "error" not in await other.answer(N3.ask(token))
+        return await commit(*args, **more)
+
+    monkeypatch.setattr(cluster.store, "commit", overtaken)
+    assert "at the same moment" in (await cluster.enrolment.answer(N2.ask(token)))["error"]
+    assert list(cluster.admin.users) == ["agent-n3"]
 
 
 async def test_another_machine_can_not_take_an_address(cluster: Cluster) -> None:

@@ -13,6 +13,7 @@ from cryptography import x509
 from clusterctl.bootstrap import (
     certificates,
     cluster_key,
+    departed,
     first_server,
     joining,
     key_plan,
@@ -26,12 +27,17 @@ from clusterctl.bootstrap import (
 from clusterctl.bootstrap.admission import Enrolment
 from clusterctl.bootstrap.key_plan import KeyPlan, Stage
 from clusterctl.bootstrap.layout import BootstrapError, Layout, read_file, write_file
+from clusterctl.failure import Failure
+from clusterctl.protection import protect_new_cluster
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd.admin import EtcdMember
 from reconciler.adapters.memory import MemoryState, MemoryStore
 from reconciler.cluster_identity import cluster_identity
 from reconciler.config import load_config
+from reconciler.config_sync.archive import ConfigArchive, Head
+from reconciler.config_sync.encryption import Cipher, Protection, id_of, key_id_in, read_files_keys
 from reconciler.decide.records import Record, Session
+from reconciler.decide.records.maintenance import CLUSTER, Pause, pause_name
 from reconciler.ports.store import Delete, Put, Transaction
 from tests.integration.test_bootstrap_enrolment import FACTS, KEYS, FakeAdmin
 
@@ -278,6 +284,52 @@ async def test_each_stage_waits_for_every_server_and_member(site: Site) -> None:
     stored = b"".join(item.value for item in (await site.store.list(KEYS.root)).items)
     assert b"PRIVATE KEY" not in stored
     assert cluster_key.read_keys(first)[0].encode() not in stored
+
+
+async def test_a_rotation_replaces_all_keys_of_those_who_left_before_it(site: Site) -> None:
+    store, first, head = site.store, site.layouts["n1"], KEYS.config_head("files")
+    await protect_new_cluster(store, KEYS, first.cluster_key)
+    (old,) = read_files_keys(first.cluster_key)
+    saved = Cipher(id_of(old), [old]).encrypt(Head(pending=True).to_bytes(), head)
+    await store.commit(Transaction((), (Put(head, saved),)))
+    await departed.note(store, KEYS, ["before", "twice"])
+    await site.begin()
+    await departed.note(store, KEYS, ["meanwhile", "twice"])
+    for _ in range(20):
+        assert "before" in await departed.read(store, KEYS)
+        await site.follow(*NAMES)
+        site.restart(*NAMES)
+        if await site.advance() == Stage.DONE:
+            break
+    assert list(await departed.read(store, KEYS)) == ["meanwhile", "twice"]
+    (stored,), (protection,) = [(await store.list(key)).items for key in (head, KEYS.protection)]
+    assert (
+        id_of(old) != key_id_in(stored.value) == Protection.from_bytes(protection.value).files_key
+    )
+    for layout in site.layouts.values():
+        keys = read_files_keys(layout.cluster_key)
+        archive = ConfigArchive(store, KEYS, "files", keys.copy)
+        await archive.refresh()
+        assert archive.head.pending
+        assert Cipher(id_of(old), keys).decrypt(saved, head), "older backups stay readable"
+
+
+async def test_a_new_key_is_made_only_if_all_are_lost_and_nobody_is_fenced(site: Site) -> None:
+    first, second = site.on("n1"), site.layouts["n2"]
+    old = cluster_key.read_keys(second)
+    site.layouts["n1"].cluster_key.unlink()
+    with pytest.raises(Failure, match="fetched just now"):
+        await first.replace_lost_key(await first.view())
+    for layout in site.layouts.values():
+        layout.cluster_key.write_text("damaged")
+    with pytest.raises(Failure, match="heartbeats are interrupted"):
+        await first.replace_lost_key(await first.view())
+    await site.put(KEYS.pause(pause_name(CLUSTER)), Pause(target=CLUSTER))
+    await first.replace_lost_key(await first.view())
+    assert await site.follow(*NAMES) == []
+    (new,) = {tuple(cluster_key.read_keys(each)) for each in site.layouts.values()}
+    assert list(new) != old
+    assert [path.read_text() for path in second.configuration.glob("*.damaged-*")] == ["damaged"]
 
 
 async def test_no_rotation_begins_beside_an_older_agent(site: Site) -> None:

@@ -80,6 +80,8 @@ def test_a_survivor_rebuilds_the_store(lab: LabUnderTest, tmp_path: Path) -> Non
     )
     told = json.loads(done)
     assert (told["accounts"], told["survivors"]) == (["token/ci"], [])
+    assert "keys of n2, n3 still work" in told["stillValid"]
+    assert lab.run("n1", "clusterctl", "doctor")[1].count("departed-keys") == 2
     assert serving(lab, "n1") == ([], [])
     confirm = (*told["next"].split(), "--timeout", "10s")
     eventually(lambda: "fence confirm" in lab.run("n1", *confirm)[2], "a generation begins", WAIT_S)
