@@ -151,7 +151,7 @@ def token(ttl_s: float, server: str | None, replace: bool, admin: bool, output: 
         from clusterctl.bootstrap import departed, tokens
 
         rotate = departed.rotate_command(tokens.decode(made).cluster)
-        click.echo(departed.still_valid(server or "the lost server"), err=True)
+        click.echo(departed.still_valid(server or "SERVER"), err=True)
         click.echo(f"after the join: {rotate}", err=True)
     _report(output, {"token": made, "validFor": ttl_s}, made)
 

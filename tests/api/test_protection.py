@@ -3,10 +3,11 @@
 import json
 from dataclasses import replace
 from pathlib import Path
+from typing import Any
 
 import pytest
 
-from clusterctl.access.accounts import NewUser, UserChange
+from clusterctl.access.accounts import NewUser, UserChange, hide_passwords
 from clusterctl.bootstrap.backup import collect
 from clusterctl.connection import Connection
 from clusterctl.failure import Failure
@@ -119,3 +120,31 @@ async def test_only_versions_that_nobody_can_read_are_given_up(
     assert id_of(own).encode() in cluster.records(KEYS.protection)[KEYS.protection]
     with pytest.raises(Failure, match="no key is lost"):
         await reset_files_key(connection, confirmed=True)
+
+
+async def test_the_report_of_an_agent_that_was_restarted_since_does_not_count(
+    world: World, tmp_path: Path
+) -> None:
+    connection, key = upgraded(world, tmp_path, "n1", "n2", "n3"), KEYS.session("n2")
+    session = Session.from_bytes(*world.cluster.records(key).values())
+    world.cluster.put(key, session.model_copy(update={"incarnation": "downgraded"}))
+    with pytest.raises(Failure, match="agent on n2"):
+        await protect(connection)
+
+
+async def test_hiding_brings_back_no_password_that_was_changed_meanwhile(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await world.accounts.add_user(NewUser(name="ann", password=PASSWORD))
+    vault = world.site.vault
+    change = vault.change
+
+    async def overtaken(*args: Any) -> Any:
+        monkeypatch.undo()
+        await world.accounts.change_user("ann", UserChange(password="another password"))
+        return await change(*args)
+
+    monkeypatch.setattr(vault, "change", overtaken)
+    with pytest.raises(Failure, match="changed meanwhile"):
+        await hide_passwords(vault)
+    assert await log_in(await world.client(), "ann") == 401
