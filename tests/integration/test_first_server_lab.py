@@ -77,6 +77,7 @@ def rotate_ca(lab: LabUnderTest) -> None:
     shell(lab, "n2", lost)
     rotate = ("clusterctl", "cluster", "rotate-ca")
     assert lab.run("n2", *rotate)[0] == 5
+    assert "departed-keys" in lab.run("n2", "clusterctl", "doctor")[1]
     for server, options in (("n2", ("--yes-i-mean", lab.plan.name)), ("n3", ())):
         code, _, error = lab.run(server, *rotate, *options)
         assert (code, "must be restarted on: n1, n2, n3" in error) == (5, True), error
@@ -84,6 +85,7 @@ def rotate_ca(lab: LabUnderTest) -> None:
             shell(lab, name, "clusterctl cluster refresh")
     assert "former keys no longer work" in lab.output("n1", *rotate)
     assert lab.run("n2", "sh", "-c", lost)[0] != 0
+    assert "departed-keys" not in lab.run("n2", "clusterctl", "doctor")[1]
 
     def is_spread() -> bool:
         checks = json.loads(lab.run("n1", "clusterctl", "doctor", "-o", "json")[1])
