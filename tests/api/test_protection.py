@@ -55,6 +55,7 @@ async def test_logins_go_on_and_agents_read_no_hash(world: World, tmp_path: Path
         upgraded(world, tmp_path, "n1", "n2", "n3"),
     )
     await protect(connection)
+    assert not agents_see_a_hash(world)
     await protect(connection)
     assert (await before.get(f"{V1}/me")).is_success
     assert await log_in(await world.client(), "ann") == 200
