@@ -61,6 +61,10 @@ def main_pid(servers: InstalledServers, name: str, unit: str) -> str:
     return servers.run(name, "systemctl", "show", "-P", "MainPID", unit).stdout.strip()
 
 
+def has_started(servers: InstalledServers, name: str) -> bool:
+    return not servers.run(name, "systemctl", "list-jobs", "--no-legend", "clusterctl-*").stdout
+
+
 def make_cluster(walk: Walk) -> None:
     servers = walk.servers
     (init,) = [line for where, line in walk.lines if "cluster init" in line]
@@ -77,6 +81,10 @@ def make_cluster(walk: Walk) -> None:
         number = name[1:]
         addresses = f"--address 10.77.1.1{number} --address 10.77.2.1{number}"
         walk(name, f"clusterctl cluster join - --server {name} {addresses}", token)
+    for name in NAMES:  # `init` and `join` start the units without waiting for them
+        eventually(
+            lambda name=name: has_started(servers, name), f"the units of {name} have started"
+        )
     active = walk("each", "systemctl is-active clusterctl-etcd clusterctl-agent")
     assert active.split() == ["active"] * 6
     for name in NAMES:
