@@ -89,7 +89,7 @@ def make_cluster(walk: Walk) -> None:
     assert active.split() == ["active"] * 6
     for name in NAMES:
         assert walk.on(name, "systemctl is-active clusterctl-enrolment") == "active\n"
-    for words, priority in (("etcd --config", 5), ("bin/reconciler", 10), ("reconciler.pulse", 50)):
+    for words, priority in (("bin/etcd --", 5), ("bin/reconciler", 10), ("reconciler.pulse", 50)):
         (pid,) = pid_of(servers, "n1", words).split()
         policy = servers.run("n1", "chrt", "-p", pid).stdout
         assert "SCHED_RR" in policy

@@ -219,4 +219,4 @@ def uninstall(walk: Walk) -> None:
     for name in NAMES:
         left = servers.run(name, "sh", "-c", "ls -d /opt/clusterctl /etc/clusterctl", check=False)
         assert left.stdout == ""
-        assert pid_of(servers, name, "reconciler|etcd --config") == ""
+        assert pid_of(servers, name, "reconciler|etcd --") == ""
