@@ -11,7 +11,7 @@ import json
 import logging
 import os
 from collections.abc import AsyncIterator, Awaitable, Mapping
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
@@ -37,6 +37,7 @@ from reconciler.decide.records.server_keys import ServerKeys
 from reconciler.ports.store import Put, Store, StoreError, Transaction, Unchanged
 
 INTERVAL_S = 10.0
+CHECK_ANYWAY_S = 300.0
 LOCK_WAIT_S = 120.0
 
 log = logging.getLogger("enrolment")
@@ -269,6 +270,15 @@ def _stamp(path: Path) -> int:
         return 0
 
 
+def _stamps(directory: Path) -> dict[str, tuple[int, int]]:
+    found = {}
+    with os.scandir(directory) as entries:
+        for entry in entries:
+            with suppress(FileNotFoundError):  # a temporary file
+                found[entry.name] = entry.inode(), entry.stat().st_ctime_ns
+    return found
+
+
 class Upkeep:
     """Does the rounds of the enrolment service, over connections that stay open."""
 
@@ -276,6 +286,7 @@ class Upkeep:
         self._layout = layout
         self._registered = False
         self._told: list[str] = []
+        self._settled: object = None  # what the last check of the keys without a problem rested on
 
     async def run(self) -> None:
         """Run until cancelled."""
@@ -307,9 +318,30 @@ class Upkeep:
         except (StoreError, BootstrapError, OSError) as error:
             problems.append(f"the store's members are not known: {error}")
         try:
-            problems += (await follow(layout, config, store, asked=False)).problems
+            problems += await self.check_keys(config, store)
         except (StoreError, BootstrapError, OSError) as error:
             problems.append(f"the keys were not checked: {error}")
+        return problems
+
+    async def check_keys(self, config: AgentConfig, store: Store) -> list[str]:
+        """Call `follow` if anything has changed, and return its problems.
+
+        Verifying the certificates in every round would be most of this service's idle cost.
+        """
+        layout, keys = self._layout, Keys(config.cluster)
+        basis = (
+            store.store_id,
+            await store.get(keys.key_plan),
+            await store.get(keys.server_keys(config.server)),
+            _stamps(layout.configuration),
+            _stamps(layout.pki),
+            asyncio.get_running_loop().time() // CHECK_ANYWAY_S,
+        )
+        if basis == self._settled:
+            return []
+        self._settled = None
+        problems = (await follow(layout, config, store, asked=False)).problems
+        self._settled = None if problems else basis
         return problems
 
     def _tell(self, problems: list[str]) -> None:

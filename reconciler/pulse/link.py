@@ -20,6 +20,7 @@ from typing import Any
 MAX_MESSAGE = 256 * 1024
 _MAX_AGENTS = 8
 _MAX_DESCRIPTORS = 4
+_ASK_SIZE = int(socket.MSG_PEEK | socket.MSG_TRUNC)
 _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
 
@@ -141,7 +142,7 @@ def receive_message(sock: socket.socket, most_descriptors: int) -> tuple[bytes, 
 
     This asks for the size first: a buffer for the largest message costs more than all the rest.
     """
-    size = sock.recv_into(bytearray(1), 1, socket.MSG_PEEK | socket.MSG_TRUNC)
+    size = sock.recv_into(bytearray(1), 1, _ASK_SIZE)
     raw, descriptors, _, _ = socket.recv_fds(sock, max(size, 1), most_descriptors)
     return raw, descriptors
 

@@ -370,3 +370,33 @@ def test_the_identity_behind_disk_reservations_outlives_every_rotation() -> None
     for content in (first.pem, first.pem + second.pem, second.pem + first.pem, third.pem):
         assert cluster_identity(content) == first.fingerprint
     assert second.certificate.subject != third.certificate.subject
+
+
+async def test_the_service_checks_the_keys_only_after_a_change_or_a_problem(
+    site: Site, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    layout, outcome, calls = site.layouts["n1"], upkeep.Outcome(), []
+    service, config = upkeep.Upkeep(layout), load_config(layout.agent_config)
+
+    async def follow(*_arguments: object, asked: bool) -> upkeep.Outcome:
+        calls.append(asked)
+        return outcome
+
+    async def checks_in_two_rounds() -> int:
+        calls.clear()
+        for _ in range(2):
+            await service.check_keys(config, site.store)
+        return len(calls)
+
+    monkeypatch.setattr(upkeep, "follow", follow)
+    monkeypatch.setattr(upkeep, "CHECK_ANYWAY_S", float("inf"))
+    assert (await checks_in_two_rounds(), await checks_in_two_rounds()) == (1, 0)
+    for key in (KEYS.key_plan, KEYS.server_keys("n1")):
+        await site.put(key, KeyPlan(heartbeats=("new",)))
+        assert await checks_in_two_rounds() == 1
+    for path in (layout.cluster_key, layout.key("ca")):
+        path.unlink()
+        assert await checks_in_two_rounds() == 1
+    outcome.problems.append("no answer")
+    write_file(layout.cluster_key, "")
+    assert await checks_in_two_rounds() == 2
