@@ -240,6 +240,12 @@ def test_the_pulse_is_told_while_something_may_run_that_time_alone_ends() -> Non
     made = Scene(me="n2").group("web", onStoreLoss="stop", proofs=PROOFS)
     made.own("n2", on_store_loss="stop", dead_man_s=D, watchdog_s=W)
     assert must_hold(made.snapshot())
+    made.proof_at -= 11.0  # the session lives on, but nothing may start
+    assert not must_hold(made.snapshot())
+    made.local("web", Phase.STOPPING)
+    assert must_hold(made.snapshot())
+    made.local("web", Phase.OFFLINE)
+    made.proof_at += 11.0
     made.no_session("n2")
     assert not must_hold(made.snapshot())
     made.local("web", Phase.STOPPING)

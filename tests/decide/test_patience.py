@@ -8,7 +8,7 @@ import pytest
 from reconciler.decide.actions import Decision
 from reconciler.decide.decide import decide
 from reconciler.decide.records import FenceIntent, Ownership, Proof
-from reconciler.decide.servers.patience import lost_at
+from reconciler.decide.servers.patience import lost_at, tolerated_until
 from tests.decide.build import KEYS, Scene
 from tests.decide.test_expiry import takeover
 from tests.decide.test_promises import with_mirror
@@ -43,6 +43,18 @@ def test_an_old_heartbeat_of_a_distant_server_is_not_the_start_of_its_silence() 
 def test_evidence_counts_only_from_this_silence(ago: float, counts: bool) -> None:
     snapshot = silent(1.0).snapshot()
     assert fences(decide(replace(snapshot, read_off_at={"n2": snapshot.now - ago}))) is counts
+
+
+def test_who_hears_no_majority_counts_from_the_return_of_the_store() -> None:
+    def until(scene: Scene, **changes: float) -> float:
+        snapshot = replace(scene.snapshot(), **changes)  # type: ignore[arg-type]
+        return tolerated_until(snapshot, "n2", scene.now - 8.0) - scene.now
+
+    alone = silent(8.0).silence("n3", 8.0)
+    assert until(alone) == -4.0
+    assert until(alone, complete_since=alone.now - 1.0) == 3.0
+    assert until(alone, proof_at=alone.now - 8.0) == 4.0
+    assert until(silent(8.0), complete_since=alone.now - 1.0) == -4.0
 
 
 def test_a_silent_coordinator_is_deposed_without_a_fence() -> None:

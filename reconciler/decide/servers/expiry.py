@@ -17,7 +17,12 @@ from collections.abc import Iterator
 from reconciler.decide.keys import Keys
 from reconciler.decide.memo import memoized
 from reconciler.decide.records import Ownership, Phase, Promise, Session
-from reconciler.decide.servers.membership import own_groups, session_proven, unreadable
+from reconciler.decide.servers.membership import (
+    hears_majority,
+    own_groups,
+    session_proven,
+    unreadable,
+)
 from reconciler.decide.servers.promises import promise_of, servers_digest
 from reconciler.decide.snapshot import Snapshot
 from specs.cluster import SESSION_TTL_S
@@ -63,13 +68,24 @@ def broken_terms(snapshot: Snapshot, record: Ownership) -> str | None:
 def must_hold(snapshot: Snapshot) -> bool:
     """Return whether this server runs, or may start, something that others take over by
     time alone."""
+    may_start = session_proven(snapshot) and not _only_lacks_the_store(snapshot)
     for name in own_groups(snapshot):
         local = snapshot.local_groups.get(name)
         runs = local is not None and local.phase is not Phase.OFFLINE
         expires = wait_s(snapshot.ownerships[name].record) is not None
-        if expires and (runs or session_proven(snapshot)):
+        if expires and (runs or may_start):
             return True
     return False
+
+
+def _only_lacks_the_store(snapshot: Snapshot) -> bool:
+    """Return whether this server is spared the reset once it has stopped such groups.
+
+    Nothing starts after the dead-man time. A server that is cut off is not spared: if its renewals
+    arrive and the answers do not, only the reset ends the session that others wait for.
+    """
+    is_overdue = snapshot.now - snapshot.proof_at > snapshot.specs.timing.dead_man
+    return is_overdue and hears_majority(snapshot)
 
 
 def longest_deadlines(snapshot: Snapshot) -> tuple[float, float] | None:

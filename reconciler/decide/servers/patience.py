@@ -4,7 +4,7 @@ Invariant: silence within `stallTolerance` powers nobody off. Only evidence ends
 server's own fence device reads *off*. A new boot needs no fence, because it releases its groups.
 """
 
-from reconciler.decide.servers.membership import fence_is_current, named_in_slot
+from reconciler.decide.servers.membership import fence_is_current, hears_majority, named_in_slot
 from reconciler.decide.snapshot import Snapshot
 
 CHALLENGE_RENEW_S = 5.0
@@ -31,7 +31,20 @@ def tolerated_until(snapshot: Snapshot, server: str, since: float, *, idle: bool
     if answer is not None and answer.seen_at > since:
         # It lived on without heartbeats, perhaps until it was asked again.
         since = answer.seen_at + CHALLENGE_RENEW_S
+    since = max(since, _could_answer_since(snapshot))
     return since + max(timing.stall_tolerance, IDLE_SHARE * timing.session_ttl if idle else 0.0)
+
+
+def _could_answer_since(snapshot: Snapshot) -> float:
+    """Return since when the store is back, if this server hears no majority.
+
+    One switch may have carried all heartbeats and the store. The store comes back on another
+    network, later for some servers than for others, and until then nobody could show life.
+    """
+    if hears_majority(snapshot):
+        return float("-inf")
+    is_away = snapshot.now - snapshot.proof_at > snapshot.specs.timing.stale_after
+    return snapshot.now if is_away or snapshot.complete_since is None else snapshot.complete_since
 
 
 def reads_off(snapshot: Snapshot, server: str) -> bool:
