@@ -5,6 +5,7 @@ What is mounted is asked from the servers' kernels, never from the store.
 
 import json
 from collections.abc import Iterator
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -105,6 +106,7 @@ def test_a_survivor_rebuilds_the_store(lab: LabUnderTest, tmp_path: Path) -> Non
         lab.lab("power", name, "on")
         lab.output(name, "rm", "/etc/clusterctl/disabled/etcd")
     for name in ("n2", "n3"):
+        eventually(partial(lab.reaches, name, "127.0.0.1"), f"etcd of {name} runs", WAIT_S)
         eventually(lambda name=name: "store_doubted" in events(lab, name), f"{name} doubts", WAIT_S)  # type: ignore[misc]
         log = (lab.directory / "servers" / name / "state/events.jsonl").read_text()
         assert "n1 uses a store that has replaced this one" in log
