@@ -4,6 +4,7 @@ import asyncio
 import signal
 import subprocess
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -11,12 +12,23 @@ from clusterctl.bootstrap import first_server, joining, rotation, tokens, upkeep
 from clusterctl.bootstrap.facts import Facts
 from clusterctl.bootstrap.layout import Layout
 from clusterctl.commands.cluster import _token, _TokenRequest
+from reconciler.adapters.etcd.admin import EtcdAdmin
+from reconciler.ports.store import Indeterminate
 from tests.integration.etcd_cluster import OWN_RELEASE, _free_ports
 
 pytestmark = pytest.mark.integration
 
 SILENCE_S = 3.0
 """As long as an election may take, and longer than the timeout of a single call."""
+
+
+async def test_a_member_that_is_slow_to_start_is_waited_for(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    members = AsyncMock(side_effect=[Indeterminate("Deadline Exceeded"), ()])
+    monkeypatch.setattr(EtcdAdmin, "members", members)
+    await EtcdAdmin((), b"ca", b"certificate", b"key").wait_until_answers(60)
+    assert members.await_count == 2
 
 
 async def view(layout: Layout) -> rotation.View:

@@ -175,9 +175,9 @@ class EtcdAdmin:
         while True:
             try:
                 await self.members()
-            except Unavailable:
+            except (Unavailable, Indeterminate) as error:  # etcd listens before it answers
                 if asyncio.get_running_loop().time() > deadline:
-                    raise
+                    raise Unavailable(str(error)) from error
                 await asyncio.sleep(0.1)
             else:
                 return
