@@ -1,6 +1,7 @@
 """When a group leaves a server that clients cannot reach, and when it stays."""
 
 from dataclasses import replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -8,11 +9,17 @@ import pytest
 from clusterctl.notices.routing import item_of
 from reconciler.decide.decide import decide
 from reconciler.decide.mirrors import tail
+from reconciler.decide.ownership.addresses import cut_off, would_lose
+from reconciler.decide.ownership.case import GroupPlan
+from reconciler.decide.ownership.cut_off import with_cut_addresses
+from reconciler.decide.ownership.placement import Placing, candidates
 from reconciler.decide.records import EventRecord, OperationKind, OperationPhase, Phase
 from reconciler.decide.records.links import Contact, LinkReport
+from reconciler.decide.servers.reach import Reach, loss_after_s, reach_of
 from reconciler.decide.settled import Settled
 from reconciler.events import Severity
 from reconciler.resources.floating_ip import FloatingIp
+from specs.cluster import PROFILES
 from specs.document import Metadata
 from specs.resource import Mirror, Resource
 from tests.decide.build import KEYS, Mirrored, Scene, agent, granted, result, verdict
@@ -274,3 +281,122 @@ def test_one_error_event_begins_the_alarm_and_one_ends_it() -> None:
     assert events(pull(scene, "n1", to=Contact.BACK)) == ["address_cut_off_ended"]
     event = EventRecord(id="", name="address_cut_off", server="n1", at_wall=0)
     assert item_of(event).severity is Severity.ERROR
+
+
+@pytest.mark.parametrize("profile", PROFILES)
+def test_a_loss_counts_after_the_tolerance_and_after_all_have_reported_it(profile: str) -> None:
+    timing = PROFILES[profile]
+    assert loss_after_s(timing) >= timing.stall_tolerance
+    assert loss_after_s(timing) > timing.silence
+
+
+def test_peers_that_only_just_hear_each_other_are_no_witnesses() -> None:
+    """They may be about to lose each other too. Then all are cut off, not only n1."""
+    scene = site("n1 n2 n3 n4")
+    del scene.links["n1"].peers["front"]["n4"], scene.links["n4"].peers["front"]["n1"]
+    del scene.links["n1"].peers["front"]["n3"], scene.links["n3"].peers["front"]["n1"]
+    assert not alarm(cut(cut(scene, "n2", "n3", to=Contact.MISSING), "n1"))
+
+
+def test_losing_dead_servers_says_nothing_about_the_network() -> None:
+    scene = cut(site(), "n2", "n3").no_session("n2").no_session("n3")
+    assert reach_of(scene.snapshot(), "n1", LINKS["front"], "front") is Reach.STEADY
+
+
+def test_a_server_that_hears_nobody_is_cut_off_although_it_is_heard() -> None:
+    scene = site()
+    scene.links["n1"].peers["front"] = dict.fromkeys(("n2", "n3"), Contact.LOST)
+    assert moves_to(scene) == "n2"
+
+
+def test_an_address_that_was_stopped_moves_nothing() -> None:
+    scene = pull(site(), "n1").own("n1", stopped_resources=("ip0",))
+    assert not cut_off(scene.snapshot(), "web", "n1")
+
+
+def test_the_address_of_a_follower_that_does_not_run_moves_nothing() -> None:
+    scene = pull(site(**{"with": [{"group": "db"}]}), "n1").group("db").own("n1", "db")
+    assert cut_off(scene.snapshot(), "db", "n1")
+    assert not cut_off(scene.own(None).snapshot(), "db", "n1")
+
+
+def test_a_group_that_is_being_stopped_may_go_to_a_cut_off_server() -> None:
+    scene = pull(site("n1 n2"), "n2")
+    assert would_lose(scene.snapshot(), "web", "n2")
+    assert would_lose(scene.own("n1", releasing=True).snapshot(), "web", "n2") is None
+
+
+def test_a_failback_does_not_wait_for_the_report_of_an_older_agent() -> None:
+    scene = site(failback="auto").own("n2").at(60)
+    del scene.links["n1"]
+    assert moves_to(scene) == "n1"
+
+
+def test_the_server_that_is_checked_is_the_one_that_would_get_the_group() -> None:
+    """With `dynamic` that is n3, which has fewer groups."""
+    scene = pull(site(failover={"mode": "dynamic"}), "n1").group("db").own("n2", "db")
+    assert moves_to(scene) == "n3"
+    scene = pull(site(failover={"mode": "dynamic"}), "n1", "n2", "n3").group("db").own("n2", "db")
+    order = [one.server for one in verdict(scene.decide(), "web").candidates]
+    assert order.index("n3") < order.index("n2")
+
+
+def with_follower() -> Scene:
+    """n1 is cut off, and has a group `log` with a mirror that must stay with web."""
+    scene = pull(site("n1 n2"), "n1").group("log", **{"with": [{"group": "web"}]}).own("n1", "log")
+    return scene.mirrored(group="log").copies("n1", "n2")
+
+
+@pytest.mark.parametrize(
+    ("connected", "stage", "is_asynchronous", "leaves"),
+    [
+        (True, "both", False, True),
+        (False, "both", False, False),
+        (True, "alone", False, False),
+        (True, "both", True, False),
+    ],
+)
+def test_the_mirror_of_a_follower_must_be_able_to_follow(
+    monkeypatch: pytest.MonkeyPatch,
+    connected: bool,
+    stage: str,
+    is_asynchronous: bool,
+    leaves: bool,
+) -> None:
+    mirror = Mirror(7800, ("front", "private"), asynchronous=is_asynchronous)
+    monkeypatch.setattr(Mirrored, "mirror", lambda _: mirror)
+    decision = with_follower().side("n1", stage=stage, connected=connected).decide()
+    assert any(granted(decision, group) for group in ("web", "log")) is leaves
+
+
+def test_a_mirror_does_not_keep_a_group_from_a_server_with_the_same_disk(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(Mirrored, "mirror", lambda _: Mirror(7800, ("front",), asynchronous=True))
+    scene = site(serverGroups=["here", "there"])
+    scene.server_group("here", "n1", "n2").server_group("there", "n3")
+    scene = pull(scene, "n1").mirrored(between="server-groups").copies("here")
+    assert moves_to(scene.side("n1", stage="alone", connected=False)) == "n2"
+
+
+def test_a_server_that_can_run_the_followers_too_comes_first() -> None:
+    scene = pull(site(), "n1").group("log", **{"with": [{"group": "web"}]})
+    scene.lacks("n2", group="log")
+    found = candidates(scene.own("n1", "log").snapshot(), "web", Placing(previous="n1"))
+    assert found[0].server == "n3"
+
+
+def test_a_group_that_leaves_is_not_said_to_stay() -> None:
+    found = verdict(pull(site(), "n1").decide(), "web")
+    assert found.cut_off
+    assert not any("stays" in reason for reason in found.reasons)
+
+
+def test_a_group_that_does_not_run_raises_no_alarm() -> None:
+    assert not alarm(pull(site(), "n1", "n2", "n3").release("n1"))
+
+
+def test_a_verdict_that_is_kept_is_not_changed() -> None:
+    case = SimpleNamespace(snapshot=pull(site(), "n1").snapshot(), owner="n1", name="web")
+    plan = GroupPlan(keep_verdict=True)
+    assert with_cut_addresses(case, plan) is plan

@@ -149,56 +149,87 @@ def _as_stored(snapshot: Snapshot) -> tuple[Owners, Places]:
 def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candidate, ...]:
     """Return every listed server in order of preference, eligible ones first, each with its
     reason."""
-    spec = snapshot.specs.groups[group].spec
-    planned = _as_stored(snapshot)[0] if placing.planned is None else placing.planned
-    places = _as_stored(snapshot)[1] if placing.places is None else placing.places
-    home = server_group_of(snapshot, spec, placing.previous) if placing.previous else None
-    dynamic = spec.failover.mode == "dynamic"
-    watched = dynamic or spec.failover.choice == "stable"
-    sick = faulty_monitors(snapshot, group) if watched else {}
-    ranked: list[tuple[tuple[float, ...], Candidate]] = []
     listed = snapshot.specs.servers_of(group)
-    uncopied = missing_copies(snapshot, group, listed)
-    unready = lacking(snapshot, group)
-    # These moves were begun because the followers can come along, so their needs count as well.
-    is_cut_off = bool(cut_off(snapshot, group, placing.previous))
-    takes_along = is_cut_off or cordon_of(snapshot, placing.previous or "") is not None
-    followers = snapshot.specs.relations.followers.get(group, ()) if takes_along else ()
-    unready_to_follow = {server for other in followers for server in lacking(snapshot, other)}
-    for place, server in enumerate(listed):
-        away = home is not None and server_group_of(snapshot, spec, server) != home
-        faulty = sick.get(server)
-        illness = illness_of(snapshot, server)
-        minds = spec.exclusion in EXCLUSIVE
-        shared = next(planned.exclusive_beside(group, server), None) if minds else None
-        load = planned.load_beside(group, server) if dynamic else 0
+    choice = _Choice(snapshot, group, placing, listed)
+    ranked = [choice.judge(place, server) for place, server in enumerate(listed)]
+    ranked.sort(key=lambda item: item[0])
+    return tuple(candidate for _, candidate in ranked)
+
+
+class _Choice:
+    """The choice of a server for one group, with what is the same for all its servers."""
+
+    def __init__(
+        self, snapshot: Snapshot, group: str, placing: Placing, listed: Sequence[str]
+    ) -> None:
+        self._snapshot, self._group, self._placing = snapshot, group, placing
+        spec = self._spec = snapshot.specs.groups[group].spec
+        previous = placing.previous
+        self._planned = _as_stored(snapshot)[0] if placing.planned is None else placing.planned
+        self._places = _as_stored(snapshot)[1] if placing.places is None else placing.places
+        self._home = server_group_of(snapshot, spec, previous) if previous else None
+        self._dynamic = spec.failover.mode == "dynamic"
+        watched = self._dynamic or spec.failover.choice == "stable"
+        self._sick = faulty_monitors(snapshot, group) if watched else {}
+        self._uncopied = missing_copies(snapshot, group, listed)
+        self._unready = lacking(snapshot, group)
+        # These moves were begun because the followers can come along, so their needs count as well.
+        self._is_cut_off = bool(cut_off(snapshot, group, previous))
+        self._takes_along = self._is_cut_off or cordon_of(snapshot, previous or "") is not None
+        followers = snapshot.specs.relations.followers.get(group, ()) if self._takes_along else ()
+        self._unready_to_follow = {name for one in followers for name in lacking(snapshot, one)}
+
+    def _is_away(self, server: str) -> bool:
+        home = self._home
+        return home is not None and server_group_of(self._snapshot, self._spec, server) != home
+
+    def _why_not(self, server: str) -> str | None:
+        """Return the first hard rule that excludes the server."""
+        snapshot, group, placing, planned = (
+            self._snapshot,
+            self._group,
+            self._placing,
+            self._planned,
+        )
         obstacle = availability(snapshot, server)
         if obstacle is not None and takes_back(snapshot, server, group):
             obstacle = _unavailable(snapshot, server, despite_drain=True)
-        if obstacle is None and server in uncopied:
-            obstacle = str(uncopied[server])
-        asked = placing.by_operator
+        if obstacle is None and server in self._uncopied:
+            obstacle = str(self._uncopied[server])
+        asked, faulty = placing.by_operator, self._sick.get(server)
         obstacle = obstacle or held_back(snapshot, group, server, planned.of, by_operator=asked)
-        obstacle = obstacle or ruled_out(snapshot, group, server, places)
+        obstacle = obstacle or ruled_out(snapshot, group, server, self._places)
         obstacle = obstacle or would_lose(snapshot, group, server)
-        lost = cut_off(snapshot, group, server)
-        against = drawbacks(snapshot, group, server, places)
         obstacle = obstacle or _obstacle(snapshot, group, placing, server, planned, faulty)
-        if obstacle is None and away and not placing.by_operator:
-            forbid = spec.failover.across_server_groups == "forbid"
-            obstacle = f"outside server group {home}" if forbid else None
+        if obstacle is None and not asked and self._is_away(server):
+            forbid = self._spec.failover.across_server_groups == "forbid"
+            obstacle = f"outside server group {self._home}" if forbid else None
+        return obstacle
+
+    def judge(self, place: int, server: str) -> tuple[tuple[float, ...], Candidate]:
+        """Return the rank of the server at this place of the list, lowest first, and its reason."""
+        snapshot, group, placing, spec = self._snapshot, self._group, self._placing, self._spec
+        obstacle, faulty, unready = self._why_not(server), self._sick.get(server), self._unready
+        illness = illness_of(snapshot, server)
+        minds = spec.exclusion in EXCLUSIVE
+        shared = next(self._planned.exclusive_beside(group, server), None) if minds else None
+        load = self._planned.load_beside(group, server) if self._dynamic else 0
+        lost = cut_off(snapshot, group, server)
+        against = drawbacks(snapshot, group, server, self._places)
         last = max((f.at_wall for f in placing.failures if f.server == server), default=0.0)
         rank = (
             int(obstacle is not None),
             last if placing.again else 0.0,
-            int(is_cut_off and not restores(snapshot, group, placing.previous, server)),
+            int(self._is_cut_off and not restores(snapshot, group, placing.previous, server)),
             len(lost),
-            int(takes_along and left_behind(snapshot, group, server, places) is not None),
+            int(
+                self._takes_along and left_behind(snapshot, group, server, self._places) is not None
+            ),
             int(server in unready),
-            int(server in unready_to_follow),
+            int(server in self._unready_to_follow),
             int(illness is not None),
             int(faulty is not None),
-            int(away and spec.failover.across_server_groups == "prefer-same"),
+            int(self._is_away(server) and spec.failover.across_server_groups == "prefer-same"),
             len(against),
             int(shared is not None),
             int(awaits_update(snapshot, server)),
@@ -209,7 +240,7 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
             text
             for text in (
                 f"preference {place + 1}",
-                f"runs {load} other group{'' if load == 1 else 's'}" if dynamic else "",
+                f"runs {load} other group{'' if load == 1 else 's'}" if self._dynamic else "",
                 f"but {why_cut_off(snapshot, server, lost[0])}" if lost else "",
                 f"but not ready: {unready[server]}" if server in unready else "",
                 f"but {faulty}" if faulty else "",
@@ -220,9 +251,7 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
             )
             if text
         )
-        ranked.append((rank, Candidate(server=server, eligible=obstacle is None, reason=reason)))
-    ranked.sort(key=lambda item: item[0])
-    return tuple(candidate for _, candidate in ranked)
+        return rank, Candidate(server=server, eligible=obstacle is None, reason=reason)
 
 
 def _obstacle(
