@@ -7,7 +7,7 @@ import asyncio
 from collections.abc import Callable
 from signal import SIGKILL, SIGTERM
 
-from reconciler.patience import limited
+from reconciler.patience import awake_timeout, limited
 from reconciler.plugin import Place, ResourceType
 from reconciler.ports.disks import Claim
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
@@ -95,7 +95,7 @@ class BoundDriver:
 
     async def _given_up(self, permit: Permit) -> str:
         try:
-            async with asyncio.timeout(GIVE_UP_TIMEOUT_S):
+            async with awake_timeout(GIVE_UP_TIMEOUT_S):
                 return await self.spec.give_up(self.place, permit.epoch)
         except HostError as error:
             return f"; {error}"
@@ -130,14 +130,15 @@ class BoundDriver:
         host, name = self.place.host, self.place.name
         domains = host.virtual_machines.domains
         try:
+            # These have no epoch of their own, so they must be found before the check.
+            outside = await host.processes.remaining(name, Footprint())
             if (await leftovers(host)).get(name, 0) > epoch:
                 return
-            outside = await host.processes.remaining(name, Footprint())
             await host.processes.end(outside, SIGKILL, 0.0)
             await host.runners.kill(name, epoch)
-            if (started := host.units.claims().get(name)) is not None:
+            if (started := host.units.claims().get(name)) is not None and started.epoch <= epoch:
                 await host.units.stop(started.unit, 0.0)
-            if (machine := domains.claims().get(name)) is not None:
+            if (machine := domains.claims().get(name)) is not None and machine.epoch <= epoch:
                 await domains.end(machine.domain, 0.0)
         except HostError as error:
             raise ResourceError(str(error), output=error.output) from error
@@ -181,7 +182,7 @@ class BoundDriver:
 
     async def _observe(self) -> Observation:
         try:
-            async with asyncio.timeout(self.spec.observe_timeout):
+            async with awake_timeout(self.spec.observe_timeout):
                 return await self.spec.observe(self.place)
         except TimeoutError:
             return Observation(ResourceState.UNKNOWN, reason="the host did not answer in time")

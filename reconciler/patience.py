@@ -1,4 +1,4 @@
-"""Time-outs that do not count the time for which an action only waits for its turn.
+"""Timeouts that count neither a stall of this server nor the wait for a turn.
 
 `binding` limits a start or a stop. Who lets it wait, because too much runs at once, says for how
 long: otherwise a busy server would call healthy resources broken.
@@ -9,14 +9,54 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from contextvars import ContextVar
 
+_LOOK_S = 0.5
+_LATE_S = 0.25
+_BEFORE_END_S = 0.001
+_MOST_STALLED_S = 120.0
+"""The longest `stallTolerance`. A server that is always late must time out, too."""
+
 _timer: ContextVar[asyncio.Timeout | None] = ContextVar("timer", default=None)
 _tell: ContextVar[Callable[[str], None] | None] = ContextVar("tell", default=None)
 
 
 @asynccontextmanager
-async def limited(seconds: float) -> AsyncIterator[None]:
-    """Raise `TimeoutError` if the block takes longer, without the time in `in_turn`."""
+async def awake_timeout(seconds: float | None) -> AsyncIterator[asyncio.Timeout]:
+    """Like `asyncio.timeout`, but without the time for which this process stood still.
+
+    The work has stood still too, and a stop that fails for it would reset a healthy server.
+    """
+    loop, credit_s = asyncio.get_running_loop(), _MOST_STALLED_S
+    handle: asyncio.TimerHandle | None = None
+
+    def look(since: float, due: float) -> None:
+        nonlocal handle, credit_s
+        now, until = loop.time(), timer.when()
+        if timer.expired():
+            return
+        if until is not None and now - due > _LATE_S:
+            stalled_s = min(now - since, credit_s)
+            credit_s -= stalled_s
+            until += stalled_s
+            timer.reschedule(until)
+        due = now + _LOOK_S
+        # After a stall, overdue calls run in the order of their times, and this one must be first.
+        if until is not None and until - now > 2 * _BEFORE_END_S:
+            due = min(due, until - _BEFORE_END_S)
+        handle = loop.call_at(due, look, now, due)
+
     async with asyncio.timeout(seconds) as timer:
+        look(loop.time(), loop.time())
+        try:
+            yield timer
+        finally:
+            if handle is not None:
+                handle.cancel()
+
+
+@asynccontextmanager
+async def limited(seconds: float) -> AsyncIterator[None]:
+    """Raise `TimeoutError` if the block takes longer, without stalls and `in_turn`."""
+    async with awake_timeout(seconds) as timer:
         token = _timer.set(timer)
         try:
             yield

@@ -7,13 +7,14 @@ import pytest
 
 
 class ManualTimeouts:
-    """Replaces `asyncio.timeout` in one module. `delays` are the ones that it asked for."""
+    """Replaces the timeouts in one module. `delays` are the ones that it asked for."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, module: ModuleType) -> None:
         self.delays: list[float] = []
         self._latest = asyncio.timeout(None)
         replaced = SimpleNamespace(**{**vars(asyncio), "timeout": self._timeout})
         monkeypatch.setattr(module, "asyncio", replaced)
+        monkeypatch.setattr(module, "awake_timeout", self._timeout, raising=False)
 
     def _timeout(self, delay: float) -> asyncio.Timeout:
         self.delays.append(delay)

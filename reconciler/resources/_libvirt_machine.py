@@ -11,6 +11,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from reconciler.decide.records.readiness import Lack, LackCode
+from reconciler.patience import awake_timeout
 from reconciler.plugin import Place
 from reconciler.ports.domains import Definition, DomainClaim, Domains, DomainState, DomainView
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
@@ -175,7 +176,7 @@ class LibvirtMachine:
             return
         domain = claim.domain if claim is not None else self.domain
         with suppress(TimeoutError):
-            async with asyncio.timeout(self.stop_timeout * GRACE_SHARE):
+            async with awake_timeout(self.stop_timeout * GRACE_SHARE):
                 await self._shut_down(domain)
         if self._domains.pid(domain) is not None:
             report_kill(self.place)
@@ -249,7 +250,7 @@ class LibvirtMachine:
         permit.check()
         if not self.place.circumstances().active_on:
             with suppress(TimeoutError):
-                async with asyncio.timeout(self.stop_timeout * GRACE_SHARE):
+                async with awake_timeout(self.stop_timeout * GRACE_SHARE):
                     await self._shut_down(self.domain)
         if self._domains.pid(self.domain) is not None:
             view = await self._domains.look(self.domain)

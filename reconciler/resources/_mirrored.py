@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from reconciler.decide.records.readiness import LackCode
 from reconciler.mirror.decide import promotion
 from reconciler.mirror.decide.promotion import Current
+from reconciler.patience import awake_timeout
 from reconciler.plugin import Place
 from reconciler.ports.disks import ConsentRefused
 from reconciler.ports.driver import (
@@ -278,7 +279,7 @@ class ServingSide:
         deadline = place.clock.now() + self.stop_timeout_s * 0.8 - HAND_OVER_S
         async with self._attending(place):
             try:
-                async with asyncio.timeout(self.stop_timeout_s * 0.6):
+                async with awake_timeout(self.stop_timeout_s * 0.6):
                     await systems.unmount(place, view.path, self.grace_s)
             except (HostError, TimeoutError):
                 if not await self._is_stuck(place):
@@ -314,7 +315,7 @@ class ServingSide:
             return promotion.alone(found, plan.server, epoch, generation) if known else None
 
         try:
-            async with asyncio.timeout(HAND_OVER_S):
+            async with awake_timeout(HAND_OVER_S):
                 await self._commit(place, epoch, mine)
         except ResourceError:
             return  # another owner has a proof already, or the record names one side alone

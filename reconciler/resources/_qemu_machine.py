@@ -6,6 +6,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from reconciler.decide.records.readiness import Lack, LackCode
+from reconciler.patience import awake_timeout
 from reconciler.plugin import Place
 from reconciler.ports.driver import (
     Observation,
@@ -185,7 +186,7 @@ class QemuMachine:
             return
         if view.state is RunnerState.RUNNING:
             with suppress(TimeoutError, HostError):
-                async with asyncio.timeout(self.hardware.stop_timeout * GRACE_SHARE) as grace:
+                async with awake_timeout(self.hardware.stop_timeout * GRACE_SHARE) as grace:
                     await self._shut_down()
             if grace.expired():
                 report_kill(self.place)

@@ -1,6 +1,5 @@
 """An address that is routed to the server of its group, for servers in different networks."""
 
-import asyncio
 import ipaddress
 from collections.abc import Iterator, Sequence
 from typing import Annotated, ClassVar, Literal
@@ -9,6 +8,7 @@ from pydantic import Field, field_validator
 
 from reconciler.decide.records.readiness import LackCode
 from reconciler.first_of import first_of
+from reconciler.patience import awake_timeout
 from reconciler.plugin import Place, ResourceType, Site, StartLevel, type_field
 from reconciler.ports.driver import Observation, Permit, ResourceError, ResourceState
 from reconciler.ports.host import HeldAddress, Host, HostError
@@ -158,7 +158,7 @@ class VirtualIp(ResourceType):
         if not await self._remove(place, epoch) or self._daemon is None:
             return
         try:
-            async with asyncio.timeout(min(self.route_timeout, self.stop_timeout / 2)):
+            async with awake_timeout(min(self.route_timeout, self.stop_timeout / 2)):
                 await self._until(place, self._daemon, announced=False)
         except (HostError, TimeoutError) as error:
             # Nothing answers here without the address, so this is not worth a server.
@@ -197,7 +197,7 @@ class VirtualIp(ResourceType):
         if self._daemon is None:
             return
         try:
-            async with asyncio.timeout(self.route_timeout):
+            async with awake_timeout(self.route_timeout):
                 await self._until(place, self._daemon, announced=True)
         except TimeoutError:
             raise HostError(await self._why_not(place.host, self._daemon)) from None

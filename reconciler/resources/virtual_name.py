@@ -9,6 +9,7 @@ from typing import Annotated, ClassVar, Literal, Self
 from pydantic import AfterValidator, Field, model_validator
 
 from reconciler.decide.records.readiness import LackCode
+from reconciler.patience import awake_timeout
 from reconciler.plugin import Place, Site, StartLevel, type_field
 from reconciler.ports.claims import ResourceClaim
 from reconciler.ports.driver import Permit, PermitExpired
@@ -252,7 +253,7 @@ class VirtualName(Claimed):
     async def _withdraw(self, place: Place, claim: ResourceClaim) -> None:
         held = HostName(self.name, tuple(claim.held.split()), 0, self.reverse, _owner(place))
         try:
-            async with asyncio.timeout(self.stop_timeout / 2):
+            async with awake_timeout(self.stop_timeout / 2):
                 await place.host.names.withdraw(self._servers, held, claim.epoch)
         except (NoNameServer, HostError, TimeoutError) as error:
             reason = f"{self.name} stays: {str(error) or 'no name server answers'}"

@@ -22,6 +22,8 @@ CLIENT_LIMIT = 64
 LINE_LIMIT = 1 << 20
 _KILL_PAUSE_S = 0.01
 _DEFAULT_GRACE_S = 20.0
+_LOOK_S = 0.5
+_LATE_S = 0.25
 
 
 @dataclass
@@ -53,6 +55,17 @@ class Stop:
     main_signalled: bool = False
     rest_signalled: bool = False
     killing_since: float | None = None
+    credit_s: float = 120.0  # no more than the agent grants, which must wait longer
+
+    def skip_stall(self, waited_s: float, planned_s: float) -> None:
+        """Do not count a wait that a stall prolonged: the workload has stood still too."""
+        if waited_s - planned_s > _LATE_S:
+            stalled_s = min(waited_s - planned_s, self.credit_s)
+            self.credit_s -= stalled_s
+            self.patience += stalled_s
+            self.deadline += stalled_s
+            if self.killing_since is not None:
+                self.killing_since += stalled_s
 
     @property
     def failed(self) -> bool:
@@ -110,7 +123,10 @@ class Holder:
             watched = listening | {c.connection.fileno(): c for c in self.clients}
             for number in watched:
                 poller.register(number, select.POLLIN)
-            ready = [number for number, _ in poller.poll(self._pause_ms())]
+            pause_ms, since = self._pause_ms(), time.monotonic()
+            ready = [number for number, _ in poller.poll(pause_ms)]
+            if self.stop is not None and pause_ms is not None:
+                self.stop.skip_stall(time.monotonic() - since, pause_ms / 1000)
             for number in watched:
                 poller.unregister(number)
             for number in ready:
@@ -125,7 +141,7 @@ class Holder:
             return _KILL_PAUSE_S * 1000
         now = time.monotonic()
         until = self.stop.patience if now < self.stop.patience else self.stop.deadline
-        return max(0.0, until - now) * 1000 + 1
+        return min(max(0.0, until - now), _LOOK_S) * 1000 + 1
 
     @property
     def _is_clearing(self) -> bool:

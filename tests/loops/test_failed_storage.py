@@ -1,9 +1,12 @@
 """A workload that hangs in its stop is killed early only if it has no storage left to write to."""
 
 import asyncio
+from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 
+from reconciler.binding import BoundDriver
 from reconciler.decide.actions import LocalWant, Want
 from reconciler.decide.records import Cause, Phase
 from reconciler.loops import failed_storage
@@ -79,3 +82,21 @@ async def test_a_repair_of_the_storage_does_not_wait_for_the_hanging_stop():
         group.drivers["disk"].change.set()
         await until(lambda: group.db.starts == 2)
     assert group.killed.is_set()
+
+
+@pytest.mark.parametrize("starts_during", ["search", "kill"])
+async def test_the_kill_reaches_nothing_of_an_epoch_that_starts_meanwhile(starts_during):
+    host, claims = AsyncMock(), {}
+    host.network.addresses.return_value = []
+    host.runners.names = host.disks.claims = host.claims.all = dict
+    host.units.claims = host.virtual_machines.domains.claims = lambda: claims
+
+    def start(*_):
+        claims["db"] = SimpleNamespace(epoch=2, unit="db.service", domain="db")
+
+    step = host.processes.remaining if starts_during == "search" else host.runners.kill
+    step.side_effect = start
+    await BoundDriver(None, SimpleNamespace(host=host, name="db")).kill(1)
+    assert host.processes.end.called is (starts_during == "kill")
+    host.units.stop.assert_not_called()
+    host.virtual_machines.domains.end.assert_not_called()

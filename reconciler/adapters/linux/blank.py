@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from reconciler.adapters.linux.command import run
 from reconciler.mirror.signature_places import places_of
+from reconciler.patience import awake_timeout
 from reconciler.ports.host import HostError
 
 LOOK_TIMEOUT_S = 20.0
@@ -85,7 +86,7 @@ async def explained(error: HostError, device: str, kind: str) -> HostError:
 
 async def _traced(device: str, limit: int | None = None) -> int | None:
     try:
-        async with asyncio.timeout(LOOK_TIMEOUT_S):
+        async with awake_timeout(LOOK_TIMEOUT_S):
             return await asyncio.to_thread(first_trace, device, limit)
     except TimeoutError:
         raise HostError(f"{device} does not answer") from None

@@ -24,6 +24,7 @@ from reconciler.adapters.linux.mirror_bindings import Binding
 from reconciler.adapters.linux.mirror_engines import LinuxMirrorEngines
 from reconciler.mirror.blank_scan import BlankScan
 from reconciler.mirror.header import Header
+from reconciler.patience import awake_timeout
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import EngineView, MirrorPlan
 
@@ -312,7 +313,7 @@ class BoundMirrors(LinuxMirrorEngines):
     async def _io(self, name: str, call: Callable[[_A], _T], argument: _A) -> _T:
         """Run a blocking call. A disk that hangs occupies at most one thread."""
         try:
-            async with asyncio.timeout(DISK_TIMEOUT_S):
+            async with awake_timeout(DISK_TIMEOUT_S):
                 if (earlier := self._pending.get(name)) is not None and not earlier.done():
                     await asyncio.wait({earlier})
                 future = asyncio.get_running_loop().run_in_executor(None, call, argument)

@@ -11,6 +11,7 @@ import shutil
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 
+from reconciler.patience import awake_timeout
 from reconciler.ports.host import HostError
 
 GONE_LIMIT_S = 2.0
@@ -61,7 +62,7 @@ async def run(
     except OSError as error:
         raise HostError(f"{command[0]} cannot be run: {error.strerror}") from error
     try:
-        async with asyncio.timeout(timeout_s):
+        async with awake_timeout(timeout_s):
             output, _ = await process.communicate(stdin or None)
     except BaseException as error:  # also if cancelled: the program must not outlive its caller
         await _end(process)
@@ -81,5 +82,5 @@ async def _end(process: asyncio.subprocess.Process) -> None:
     with suppress(ProcessLookupError):
         process.kill()
     with suppress(TimeoutError):
-        async with asyncio.timeout(GONE_LIMIT_S):
+        async with awake_timeout(GONE_LIMIT_S):
             await process.wait()

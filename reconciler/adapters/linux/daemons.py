@@ -13,6 +13,7 @@ from typing import TypeVar
 
 from reconciler.adapters.linux.command import run
 from reconciler.files import replace_file
+from reconciler.patience import awake_timeout
 from reconciler.ports.host import HostError
 from specs.program import DEFAULT_PATH
 
@@ -57,7 +58,7 @@ class LinuxDaemons:
 
 async def _done(what: str, work: Callable[[], _T]) -> _T:
     try:
-        async with asyncio.timeout(DISK_S):
+        async with awake_timeout(DISK_S):
             return await asyncio.get_running_loop().run_in_executor(_THREADS, work)
     except TimeoutError:
         raise HostError(f"{what}: its disk does not answer") from None

@@ -20,6 +20,7 @@ from typing import TypeVar
 from reconciler.adapters.linux.atomic_file import json_files, read_json, write_json
 from reconciler.adapters.linux.holders import settle
 from reconciler.adapters.linux.libvirt_api import Connection, Domain, Listener, NoDomain
+from reconciler.patience import awake_timeout
 from reconciler.ports.domains import Definition, DomainClaim, DomainState, DomainView, Route
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import HostError
@@ -268,7 +269,7 @@ def _is_needed(source: Mapping[str, str]) -> bool:
 async def _ask(call: Callable[[], T]) -> T:
     """Make a call that the daemon answers at once."""
     try:
-        async with asyncio.timeout(CALL_TIMEOUT_S):
+        async with awake_timeout(CALL_TIMEOUT_S):
             return await _in_thread(call)
     except TimeoutError:
         raise HostError(SILENT) from None

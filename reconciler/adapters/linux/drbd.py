@@ -20,6 +20,7 @@ from reconciler.drbd.comparison import Comparison
 from reconciler.drbd.resource_file import device_of
 from reconciler.drbd.rules import Ask, Known
 from reconciler.drbd.state import Generations, State
+from reconciler.patience import awake_timeout
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import Decide, EngineView, MirrorPlan, Question, Stopped
 
@@ -175,7 +176,7 @@ class LinuxDrbd:
             await side.admin("secondary")
             state = await self._state(side)
             with suppress(TimeoutError):
-                async with asyncio.timeout(limit_s):
+                async with awake_timeout(limit_s):
                     while state.connected and state.pending:
                         await asyncio.sleep(LOOK_AGAIN_S)
                         state = await self._state(side)

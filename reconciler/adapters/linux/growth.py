@@ -8,6 +8,7 @@ from pathlib import Path
 
 from reconciler.adapters.linux import loop_device
 from reconciler.adapters.linux.command import OUTPUT_LIMIT, failed, run
+from reconciler.patience import awake_timeout
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import HostError
 
@@ -74,7 +75,7 @@ def file_system_size(device: Path, kind: str) -> int:
 
 async def _asked(device: str, look: Callable[[], int]) -> int:
     try:
-        async with asyncio.timeout(DEVICE_TIMEOUT_S):
+        async with awake_timeout(DEVICE_TIMEOUT_S):
             return await asyncio.to_thread(look)
     except TimeoutError:
         raise HostError(f"{device} does not answer") from None

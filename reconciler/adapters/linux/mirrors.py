@@ -23,6 +23,7 @@ from reconciler.files import replace_file
 from reconciler.mirror.added_range import AddedRange
 from reconciler.mirror.header import Header
 from reconciler.mirror.settings import Settings
+from reconciler.patience import awake_timeout
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import Decide, EngineView, MirrorPlan, Question, Stopped
 
@@ -137,7 +138,7 @@ class LinuxMirrors:
         """Wait until the engine answers or, without a child, until none does."""
         gone = child is None
         try:
-            async with asyncio.timeout(START_TIMEOUT_S):
+            async with awake_timeout(START_TIMEOUT_S):
                 while (await self.view(name) is None) is not gone:
                     # An earlier engine may still hold the metadata. In that case it is the one that
                     # answers.
@@ -204,7 +205,7 @@ class LinuxMirrors:
             return
         path = str(json.loads(settings)["metadata"])
         try:
-            async with asyncio.timeout(START_TIMEOUT_S):
+            async with awake_timeout(START_TIMEOUT_S):
                 while True:
                     if not await asyncio.to_thread(_is_locked, path):
                         return
@@ -249,7 +250,7 @@ class LinuxMirrors:
         self, name: str, request: dict[str, Any], timeout_s: float = CALL_TIMEOUT_S
     ) -> dict[str, Any]:
         try:
-            async with asyncio.timeout(timeout_s), self._line(name) as line:
+            async with awake_timeout(timeout_s), self._line(name) as line:
                 await line.send(request)
                 answer = await line.receive()
         except TimeoutError:

@@ -5,6 +5,7 @@ import importlib
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, TypeVar
 
+from reconciler.patience import awake_timeout
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import HostError
 from reconciler.ports.names import HostName, NameServers, NoNameServer
@@ -44,9 +45,11 @@ async def _with_any(servers: NameServers, work: "Callable[[NameServer], Awaitabl
         await asyncio.sleep(pause if left else 0)
         for address in tuple(left):
             try:
-                async with asyncio.timeout(servers.timeout_s):
-                    async with module.connected(servers, address) as server:
-                        return await work(server)
+                async with (
+                    awake_timeout(servers.timeout_s),
+                    module.connected(servers, address) as server,
+                ):
+                    return await work(server)
             except TimeoutError:
                 failures[address] = f"does not answer within {servers.timeout_s:g} s"
                 left.remove(address)

@@ -25,6 +25,7 @@ from reconciler.adapters.linux.netlink import (
     RouteSocket,
     notification_socket,
 )
+from reconciler.patience import awake_timeout
 from reconciler.ports.driver import Permit, PermitExpired
 from reconciler.ports.host import HeldAddress, HostError
 from reconciler.pulse.rtnetlink import keep_secondaries
@@ -299,7 +300,7 @@ class LinuxNetwork:
 
 async def _answer(request: Awaitable[_T]) -> _T:
     try:
-        async with asyncio.timeout(REQUEST_TIMEOUT_S):
+        async with awake_timeout(REQUEST_TIMEOUT_S):
             return await request
     except TimeoutError:
         raise HostError("the kernel's routing table did not answer in time") from None

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from reconciler.first_of import first_of
+from reconciler.patience import awake_timeout
 from reconciler.ports.host import HostError
 from reconciler.ports.routing import RoutingDaemon
 
@@ -65,7 +66,7 @@ class LinuxRouting:
 async def _connected(path: str, limit_s: float | None = ANSWER_S) -> AsyncIterator[Streams]:
     who = f"the routing daemon at {path}"
     try:
-        async with asyncio.timeout(limit_s):
+        async with awake_timeout(limit_s):
             reader, writer = await asyncio.open_unix_connection(path, limit=ANSWER_BYTES)
             try:
                 yield reader, writer

@@ -17,6 +17,7 @@ from reconciler.adapters.linux.atomic_file import is_there
 from reconciler.adapters.linux.holders import ForkServer, Gone, Line, checked, dead, kill, settle
 from reconciler.adapters.linux.spare_holders import SpareHolders
 from reconciler.adapters.linux.throttle import Throttle
+from reconciler.patience import awake_timeout
 from reconciler.ports.driver import Permit, PermitExpired
 from reconciler.ports.host import HostError, RunnerState, RunnerView, StopPlan, Workload
 from reconciler.runner import cgroup, tree
@@ -142,7 +143,7 @@ class LinuxRunners:
     async def _start(self, name: str, workload: Workload, permit: Permit) -> None:
         generation = self._fork_server.generation
         try:
-            async with asyncio.timeout(ANSWER_TIMEOUT_S):
+            async with awake_timeout(ANSWER_TIMEOUT_S):
                 with await self._ready(self._job(name, workload, permit.epoch)) as line:
                     await self._go_or_die(line, permit)
         except TimeoutError:
@@ -286,10 +287,10 @@ class LinuxRunners:
             return None
         with line:
             try:
-                async with asyncio.timeout(ACCEPT_TIMEOUT_S):
+                async with awake_timeout(ACCEPT_TIMEOUT_S):
                     await line.send({"do": "stop", "epoch": epoch, **asdict(plan)})
                     accepted = await line.receive()
-                async with asyncio.timeout(plan.grace_s + STOP_MARGIN_S):
+                async with awake_timeout(plan.grace_s + STOP_MARGIN_S):
                     if "accepted" in accepted:
                         return checked(await line.receive())
             except (Gone, TimeoutError):

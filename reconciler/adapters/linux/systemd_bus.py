@@ -12,6 +12,7 @@ from typing import Any
 from dbus_fast import BusType, DBusError, Message, MessageType
 from dbus_fast.aio import MessageBus
 
+from reconciler.patience import awake_timeout
 from reconciler.ports.host import HostError
 
 SYSTEMD = "org.freedesktop.systemd1"
@@ -107,7 +108,7 @@ class SystemdBus:
         new = [rule for rule in rules if rule not in self._rules]
         if new or self._bus is None or not self._bus.connected:
             try:
-                async with asyncio.timeout(ANSWER_TIMEOUT_S):
+                async with awake_timeout(ANSWER_TIMEOUT_S):
                     bus = await self._connected()
                     for rule in new:
                         await _ask(bus, _daemon("AddMatch", rule))
@@ -135,7 +136,7 @@ class SystemdBus:
     async def _connect(self) -> MessageBus:
         bus: MessageBus | None = None
         try:
-            async with asyncio.timeout(CONNECT_TIMEOUT_S):
+            async with awake_timeout(CONNECT_TIMEOUT_S):
                 bus = MessageBus(bus_address=self._address, bus_type=BusType.SYSTEM)
                 await bus.connect()
                 bus.add_message_handler(self._take_in)

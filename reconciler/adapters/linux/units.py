@@ -34,6 +34,7 @@ from reconciler.adapters.linux.unit_obstacles import UNIT_DIRECTORY, find_obstac
 from reconciler.adapters.linux.unit_review import review
 from reconciler.adapters.linux.unit_set import UnitSet, has_job, read_set, read_unit
 from reconciler.adapters.linux.unit_stop import UnitStop, processes_in
+from reconciler.patience import awake_timeout
 from reconciler.ports.driver import Permit, PermitExpired
 from reconciler.ports.host import HostError
 from reconciler.ports.units import (
@@ -328,7 +329,7 @@ class LinuxUnits:
         kept = [(name, own[name]) for name in ("WorkingDirectory", "User", "Group") if own[name]]
         properties = [list(one) for one in (*given, *((n, Variant("s", v)) for n, v in kept))]
         try:
-            async with asyncio.timeout(limit_s):
+            async with awake_timeout(limit_s):
                 await self._jobs.run("StartTransientUnit", beside, "replace", properties, [])
             facts = await self.facts(beside)
             return int(facts["ExecMainStatus"]) if facts["ExecMainCode"] else None

@@ -19,6 +19,7 @@ from typing import Any, Literal
 
 from reconciler import json_lines
 from reconciler.adapters.linux.domains import LinuxDomains
+from reconciler.patience import awake_timeout
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import HostError
 from reconciler.ports.virtual_machines import (
@@ -96,7 +97,7 @@ class LinuxVirtualMachines:
     ) -> Any:
         request = {"execute": command, "arguments": dict(arguments or {})}
         try:
-            async with asyncio.timeout(CALL_TIMEOUT_S), self._talk(name, CONTROL) as line:
+            async with awake_timeout(CALL_TIMEOUT_S), self._talk(name, CONTROL) as line:
                 if permit is not None:
                     permit.check()
                 return await line.ask(request)
@@ -150,7 +151,7 @@ class LinuxVirtualMachines:
                 copy.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 copy.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, UNSENT_BYTES)
                 copy.setblocking(False)
-                async with asyncio.timeout(CALL_TIMEOUT_S):
+                async with awake_timeout(CALL_TIMEOUT_S):
                     await asyncio.get_running_loop().sock_connect(copy, (host, port))
                     async with self._talk(name, CONTROL) as line:
                         line.attach(copy.fileno())

@@ -21,6 +21,7 @@ from reconciler.adapters.linux import (
 )
 from reconciler.adapters.linux.command import OUTPUT_LIMIT, failed, run
 from reconciler.disks.release import loop_devices
+from reconciler.patience import awake_timeout
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import HostError
 from reconciler.ports.volumes import UNMOUNT_LIMIT_S, FileSystem, HiddenMount, Mounted, Scanned
@@ -239,7 +240,7 @@ class LinuxVolumes:
                 with suppress(ProcessLookupError):
                     os.kill(pid, number)
             with suppress(TimeoutError):
-                async with asyncio.timeout(patience):
+                async with awake_timeout(patience):
                     users = await _until_left(directory)
             if not users:
                 return True
