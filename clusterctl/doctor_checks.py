@@ -496,7 +496,8 @@ def _watchdogs(context: CheckContext) -> Iterator[Check]:
             continue
         armed = context.records.sessions[name].watchdog_s
         wanted = context.timing.watchdog_timeout(spec.timeout) if context.timing else spec.timeout
-        if armed > wanted:
+        doubled = context.timing.watchdog_timeout(spec.timeout, 2) if context.timing else wanted
+        if armed > wanted and armed != doubled:  # as for a device that may count down twice
             text = f"armed with {armed:g} s: it does not support {wanted:g} s"
             yield Check("watchdog", name, Result.WARN, text, "clusterctl explain server.watchdog")
         elif armed:

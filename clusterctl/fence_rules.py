@@ -172,7 +172,8 @@ def advice_without_fence(specs: SpecSet, records: StoredRecords, name: str) -> s
         promise = None
     groups = [g.spec for n, g in specs.groups.items() if name in specs.eligible_servers(n)]
     timed = [group for group in groups if "none" not in group.proofs]
-    if advice := advice_without_bmc(specs, name):
+    identity = records.identities.get(name)
+    if advice := advice_without_bmc(specs, name, virtual=bool(identity and identity.virtual)):
         return advice
     if timed and not session.watchdog_s:
         return "its watchdog is not armed"

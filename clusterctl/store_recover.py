@@ -72,7 +72,7 @@ def recover(lost: str, accept_data_loss: bool, wait_s: float, output: str) -> Ex
     if uncompared := ", ".join(found.uncompared):
         lines.append(f"warning: the store member of {uncompared} is silent; it may have newer data")
     lines += [valid, f"when {gone} have left or are replaced: {rotate}"]
-    lines.append(f"keep {gone} off unless they can hear {name}")
+    lines.append(f"keep {gone} off: on their old store they could run groups and fence {name}")
     if survivors := ", ".join(found.survivors):
         lines.append(f"next: on {survivors}: clusterctl cluster join - --discard-store …")
     click.echo("\n".join([*lines, f"next: {confirm}"]))

@@ -63,9 +63,10 @@ class Timing:
         The tolerance adds nothing: on evidence, others decide long before it is over."""
         return (self.dead_man - self.stall_tolerance) / 2
 
-    def watchdog_timeout(self, written: float) -> float:
-        """Return the time-out that a Server's watchdog is armed with. It outlasts a stall."""
-        return max(written, _shortest_watchdog(self.stall_tolerance))
+    def watchdog_timeout(self, written: float, turns: int = 1) -> float:
+        """Return the time-out that a Server's watchdog is armed with. It outlasts a stall, also if
+        the device resets at the first of the `turns` that it may count down."""
+        return max(written, turns * _shortest_watchdog(self.stall_tolerance))
 
 
 def _shortest_watchdog(tolerance: float) -> float:

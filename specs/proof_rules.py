@@ -13,6 +13,7 @@ from specs.yaml_text import Path
 
 WATCHDOG = "watchdog: {timeout: 1s}"
 BY_TIME = "proofs: [released, fenced, confirmed, expired]"
+PAUSABLE = "on a virtual machine, a watchdog is no proof for a group without a disk"
 _MOST_STEPS = 3
 
 
@@ -36,6 +37,16 @@ def expiry_of(spec: GroupSpec, resources: Iterable[Resource]) -> Expiry:
     return Expiry.HARDWARE_WATCHDOG if is_implied else Expiry.NEVER
 
 
+def survives_a_pause(resources: Iterable[Resource]) -> bool:
+    """Return whether `expired` may come from a virtual machine. One that was paused resumes with
+    all that it ran, and only a disk can refuse it; `unguarded` names those that would not."""
+    return any(one.spec.is_disk for one in resources)
+
+
+def _is_virtual(specs: SpecSet) -> bool:
+    return specs.cluster is not None and specs.cluster.spec.timing.profile == "virtual"
+
+
 def can_promise(cluster: ClusterSpec, expiry: Expiry) -> bool:
     """Return whether self-fencing can give this expiry in the cluster. With neighbours, no server
     follows the heartbeats of a majority for long enough."""
@@ -48,9 +59,12 @@ def needs_promise(spec: GroupSpec, expiry: Expiry) -> bool:
     return expiry is Expiry.HARDWARE_WATCHDOG or spec.on_store_loss == "keep"
 
 
-def advice_without_bmc(specs: SpecSet, server: str, *, hardware: bool = True) -> str:
+def advice_without_bmc(
+    specs: SpecSet, server: str, *, hardware: bool = True, virtual: bool = False
+) -> str:
     """Return what to write so that all groups of the server fail over without a fence device; ""
-    if they do. `hardware` is False if its watchdog is known to stop with the machine."""
+    if they do. `hardware` is False if its watchdog is known to stop with the machine, and
+    `virtual` is True if that is known to be a virtual one."""
     cluster, missing = specs.cluster.spec if specs.cluster else None, {}
     for name, group in sorted(specs.groups.items()):
         if server not in specs.eligible_servers(name) or "none" in group.spec.proofs:
@@ -58,6 +72,8 @@ def advice_without_bmc(specs: SpecSet, server: str, *, hardware: bool = True) ->
         resources = specs.resources_of(name)
         if exposed := unguarded(resources):
             return f"{', '.join(exposed)} needs a fence device with its own power, such as a PDU"
+        if (virtual or _is_virtual(specs)) and not survives_a_pause(resources):
+            return PAUSABLE
         if specs.servers[server].spec.watchdog is None:
             missing[f"server/{server}"] = WATCHDOG
         expiry = expiry_of(group.spec, resources)
@@ -116,6 +132,8 @@ def _expired(
         # Released versions accepted asynchronous mirrors under `stop`, and such specs stay valid.
         was_valid = spec.on_store_loss == "stop" and not any(r.spec.one_writer for r in resources)
         yield item.problem(path, message, "W0605" if was_valid else "E0502")
+    if _is_virtual(specs) and not survives_a_pause(resources):
+        yield item.problem(path, PAUSABLE, "W0605")
     if spec.on_store_loss == "keep" and specs.cluster and specs.cluster.spec.heartbeat_neighbours:
         message = "with heartbeatNeighbours, proof 'expired' needs onStoreLoss: stop"
         yield item.problem(path, message, "E0502")

@@ -378,4 +378,6 @@ class Snapshot:
     deaf_at: Mapping[str, float] = field(default_factory=dict)
     read_off_at: Mapping[str, float] = field(default_factory=dict)
     hardware_watchdog: bool | None = None  # it runs on while this machine stands still
+    virtual_watchdog: bool | None = None  # a hypervisor can pause it with this machine
+    watchdog_turns: int = 1  # how often it may count down before it resets
     memo: dict[object, Any] | None = field(default=None, init=False, compare=False, repr=False)

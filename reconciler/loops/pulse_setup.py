@@ -6,6 +6,7 @@ deadline is only made longer once the other servers know of it.
 
 import asyncio
 import json
+import math
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -22,7 +23,12 @@ from reconciler.adapters.peers.configuration import (
 from reconciler.adapters.peers.pulse_peers import PulseError, PulsePeers
 from reconciler.config import AgentConfig
 from reconciler.config_sync.encryption import id_of, read_files_keys
-from reconciler.decide.local.confirmation import confirm_within, may_freeze
+from reconciler.decide.local.confirmation import (
+    confirm_within,
+    exposed_at,
+    may_be_taken_alive,
+    may_freeze,
+)
 from reconciler.decide.records import Session
 from reconciler.decide.servers.expiry import longest_deadlines
 from reconciler.decide.snapshot import Specs
@@ -184,6 +190,8 @@ class PulseSetup:
             if (lent := self._peers.borrow_watchdog()) is None:
                 return
             self._watchdog.adopt(lent)
+        if self._armed is None:
+            self._state.watchdog_turns = self._watchdog.turns
         arm = self._timeout(wanted, specs.timing), (wanted.stall or 0.0) if wanted else 0.0
         if not arm[0] or arm == self._armed:
             return
@@ -197,6 +205,8 @@ class PulseSetup:
             return
         self._armed = arm
         self._state.hardware_watchdog = self._watchdog.is_hardware
+        self._state.virtual_watchdog = self._watchdog.is_virtual
+        self._state.watchdog_turns = self._watchdog.turns
 
     def _timeout(self, wanted: WatchdogSpec | None, timing: Timing) -> float:
         """Return the time-out that the watchdog may have now, or 0 for no watchdog.
@@ -209,7 +219,8 @@ class PulseSetup:
         if wanted is None:
             fed = promised or self._peers.status().watchdog_s
             return fed if self._watchdog.is_open else 0.0
-        bound, timeout = self._bound(), timing.watchdog_timeout(wanted.timeout)
+        bound = self._bound()
+        timeout = timing.watchdog_timeout(wanted.timeout, self._state.watchdog_turns)
         return min(timeout, promised or timeout, bound[1] if bound else timeout)
 
     def _terms_of(self, resource: str) -> dict[str, Any]:
@@ -217,7 +228,12 @@ class PulseSetup:
         group = self._group_of(resource)
         specs = self._state.specs
         freeze = specs is None or may_freeze(specs, self._state.me, group)
-        return {"policy": self._state.policy_of(group), "group": group, "freeze": freeze}
+        terms = {"policy": self._state.policy_of(group), "group": group, "freeze": freeze}
+        if specs is not None and not may_be_taken_alive(specs, self._state.me, group):
+            return terms
+        snapshot = self._state.snapshot() if self._state.cache.maps["pauses"] else None
+        at = exposed_at(snapshot, group) if snapshot is not None else 0.0
+        return {**terms, "exposed_at": at} if math.isfinite(at) else terms
 
     async def announce_thawed(self) -> None:
         """Announce the addresses of thawed groups, so that clients find them again at once."""
@@ -248,9 +264,12 @@ class PulseSetup:
         registered: list[KillEntry] | None = None  # unknown: maybe a previous agent's
         while True:
             wake.clear()
-            entries = registered
+            entries, held_until = registered, self._peers.view().stretched_until
+            is_held = bool(held_until) and self._state.clock.now() < held_until
             try:
-                entries = await kill_list(self._host, self._terms_of)
+                # Without records nothing starts, and the old list knows better what a hold keeps.
+                if not is_held or self._state.snapshot() is not None:
+                    entries = await kill_list(self._host, self._terms_of)
             except HostError as error:
                 self._state.events.emit("kill_list_failed", error=str(error))
             if entries is not None and entries != registered:

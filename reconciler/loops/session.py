@@ -278,7 +278,7 @@ def _facts(snapshot: Snapshot) -> dict[str, float]:
     """Return how long this server may act after its last proof, both now and in the near future."""
     pulse, server = snapshot.peers, snapshot.specs.servers.get(snapshot.me)
     timing, watchdog = snapshot.specs.timing, server.spec.watchdog if server else None
-    wanted = timing.watchdog_timeout(watchdog.timeout) if watchdog else 0.0
+    wanted = timing.watchdog_timeout(watchdog.timeout, snapshot.watchdog_turns) if watchdog else 0.0
     return {
         "watchdog_s": max(pulse.watchdog_s, wanted) if pulse.watchdog_s else 0.0,
         "dead_man_s": max(pulse.dead_man_s, timing.dead_man),

@@ -76,6 +76,8 @@ class AgentState:
         self.boot_id = machine.boot_id()
         self.system_uuid = machine.system_uuid()
         self.hardware_watchdog: bool | None = None
+        self.virtual_watchdog: bool | None = None
+        self.watchdog_turns = 1
         self.specs: Specs | None = None
         self.own_session: OwnSession | None = None
         self.started_at = clock.now()
@@ -322,5 +324,7 @@ class AgentState:
             suspected_at=self._doubts.suspected_at,
             deaf_at=self._doubts.deaf_at,
             hardware_watchdog=self.hardware_watchdog,
+            virtual_watchdog=self.virtual_watchdog,
+            watchdog_turns=self.watchdog_turns,
             store_life=singles["store"],
         )

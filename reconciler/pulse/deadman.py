@@ -9,7 +9,8 @@ Each entry of the kill list has the store-loss policy of its group:
 With self-fencing, everything is also ended if this server is unproven *and* unacknowledged by a
 majority for longer than the deadline. Not knowing who is heard does not delay that.
 
-During a hold, `keep` waits until the hold ends. `stop` does not.
+During a hold, `keep` waits until the hold ends. `stop` does not, nor does an entry that is
+exposed: from its `exposed_at` on, other servers may take its group over while it runs here.
 """
 
 from dataclasses import dataclass, replace
@@ -27,10 +28,11 @@ class Policy(StrEnum):
 
 
 class Scope(StrEnum):
-    """What has to end now: nothing, the entries with policy `stop`, or everything."""
+    """What has to end now: nothing, entries with policy `stop`, exposed ones too, or all."""
 
     NOTHING = "nothing"
     STOP = "stop"
+    EXPOSED = "exposed"
     EVERYTHING = "everything"
 
 
@@ -57,6 +59,7 @@ class Situation:
     armed_stop        some of that has the policy `stop`
     held_until        the end of an `agent hold`, 0 for none
     acknowledged_at   with self-fencing, when a majority last acknowledged this server
+    armed_exposed     some of what there is to end is exposed
     """
 
     now: float
@@ -67,6 +70,7 @@ class Situation:
     armed_stop: bool = False
     held_until: float = 0.0
     acknowledged_at: float | None = None
+    armed_exposed: bool = False
 
 
 def step(state: DeadManState, situation: Situation) -> tuple[DeadManState, Scope, bool]:
@@ -111,4 +115,6 @@ def _scope(state: DeadManState, situation: Situation) -> Scope:
     )
     if alone and situation.armed and situation.now >= situation.held_until:
         return Scope.EVERYTHING
+    if alone and situation.armed_exposed:
+        return Scope.EXPOSED
     return Scope.STOP if situation.armed_stop else Scope.NOTHING

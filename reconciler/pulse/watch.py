@@ -5,6 +5,7 @@ new pulse inherits the deadline.
 """
 
 import json
+import math
 import os
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -165,6 +166,7 @@ class DeadMan:
         # Policies matter only without a proof, and the list may be long.
         unproven = self._entries if now - self._proven_at > deadline else ()
         stop = [entry for entry in unproven if _policy(entry) is Policy.STOP]
+        exposed = [e for e in unproven if now >= e.get("exposed_at", math.inf) and e not in stop]
         situation = deadman.Situation(
             now,
             deadline,
@@ -174,6 +176,7 @@ class DeadMan:
             bool(stop) or self._hold,
             self._stretched_until,
             self._acknowledged_at if self.self_fencing else None,
+            bool(exposed),
         )
         self._fences_itself = deadman.must_fence_itself(situation)
         before = self._state
@@ -181,7 +184,12 @@ class DeadMan:
         self._keep_isolation(now)
         again = before.fired_at is not None and before.fired is scope
         self._overdue = scope is not Scope.NOTHING
-        self._due = {Scope.NOTHING: [], Scope.STOP: stop, Scope.EVERYTHING: self._entries}[scope]
+        self._due = {
+            Scope.NOTHING: [],
+            Scope.STOP: stop,
+            Scope.EXPOSED: stop + exposed,
+            Scope.EVERYTHING: self._entries,
+        }[scope]
         if not fire:
             return []
         outcomes = self._end(self._due)

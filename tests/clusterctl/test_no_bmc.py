@@ -9,12 +9,12 @@ from clusterctl.fence_rules import advice_without_fence
 from clusterctl.forecast.stand_ins import StandIns
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.effective_specs import specs_of
-from reconciler.decide.records import Promise, Session
+from reconciler.decide.records import Identity, Promise, Session
 from reconciler.decide.servers.promises import FEATURE
 from reconciler.plugin import Registry
 from specs.check import check, errors_of
 from specs.load import Source, load
-from specs.proof_rules import BY_TIME, WATCHDOG, Expiry, advice_without_bmc, expiry_of
+from specs.proof_rules import BY_TIME, PAUSABLE, WATCHDOG, Expiry, advice_without_bmc, expiry_of
 from specs.spec_set import SpecSet
 from tests.clusterctl.conftest import FakeCluster
 from tests.diagnostics.site import site, spec
@@ -151,3 +151,15 @@ def test_the_page_is_valid_and_survives_what_it_says(
     specs = read(block + spec("Resource", "data", f"{{group: db, {SHARED}}}"))
     assert not errors_of(check(specs))
     assert (advice_without_bmc(specs, "n1") == "") is survives
+
+
+def test_apply_and_doctor_say_that_time_moves_no_diskless_group_from_a_virtual_machine() -> None:
+    text = site(BY_TIME)
+    records = StoredRecords(
+        sessions={"alpha": Session(server="alpha", boot_id="b", incarnation="i", lease=1)},
+        identities={"alpha": Identity(server="alpha", virtual=True)},
+    )
+    assert advice_without_fence(read(text), records, "alpha") == PAUSABLE
+    for disk, is_warned in ((text, True), (shop(MIRROR, BY_TIME), False)):
+        virtual = read(disk.replace("networks:", "timing: {profile: virtual}, networks:", 1))
+        assert (PAUSABLE in [problem.message for problem in check(virtual)]) is is_warned

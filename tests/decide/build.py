@@ -105,6 +105,7 @@ class Scene(Given):
             complete_since=self.complete_since,
             system_uuid=self.system_uuid,
             hardware_watchdog=self.hardware_watchdog,
+            virtual_watchdog=self.virtual_watchdog,
             **{name: dict(table) for name, table in self.tables.items()},
         )
 

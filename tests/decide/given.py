@@ -95,6 +95,7 @@ class Given:
         self.proof_at = NOW - 0.5
         self.system_uuid = ""
         self.hardware_watchdog: bool | None = None
+        self.virtual_watchdog: bool | None = None
         for name in servers:
             self.server(name).session(name)
             if name != me:

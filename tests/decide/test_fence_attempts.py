@@ -7,9 +7,15 @@ import pytest
 
 from reconciler.decide.actions import ExecuteFence, PowerOn, PrepareFence
 from reconciler.decide.fencing.attempts import RETRY_FIRST_S, RETRY_LAST_S, is_tried, retry_at
-from reconciler.decide.records import FenceOutcome, FenceReason, OperationKind, OperationPhase
+from reconciler.decide.records import (
+    FenceOutcome,
+    FenceReason,
+    OperationKind,
+    OperationPhase,
+    StoreLife,
+)
 from reconciler.decide.servers.membership import named_in_slot
-from reconciler.decide.snapshot import LocalFence, LocalProbe
+from reconciler.decide.snapshot import LocalFence, LocalProbe, Stored
 from tests.decide.build import KEYS, NOW, Scene, agent, boot, dying, intent, reasons, written
 
 
@@ -220,6 +226,14 @@ def test_a_fenced_server_is_powered_on_once_and_only_if_its_spec_says_so() -> No
     assert scene.store(decision).decide().after_commit == ()
     stay_off = executed(FenceOutcome.CONFIRMED_OFF, after="stay-off")
     assert stay_off.store(stay_off.decide()).decide().after_commit == ()
+
+
+def test_a_server_that_missed_a_restore_is_left_off() -> None:
+    """Two of them could be a majority of the old store, and fence the survivor."""
+    scene = executed(FenceOutcome.CONFIRMED_OFF)
+    scene.store_life = Stored(StoreLife(store_id="", doubted=("n3",)), 1, scene.now)
+    record = written(scene.decide(), KEYS.fence("n3"))
+    assert (record.proves_off, record.power_on_due) == (True, False)
 
 
 @pytest.mark.parametrize("outcome", [FenceOutcome.CONFIRMED_OFF, FenceOutcome.FAILED])

@@ -75,8 +75,9 @@ def test_a_crash_loop_of_the_owners_agent_disturbs_nothing(whole: ClusterUnderTe
 
 
 def test_under_a_hold_a_server_without_agent_may_even_be_cut_off(whole: ClusterUnderTest) -> None:
-    """Its BMC is dead, so nobody can be proven off; without the hold its pulse would end the
-    service after the deadline."""
+    """The group accepts no fence, so nobody can take it over; without the hold its pulse would end
+    the service after the deadline."""
+    whole.ctl("set", "group/web", "proofs=[released, confirmed]")
     owner, life, began = whole.owner(), _life(whole), now_wall()
     whole.break_("bmc", owner, "dead")
     held = whole.ctl("agent", "hold", "--server", owner, "--until", "10m", "--why", "new kernel")
@@ -97,6 +98,7 @@ def test_under_a_hold_a_server_without_agent_may_even_be_cut_off(whole: ClusterU
     whole.ctl("agent", "release", "--server", owner)
     assert "is on hold" not in whole.ctl("status").out
     assert _life(whole).pid == life.pid
+    whole.ctl("set", "group/web", "proofs=[released, fenced, confirmed]")
 
 
 def test_a_held_server_that_falls_silent_is_fenced_all_the_same(whole: ClusterUnderTest) -> None:

@@ -6,14 +6,17 @@ from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
 from reconciler.decide.hearing import PeersView
-from reconciler.loops import pulse_setup
+from reconciler.loops import pulse_setup, session
 from reconciler.loops.pulse_setup import PulseSetup
+from reconciler.pulse.watchdog import KernelWatchdog
 from specs.cluster import TimingSpec
 from specs.server import WatchdogSpec
+from tests.decide.build import Scene
 
 SPEC = WatchdogSpec(device="/dev/watchdog", timeout=5, stall=7)
 
@@ -32,6 +35,7 @@ class Agent:
             me="n1",
             boot_id="b1",
             cache=SimpleNamespace(maps={"sessions": sessions}),
+            watchdog_turns=1,
             snapshot=lambda: None,
             events=SimpleNamespace(emit=lambda *_, **__: None),
         )
@@ -47,10 +51,12 @@ class Agent:
         self.setup = PulseSetup(nothing, state, peers, nothing, str, nothing)
         self.setup._watchdog._descriptor = 3
 
-    def look(self, wanted: WatchdogSpec | None) -> list[tuple[int, float, float]]:
+    def look(
+        self, wanted: WatchdogSpec | None, tolerance_s: float = 0
+    ) -> list[tuple[int, float, float]]:
         specs: Any = SimpleNamespace(
             servers={"n1": SimpleNamespace(spec=SimpleNamespace(watchdog=wanted))},
-            timing=TimingSpec(stall_tolerance=0).resolved(),
+            timing=TimingSpec(stall_tolerance=tolerance_s).resolved(),
         )
         self.setup._arm_watchdog(specs)
         told, self.armed[:] = list(self.armed), []
@@ -129,3 +135,43 @@ async def test_an_empty_kill_list_replaces_that_of_the_agent_before(
     async with asyncio.timeout(10):
         assert await told == []
     loop.cancel()
+
+
+async def test_an_agent_without_records_leaves_the_list_of_a_held_server(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """It knows of no pause, so its own list would end what the hold is to keep."""
+
+    async def one_look(*_: object) -> None:
+        raise asyncio.CancelledError
+
+    listed = AsyncMock(return_value=None)
+    monkeypatch.setattr(pulse_setup, "kill_list", listed)
+    monkeypatch.setattr(pulse_setup, "until_next_look", one_look)
+    agent = Agent(told_s=0.0)
+    agent.view, agent.setup._adopted = replace(agent.view, stretched_until=9.0), asyncio.Event()
+    agent.setup._adopted.set()
+    state: Any = agent.setup._state
+    state.new_wake, state.clock = asyncio.Event, SimpleNamespace(now=lambda: 1.0)
+    with pytest.raises(asyncio.CancelledError):
+        await agent.setup.keep_kill_list()
+    listed.assert_not_called()
+
+
+@pytest.mark.parametrize(("told_s", "armed_s"), [(10.0, 10.0), (6.0, 6.0)])
+def test_a_device_that_may_count_twice_outlasts_a_stall_with_one_turn(
+    monkeypatch: pytest.MonkeyPatch, told_s: float, armed_s: float
+) -> None:
+    """But only once the other servers know the longer timeout."""
+    monkeypatch.setattr(KernelWatchdog, "_identity", lambda _: "iTCO_wdt")
+    assert Agent(told_s).look(SPEC, tolerance_s=4) == [(3, armed_s, 7.0)]
+
+
+def test_the_session_names_the_time_of_both_turns() -> None:
+    scene = Scene()
+    server = scene.servers["n1"]
+    scene.servers["n1"] = server.model_copy(
+        update={"spec": server.spec.model_copy(update={"watchdog": SPEC})}
+    )
+    scene.cluster["timing"], scene.pulse["watchdog_s"] = {"stallTolerance": "4s"}, 6.0
+    assert session._facts(replace(scene.snapshot(), watchdog_turns=2))["watchdog_s"] == 10.0

@@ -54,3 +54,24 @@ def test_another_boot_knows_nothing_of_it() -> None:
     watch.stretch("01", 100.0, 1.0)
     watch.bind("two")
     assert watch.summary(2.0)["stretched_until"] == 0.0
+
+
+def test_a_hold_does_not_keep_what_others_may_take_over() -> None:
+    ended: list[str] = []
+
+    def end(entries):
+        ended.extend(entry["path"] for entry in entries)
+        return []
+
+    watch = DeadMan(None, 0.0, end=end, seen_ended=lambda _: False)
+    kept = {"kind": "cgroup", "path": "kept"}
+    paused = {"kind": "cgroup", "path": "paused", "exposed_at": 50}
+    watch.register([kept, paused, {"kind": "cgroup", "path": "exposed", "exposed_at": 0.0}], 0.0)
+    watch.stretch("01", 100.0, 0.0)
+    for now, hears_majority in ((20.0, True), (21.0, False), (27.0, False)):
+        watch.judge(now, 6.0, hears_majority)
+    assert (ended, watch.may_feed()) == ([], True)
+    watch.judge(27.1, 6.0, False)
+    assert (ended, watch.may_feed()) == (["exposed"], False)
+    watch.judge(50.0, 6.0, False)
+    assert set(ended) == {"exposed", "paused"}

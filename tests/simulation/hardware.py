@@ -50,6 +50,8 @@ class Hardware:
 class SimKeeper:
     """`adapters.linux.watchdog.WatchdogKeeper`, kept by the supervisor over agents."""
 
+    is_virtual, turns = False, 1
+
     def __init__(self, world: "World", server: str) -> None:
         self._world, self._server = world, server
 

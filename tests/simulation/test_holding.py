@@ -3,6 +3,8 @@
 import pytest
 
 from reconciler.decide.records import Operation, OperationKind, OperationPhase, Verdict
+from reconciler.decide.records.maintenance import CLUSTER, Pause, pause_name
+from reconciler.ports.store import Delete, Transaction
 from tests.simulation import scenarios
 from tests.simulation.cluster import SimCluster
 from tests.simulation.facts import Hears, Held, Tick, Up
@@ -34,10 +36,17 @@ async def hold(cluster: SimCluster, server: str, for_s: float) -> None:
     expect(found is not None and found.phase is OperationPhase.DONE, f"held: {found}")
 
 
+def pause_for(cluster: SimCluster, for_s: float) -> None:
+    until_wall = cluster.world.hosts["n1"].clock.wall() + for_s
+    record = Pause(target=CLUSTER, for_s=for_s, until_wall=until_wall)
+    cluster.store(cluster.keys.pause(pause_name(CLUSTER)), record.to_bytes())
+
+
 async def held_and_cut_off(cluster: SimCluster) -> None:
-    """The agent is away and the server is cut off, its BMC is dead: what runs there is kept, nobody
-    else gets it; at the end of the hold it stops by itself."""
+    """The agent is away and the server is cut off, its BMC is dead: during a pause what runs
+    there is kept, nobody else gets it; at the end of the hold it stops by itself."""
     await all_up(cluster)
+    pause_for(cluster, 600.0)
     cluster.world.hosts["n1"].bmc = "dead"
     await hold(cluster, "n1", 60.0)
     began = cluster.loop.now
@@ -49,6 +58,34 @@ async def held_and_cut_off(cluster: SimCluster) -> None:
     expect(ownership(cluster).owner == "n1", "nobody took it over without a proof")
     rejoin(cluster, "n1")
     cluster.world.hosts["n1"].bmc = "ok"
+    cluster.unhang_agent("n1")
+    cluster.world.state.commit(Transaction((), (Delete(cluster.keys.pause(pause_name(CLUSTER))),)))
+    await until(cluster, lambda: scenarios.converged(cluster), "all runs again")
+
+
+async def held_and_cut_off_without_a_pause(cluster: SimCluster) -> None:
+    """A false report of its BMC could give the group away, so the pulse does not wait."""
+    await all_up(cluster)
+    cluster.world.hosts["n1"].bmc = "dead"
+    await hold(cluster, "n1", 600.0)
+    cluster.hang_agent("n1")
+    isolate(cluster, "n1")
+    await until(cluster, lambda: not cluster.world.hosts["n1"].active, "it stops", within_s=10.0)
+    rejoin(cluster, "n1")
+    cluster.unhang_agent("n1")
+    await until(cluster, lambda: scenarios.converged(cluster), "all runs again")
+
+
+async def held_and_cut_off_until_the_pause_ends(cluster: SimCluster) -> None:
+    await all_up(cluster)
+    cluster.world.hosts["n1"].bmc = "dead"
+    pause_for(cluster, 20.0)
+    await hold(cluster, "n1", 600.0)
+    cluster.hang_agent("n1")
+    isolate(cluster, "n1")
+    await never(cluster, lambda: not runs_on(cluster, "n1"), "a held service ends", for_s=15.0)
+    await until(cluster, lambda: not cluster.world.hosts["n1"].active, "it stops", within_s=8.0)
+    rejoin(cluster, "n1")
     cluster.unhang_agent("n1")
     await until(cluster, lambda: scenarios.converged(cluster), "all runs again")
 
@@ -103,6 +140,8 @@ async def nothing_new_for_a_held_server(cluster: SimCluster) -> None:
 
 STORIES: tuple[Story, ...] = (
     held_and_cut_off,
+    held_and_cut_off_until_the_pause_ends,
+    held_and_cut_off_without_a_pause,
     held_and_cut_off_with_its_agent,
     held_and_its_session_ends,
     held_and_dead,

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from reconciler.adapters.linux.hypervisor import hypervisor
 from reconciler.adapters.linux.notify import keep_descriptor
-from reconciler.pulse.watchdog import TWO_TURNS
+from reconciler.pulse.watchdog import TWO_TURNS, KernelWatchdog
 
 _NAME = "watchdog"
 _FIRST_INHERITED = 3
@@ -53,6 +53,16 @@ class WatchdogKeeper:
     @property
     def is_hardware(self) -> bool:
         return self._descriptor is not None and is_hardware(self._descriptor)
+
+    @property
+    def is_virtual(self) -> bool:
+        """Whether it is paused with a virtual machine. A stand-in behind a socket is not."""
+        return self._descriptor is not None and not self.is_hardware and bool(hypervisor())
+
+    @property
+    def turns(self) -> int:
+        """How often the device may count down before it resets; 1 while it is not open."""
+        return 1 if self._descriptor is None else KernelWatchdog(self._descriptor).turns
 
     def forget(self) -> None:
         """Close a device that no longer works. The next `descriptor` opens it again."""

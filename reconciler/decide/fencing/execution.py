@@ -33,6 +33,7 @@ from reconciler.decide.servers.membership import (
 )
 from reconciler.decide.servers.neighbours import ALARM_INTERVALS
 from reconciler.decide.servers.pause import is_spared
+from reconciler.decide.servers.store_life import in_doubt
 from reconciler.decide.snapshot import LocalFence, Snapshot, Specs, Stored, StoreMember
 from specs.guid import same_guid
 
@@ -170,6 +171,8 @@ def _result(
         # An operator who asked for it wants it off; whoever switches it on again does it by hand.
         power_on_due=confirmed
         and intent.reason != FenceReason.ASKED
+        # With others that missed a restore, it could form a majority of the old store.
+        and not in_doubt(snapshot, intent.victim)
         and (after == "on" or drilled(snapshot, intent.victim)),
         earlier=still_proven(snapshot, intent.victim, intent.covers if confirmed else ()),
     )

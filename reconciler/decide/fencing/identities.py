@@ -43,13 +43,22 @@ def own_identity(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
     stored = snapshot.identities.get(me)
     old = stored.record if stored else Identity(server=me)
     same = old.uuid == snapshot.system_uuid
-    if same and (snapshot.boot_id in old.boots or not old.uuid):
+    virtual = old.virtual if snapshot.virtual_watchdog is None else snapshot.virtual_watchdog
+    if (
+        same
+        and bool(virtual) == bool(old.virtual)
+        and (snapshot.boot_id in old.boots or not old.uuid)
+    ):
         return ()
     needed = boots_of(snapshot, me)
     record = Identity(
         server=me,
         uuid=snapshot.system_uuid,
-        boots=(*(b for b in old.boots if same and b in needed), snapshot.boot_id),
+        virtual=virtual or None,
+        boots=(
+            *(b for b in old.boots if same and b in needed and b != snapshot.boot_id),
+            snapshot.boot_id,
+        ),
         devices=old.devices if same else (),
     )
     expected = stored.mod_revision if stored else 0

@@ -4,12 +4,14 @@ Invariant: a claim holds only if a majority of the store's members finds every r
 unchanged, later than the question. A server that is being fenced claims nothing.
 """
 
+import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Ownership
 from reconciler.decide.servers.membership import named_in_slot, proven_off, unreadable
+from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.servers.store_life import doubt, first_epoch
 from reconciler.decide.snapshot import Snapshot, Specs
 from specs.cluster import Timing
@@ -45,6 +47,18 @@ def may_be_taken_alive(specs: Specs, server: str, group: str) -> bool:
         return True
     has_device = _has_device(here.spec.fencing.levels if here.spec.fencing else ())
     return "none" in known.spec.proofs or ("fenced" in known.spec.proofs and has_device)
+
+
+def exposed_at(snapshot: Snapshot, group: str) -> float:
+    """Return from when others may take the group over alive, on the monotonic clock. A hold keeps
+    it on a server that is cut off only until then. During a pause nobody takes over."""
+    if not may_be_taken_alive(snapshot.specs, snapshot.me, group):
+        return math.inf
+    if (pause := pause_of_group(snapshot, group)) is None:
+        return 0.0
+    # Whole seconds, so that the kill list stays the same.
+    end = math.floor(snapshot.now + pause.until_wall - snapshot.wall)
+    return end if pause.until_wall else math.inf
 
 
 def _has_device(levels: Iterable[Mapping[str, object]]) -> bool:

@@ -116,10 +116,12 @@ class KnownDevice(BaseModel):
 
 class Identity(Record):
     """run/identities/<server>: which machine this server is, as it reports itself (SMBIOS UUID, ""
-    without one), the `boots` that ran on it, and the fence devices that are known to be its own."""
+    without one), the `boots` that ran on it, and the fence devices that are known to be its own.
+    `virtual` means that a hypervisor can pause it together with its watchdog."""
 
     server: str
     uuid: str = ""
+    virtual: bool | None = None
     boots: tuple[str, ...] = ()
     devices: tuple[KnownDevice, ...] = ()
 

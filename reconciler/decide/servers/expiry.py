@@ -26,7 +26,7 @@ from reconciler.decide.servers.membership import (
 from reconciler.decide.servers.promises import promise_of, servers_digest
 from reconciler.decide.snapshot import Snapshot
 from specs.cluster import SESSION_TTL_S
-from specs.proof_rules import Expiry, can_promise
+from specs.proof_rules import PAUSABLE, Expiry, can_promise, survives_a_pause
 from specs.timing_rules import CLOCK_DRIFT, RESET_S
 
 STOP = "stop"
@@ -145,6 +145,8 @@ def _deadlines(snapshot: Snapshot, record: Ownership) -> Iterator[tuple[float, f
     since = _sessionless_since(snapshot, owner)
     if since is None or degraded_mirror(snapshot, record.group) is not None:
         return
+    if _may_resume(snapshot, record):
+        return
     wait, is_listed = wait_s(record), expiry is not Expiry.HARDWARE_WATCHDOG
     if wait is not None and is_listed and not _keeps_something(snapshot, owner):
         yield since + wait, snapshot.now
@@ -152,6 +154,18 @@ def _deadlines(snapshot: Snapshot, record: Ownership) -> Iterator[tuple[float, f
     if promise is not None and unheard is not None:
         in_transit = promise.dead_man_s  # the last acknowledgement may arrive that much later
         yield max(since, unheard + in_transit) + self_end_s(promise), snapshot.peers.taken_at
+
+
+def _may_resume(snapshot: Snapshot, record: Ownership) -> bool:
+    """Return whether the owner may be a paused virtual machine that nothing would hold back."""
+    owner, specs = record.owner or "", snapshot.specs
+    identity = snapshot.identities.get(owner)
+    is_virtual = (
+        specs.timing.profile == "virtual"
+        or (identity is not None and identity.record.virtual is True)
+        or unreadable(snapshot, Keys(specs.cluster.metadata.name).identity(owner)) is not None
+    )
+    return is_virtual and not survives_a_pause(specs.resources_of(record.group).values())
 
 
 def _sessionless_since(snapshot: Snapshot, server: str) -> float | None:
@@ -200,6 +214,8 @@ def why_no_expiry(snapshot: Snapshot, record: Ownership) -> tuple[str, ...]:
         return ()
     if (mirror := degraded_mirror(snapshot, record.group)) is not None:
         return (f"its watchdog is no proof while mirror {mirror} is degraded",)
+    if _may_resume(snapshot, record):
+        return (PAUSABLE,)
     if owner in snapshot.holds:
         return ("its watchdog is no proof while its agent is on hold",)
     return ()

@@ -49,7 +49,7 @@ def no_identity_of_evidence(patch: Patch) -> None:
 
 def no_longer_watchdog(patch: Patch) -> None:
     """A watchdog is armed with a time-out that outlasts a tolerated stall."""
-    patch.setattr(Timing, "watchdog_timeout", lambda _self, written: written)
+    patch.setattr(Timing, "watchdog_timeout", lambda _self, written, _turns=1: written)
 
 
 def no_later_stop(patch: Patch) -> None:

@@ -126,6 +126,14 @@ async def heard_now_and_then(cluster: SimCluster) -> None:
 async def held_without_a_bmc(cluster: SimCluster) -> None:
     """The pulse of a held server waits, so time proves nothing."""
     await without_a_bmc(cluster)
+    # It does not wait for a group that a fence device could give away.
+    groups, proofs = dict(cluster.specs.groups), {"proofs": ("released", "expired", "confirmed")}
+    groups["a"] = groups["a"].model_copy(
+        update={"spec": groups["a"].spec.model_copy(update=proofs)}
+    )
+    cluster.specs = replace(cluster.specs, groups=groups, revision=2)
+    cluster.apply("n3")
+    await asyncio.sleep(2.0)
     await hold(cluster, "n1", 90.0)
     cluster.hang_agent("n1")
     isolate(cluster, "n1")
