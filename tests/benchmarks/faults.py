@@ -109,6 +109,13 @@ async def _crash(
         "reading that back, and probe of the address": ("fence_executed", about),
         **TAKEOVER,
     }
+    if button == "off":
+        parts = {
+            "until the simulated BMC reports off": ("power_off", {}),
+            "suspicion, challenge, and reading the BMC": ("fence_requested", about),
+            "reading it again, and probe of the address": ("fence_executed", about),
+            **TAKEOVER,
+        }
     events = [*await cluster.events(began, "group_online"), *_power_events(cluster.lab, victim)]
     return _run(outage, events, parts, SERVICE) | told
 
