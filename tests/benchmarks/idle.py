@@ -16,7 +16,8 @@ SECONDS = 15.0
 SETTLE_S = 5.0
 ONLINE_S = 120.0
 PARTS = {"reconciler.agent": "agent", "reconciler.pulse": "pulse", "reconciler.probe": "probe"}
-PARTS |= {"reconciler.runner": "runner", "etcd --config-file": "etcd"}
+PARTS |= {"reconciler.runner": "runner", "etcd --": "etcd"}
+PARTS |= {"clusterctl.bootstrap.enrolment": "enrolment"}
 COUNTED = ("agent", "pulse", "probe")
 
 

@@ -36,7 +36,7 @@ MEANINGS = {
     "status": "A fresh `clusterctl status` on a server.",
     "status-alone": "The same without the status service.",
     "idle-cpu": "Agent, pulse and probe of each server, with 10 groups on n1 and 20 monitors.",
-    "idle-server": "The same with etcd and the runners.",
+    "idle-server": "The same with etcd, the enrolment service and the runners.",
     "idle-memory": "PSS of agent and pulse. The servers of a lab share their libraries.",
     "idle-pulse": "The pulse alone.",
     "idle-echo": "A Python loop that only sends and receives as many datagrams as a pulse.",
