@@ -60,18 +60,20 @@ def test_purge_keeps_disks_and_their_metadata(tmp_path: Path) -> None:
 
 
 def first_start(
-    recipe: Any, disk: Path, used: str = "", code: int = 0
+    recipe: Any, disk: Path, used: str = "", code: int = 0, options: str = "", other: str = ""
 ) -> subprocess.CompletedProcess[str]:
     """Run the script of a recipe on a folder, with stand-ins for the programs that it calls.
 
     `used` and `code` are the data directory and the exit code that the database's user gets.
+    `options` are further settings of MariaDB, and `other` is a second disk of the group.
     """
     programs = f"""
         install() {{ :; }}; sync() {{ :; }}; grep() {{ :; }}; df() {{ echo 1; }}
         runuser() {{
             case $* in
                 *data_directory*) echo {used or disk / "17/main"}; return {code} ;;
-                *my_print_defaults*) echo --datadir={used or disk / "data"}; return {code} ;;
+                *my_print_defaults*)
+                    printf '%s\\n' --datadir={used or disk / "data"} $OPTIONS; return {code} ;;
             esac
             mkdir -p $new; echo new >$new/PG_VERSION
         }}
@@ -79,7 +81,8 @@ def first_start(
     script = recipe._FIRST_START.replace("mariadb-install-db", "runuser").replace("RELEASE", "17")
     for name in ("/var/lib/postgresql", "MOUNT"):
         script = script.replace(name, str(disk))
-    return shell(programs + script, FROM=os.devnull, TO=f"{disk}/system.qcow2")
+    script = script.replace('disks="', f'disks="{other} ')
+    return shell(programs + script, FROM=os.devnull, TO=f"{disk}/system.qcow2", OPTIONS=options)
 
 
 @pytest.mark.parametrize(
@@ -135,6 +138,60 @@ def test_a_database_does_not_start_on_a_link_that_leaves_its_disk(
     done = first_start(recipe, tmp_path / "disk")
     assert done.returncode == 1
     assert "local, which is not on the disk" in done.stderr
+
+
+@pytest.mark.parametrize(
+    ("recipe", "link"),
+    [
+        (postgres, "17/main/pg_wal"),
+        (postgres, "17/main/pg_tblspc/16384"),
+        (mariadb, "data/ib_logfile0"),
+        (mariadb, "data/shop"),
+        (mariadb, "data/mysql/orders.isl"),
+    ],
+)
+@pytest.mark.parametrize("target", ["disk/part", "disk2/part", "other/part"])
+def test_no_part_of_a_database_is_outside_the_disks_of_its_group(
+    tmp_path: Path, recipe: Any, link: str, target: str
+) -> None:
+    disk = tmp_path / "disk"
+    fill(disk, "17/main/PG_VERSION", "17/main/pg_tblspc/1/in-place", "data/mysql/user.frm")
+    fill(tmp_path, f"{target}/file", "other/file")
+    if link.endswith(".isl"):
+        (disk / link).write_text(f"{tmp_path / target}/file")
+    else:
+        (disk / link).symlink_to(tmp_path / target)
+    done = first_start(recipe, disk, other=str(tmp_path / "other"))
+    is_lost = target.startswith("disk2")
+    assert (done.returncode, "add that to disks=" in done.stderr) == (int(is_lost), is_lost)
+
+
+def test_postgres_names_a_tablespace_that_stayed_on_the_other_server(tmp_path: Path) -> None:
+    fill(tmp_path, "17/main/PG_VERSION", "17/main/pg_tblspc/1/in-place")
+    (tmp_path / "17/main/pg_tblspc/2").symlink_to("/missing/space")
+    assert "tablespace 2 is /missing/space" in first_start(postgres, tmp_path).stderr
+
+
+@pytest.mark.parametrize(
+    ("options", "refused"),
+    [
+        ("--innodb_log_group_home_dir=/local", "innodb_log_group_home_dir"),
+        ("--loose-innodb-undo_directory=../../local", "innodb_undo_directory"),
+        ("--innodb-data-home-dir=/local", "innodb_data_home_dir"),
+        ("--innodb_data_file_path=ibdata1:12M;/local/ibdata2:1G", "innodb_data_file_path"),
+        ("--aria-log-dir-path=/local", "aria_log_dir_path"),
+        ("--log-bin=bin --log_bin=/local/bin --log-bin-compress=1", "log_bin"),
+        ("--log-bin --log-bin-index=/local/index", "log_bin_index"),
+        ("--log_bin=/local/bin --skip-log-bin", ""),
+        ("--log_bin=/local/bin --log-bin=DISK/logs/bin", ""),
+        ("--log-bin --innodb_undo_directory=./ --innodb_log_group_home_dir=DISK", ""),
+        ("--innodb_data_file_path=ibdata1:12M:autoextend --log_error=/local/error.log", ""),
+    ],
+)
+def test_mariadb_keeps_its_logs_on_the_disk(tmp_path: Path, options: str, refused: str) -> None:
+    fill(tmp_path, "data/ibdata1")
+    done = first_start(mariadb, tmp_path, options=options.replace("DISK", str(tmp_path)))
+    assert (done.returncode, done.stderr.partition(" is ")[0]) == (int(bool(refused)), refused)
 
 
 def test_save_replaces_only_its_own_kind(tmp_path: Path) -> None:

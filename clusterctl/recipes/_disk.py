@@ -10,6 +10,19 @@ from clusterctl.recipes._recipe import Basics, Cook, Parsed, Piece, Recipe
 
 EXISTING_DATABASE = "To keep them, follow docs/existing-database.md before the first apply."
 
+# For a start script that has set `disks`. Its arguments are a name for the message, and a path.
+REQUIRE_ON_DISK = """\
+require_on_disk() {
+    path=$(realpath -m -- "$2")
+    for one in $disks; do
+        case $path/ in "$(realpath "$one")"/*) return ;; esac
+    done
+    echo "$1 is $path, which a failover would lose: move it to the disk. If it is on another" \\
+        "disk of this group, add that to disks= in this resource's script and to its dependsOn" >&2
+    exit 1
+}
+"""
+
 _SIZE = "10GiB"
 _PORT = 7788
 # One text for a new mirror and for one that exists, so that a second `create` changes nothing.

@@ -1,6 +1,6 @@
 """MariaDB as Debian packages it, on a disk that moves with it."""
 
-from clusterctl.recipes._disk import EXISTING_DATABASE, Disk, with_disk
+from clusterctl.recipes._disk import EXISTING_DATABASE, REQUIRE_ON_DISK, Disk, with_disk
 from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe
 
 _FIRST_START = """\
@@ -8,6 +8,9 @@ _FIRST_START = """\
 # Makes the database if the disk has none yet.
 set -eu
 data=MOUNT/data
+# The mount points of this group's disks, separated by spaces.
+disks="MOUNT"
+REQUIRE_ON_DISK
 # With another directory MariaDB would run, too, but on data that stay on this server.
 # It silently skips files that its user cannot read.
 options=$(runuser -u mysql -- my_print_defaults --mariadbd)
@@ -22,6 +25,23 @@ case $used in "$disk"/*) ;; *)
     echo "datadir is $used, which is not on the disk: move it to $data" >&2
     exit 1 ;;
 esac
+# The last value of an option counts, and a relative path begins at datadir.
+for name in innodb_data_home_dir innodb_data_file_path innodb_log_group_home_dir \\
+    innodb_undo_directory aria_log_dir_path log_bin log_bin_index; do
+    option="--(loose[-_])?((skip|disable)[-_])?$(echo $name | sed 's/_/[-_]/g')"
+    value=$(echo "$options" | sed -En "/^$option(=|\\$)/{s/^[^=]*=?//;p}" | tail -n 1)
+    echo "$value" | tr ';' '\\n' | while read -r file; do
+        case $file in /*) ;; *) file=$data/$file ;; esac
+        require_on_disk $name "${file%%:*}"
+    done
+done
+# Linked databases and InnoDB files, and tables that were created with DATA DIRECTORY.
+for link in $data/*/ $data/ib* $data/undo*; do
+    if [ -L "${link%/}" ]; then require_on_disk "$link" "$link"; fi
+done
+for link in $data/*/*.isl; do
+    if [ -f "$link" ]; then require_on_disk "the table of $link" "$(cat "$link")"; fi
+done
 if [ ! -d $data ]; then
     other=$(find -H MOUNT -maxdepth 6 -name ibdata1 ! -path '*.clusterctl-init/*')
     if [ -n "$other" ]; then
@@ -37,7 +57,7 @@ if [ ! -d $data ]; then
     mv -T $new $data
     sync
 fi
-"""
+""".replace("REQUIRE_ON_DISK\n", REQUIRE_ON_DISK)
 
 
 @recipe()

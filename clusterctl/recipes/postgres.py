@@ -5,7 +5,7 @@ import re
 
 import click
 
-from clusterctl.recipes._disk import EXISTING_DATABASE, Disk, with_disk
+from clusterctl.recipes._disk import EXISTING_DATABASE, REQUIRE_ON_DISK, Disk, with_disk
 from clusterctl.recipes._recipe import Basics, Piece, Recipe, Step, recipe
 
 _HOME = "/var/lib/postgresql"
@@ -28,6 +28,9 @@ _FIRST_START = """\
 # Makes the database if the disk has none yet. Its settings are in /etc/postgresql/RELEASE/main.
 set -eu
 data=/var/lib/postgresql/RELEASE/main
+# The mount points of this group's disks, separated by spaces.
+disks="/var/lib/postgresql"
+REQUIRE_ON_DISK
 # With a directory outside the disk PostgreSQL would run, too, but on data that stay on this server.
 used=$(runuser -u postgres -- /usr/lib/postgresql/RELEASE/bin/postgres -C data_directory \\
     -c config_file=/etc/postgresql/RELEASE/main/postgresql.conf) || {
@@ -40,6 +43,10 @@ case $used in "$disk"/*) ;; *)
     echo "data_directory is $used, which is not on the disk: move it to $data" >&2
     exit 1 ;;
 esac
+require_on_disk pg_wal "$used/pg_wal"
+for link in "$used"/pg_tblspc/*; do
+    require_on_disk "tablespace ${link##*/}" "$link"
+done
 if [ ! -s $data/PG_VERSION ]; then
     other=$(find -H /var/lib/postgresql -maxdepth 6 -name PG_VERSION ! -path '*.clusterctl-init/*')
     if [ -n "$other" ]; then
@@ -57,7 +64,7 @@ if [ ! -s $data/PG_VERSION ]; then
 fi
 # Left by a server that lost its power. Nobody else uses this disk: the cluster sees to that.
 rm -f $data/postmaster.pid
-"""
+""".replace("REQUIRE_ON_DISK\n", REQUIRE_ON_DISK)
 
 
 @recipe()
