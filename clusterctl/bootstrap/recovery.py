@@ -157,9 +157,9 @@ async def _check_first(layout: Layout, config: AgentConfig, lost: Collection[str
     if not (certificates.can_sign(layout) and layout.key("admin").exists()):
         text = "refused: this server lacks the key of the CA or of the administrator"
         raise Failure(text, ExitCode.REFUSED, "clusterctl cert restore-ca BACKUP")
-    store = open_store(layout, config.cluster, config.endpoints)
+    store = open_store(layout, config.cluster, config.endpoints, patient=True)
     try:
-        await store.get(Keys(config.cluster).head, timeout_s=ANSWER_S)
+        await store.get(Keys(config.cluster).head)
     except StoreError:
         pass
     else:

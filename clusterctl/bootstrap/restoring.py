@@ -28,11 +28,10 @@ from reconciler.config import load_config
 from reconciler.config_sync.encryption import files_keys, id_of, key_id_in, read_files_keys
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import StoreLife
-from reconciler.ports.store import Delete, Put, Store, StoreError, Transaction
+from reconciler.ports.store import Delete, Denied, Put, Store, StoreError, Transaction
 
 BATCH_KEYS = 100
 BATCH_BYTES = 1_000_000
-ANSWER_S = 3.0
 MARKER = "restore.json"
 UNKNOWN_STORE = "of-a-backup-without-identity"
 
@@ -195,11 +194,12 @@ async def refuse_living_store(todo: Plan) -> None:
     """
     if todo.is_under_way() or not todo.layout.agent_config.exists():
         return
-    store = open_store(
-        todo.layout, todo.facts.cluster, load_config(todo.layout.agent_config).endpoints
-    )
+    endpoints = load_config(todo.layout.agent_config).endpoints
+    store = open_store(todo.layout, todo.facts.cluster, endpoints, patient=True)
     try:
-        await store.get(todo.keys.head, timeout_s=ANSWER_S)
+        await store.get(todo.keys.head)
+    except Denied:
+        pass  # a store that refuses this server's certificate is not lost
     except StoreError:
         return
     finally:

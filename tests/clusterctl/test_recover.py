@@ -6,6 +6,7 @@ import socket
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -15,6 +16,7 @@ from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.bootstrap.recovery import Peer, judge
 from clusterctl.failure import Failure
 from clusterctl.store_recover import rebuild
+from reconciler.ports.store import Denied, Unavailable
 from tests.integration.lab_under_test import in_process
 from tests.integration.test_bootstrap_enrolment import FACTS
 
@@ -79,6 +81,20 @@ async def test_a_ca_key_that_cannot_sign_is_refused_before_anything_moves(surviv
         restoring.make_room(todo)
     assert survivor.etcd_config.exists()
     assert (survivor.etcd_data / "member").exists()
+
+
+async def test_a_store_that_refuses_the_certificate_is_not_restored(
+    survivor: Layout, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    store = AsyncMock()
+    store.get.side_effect = [Denied("certificate"), Unavailable("no answer")]
+    monkeypatch.setattr(restoring, "open_store", lambda *_, **__: store)
+    first_server.write_access(survivor, FACTS.cluster, "n1", ("https://127.0.0.11:2379",))
+    identity, backup = restoring.Identity("n1", ("127.0.0.11",)), cast("Any", None)
+    todo = restoring.Plan(survivor, backup, "digest", FACTS, identity, restoring.Revival())
+    with pytest.raises(BootstrapError, match="first stop etcd on every server"):
+        await restoring.refuse_living_store(todo)
+    await restoring.refuse_living_store(todo)
 
 
 @pytest.mark.parametrize(
