@@ -74,7 +74,7 @@ def test_a_survivor_rebuilds_the_store(lab: LabUnderTest, tmp_path: Path) -> Non
     stop_etcd(lab, "n1")
     # Nobody starts the new member, so this attempt ends after the old data were moved aside.
     eventually(
-        lambda: "still answers" not in lab.run("n1", *RECOVER, "--wait", "15s")[2], "silence"
+        lambda: "still answers" not in lab.run("n1", *RECOVER, "--wait", "15s")[2], "silence", 90
     )
     done = with_etcd_when(
         lab, "n1", [*RECOVER, "-o", "json"], "test -e /var/lib/clusterctl/restore.json"

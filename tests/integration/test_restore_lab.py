@@ -55,6 +55,7 @@ def with_etcd_when(
         eventually(
             lambda: process.poll() is not None or lab.run(server, "sh", "-c", ready)[0] == 0,
             f"{argv}: {ready}",
+            timeout_s=90,  # the command first waits out an election of the old store
         )
         lab.output(server, "rm", "/etc/clusterctl/disabled/etcd")
         out, error = process.communicate(timeout=120)
