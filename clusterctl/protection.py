@@ -100,7 +100,7 @@ async def reset_files_key(connection: Connection, *, confirmed: bool) -> list[st
     store, keys, own = connection.store, connection.keys, own_files_keys(connection)
     cluster = await read_cluster_state(connection)
     # This also shows that no server is away, which might have the key.
-    common = _common_key(own[::-1], [ref.name for ref in cluster.refs("Server")], cluster.records)
+    common = _common_key(own, [ref.name for ref in cluster.refs("Server")], cluster.records)
     reports = cluster.records.server_status.values()
     known = {"", *map(id_of, own), *(one for report in reports for one in report.files_keys)}
     lost = {}
@@ -149,8 +149,11 @@ async def _encrypt(archive: ConfigArchive, key_id: str) -> None:
 
 
 def _common_key(own: Sequence[str], servers: Collection[str], records: StoredRecords) -> str:
-    """Return the id of the first of these keys that every server's running agent has."""
-    ids = [id_of(key) for key in own]
+    """Return the id of the newest key that this machine and every server's running agent has.
+
+    A server that has left may have the older ones.
+    """
+    ids = [id_of(key) for key in reversed(own)]
     if not ids:
         text = "refused: this needs /etc/clusterctl/cluster.key; run it as root on a server"
         raise Failure(text, ExitCode.REFUSED)

@@ -1,6 +1,7 @@
 """`store protect`, and logins before and after it."""
 
 import json
+from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -14,7 +15,7 @@ from clusterctl.failure import Failure
 from clusterctl.protection import is_exposed, own_files_keys, protect, reset_files_key
 from clusterctl.settings import Tls
 from reconciler.adapters.memory.faults import Fate
-from reconciler.config_sync.encryption import Cipher, Protection, id_of
+from reconciler.config_sync.encryption import Cipher, Protection, id_of, key_for_files
 from reconciler.decide.records import ServerStatus, Session
 from reconciler.ports.store import Denied
 from specs.spec_set import SpecSet
@@ -23,9 +24,11 @@ from tests.api.given import PASSWORD, log_in
 from tests.clusterctl.conftest import KEYS
 
 
-def upgraded(world: World, directory: Path, *servers: str) -> Connection:
+def upgraded(
+    world: World, directory: Path, *servers: str, former: Sequence[str] = ()
+) -> Connection:
     """Return the connection of an administrator on a server, after these were upgraded."""
-    (directory / "cluster.key").write_text(json.dumps({"keys": ["ab" * 32]}))
+    (directory / "cluster.key").write_text(json.dumps({"keys": ["ab" * 32], "files": former}))
     tls, connection = Tls("", "", str(directory / "pki/admin.key")), world.site.connection
     connection = replace(connection, settings=replace(connection.settings, tls=tls))
     ids = tuple(map(id_of, own_files_keys(connection)))
@@ -72,6 +75,12 @@ async def test_logins_go_on_and_agents_read_no_hash(world: World, tmp_path: Path
     saved = {item.key for item in (await collect(connection.store, KEYS))[1]}
     assert {KEYS.password("ann"), KEYS.protection} <= saved
     assert KEYS.password("bob") not in saved
+
+
+async def test_files_get_no_key_from_before_a_rotation(world: World, tmp_path: Path) -> None:
+    await protect(upgraded(world, tmp_path, "n1", "n2", "n3", former=["cd" * 32]))
+    found = Protection.from_bytes(*world.cluster.records(KEYS.protection).values())
+    assert found.files_key == id_of(key_for_files("ab" * 32))
 
 
 async def test_a_server_without_the_admin_key_names_another(world: World, tmp_path: Path) -> None:
