@@ -4,6 +4,7 @@ import random
 import shutil
 from contextlib import AsyncExitStack, aclosing
 from pathlib import Path
+from typing import Any
 from unittest.mock import Mock
 
 import pytest
@@ -13,8 +14,9 @@ from clusterctl.bootstrap.etcd_member import admit_agent, secure
 from clusterctl.bootstrap.leaving import open_admin
 from clusterctl.cluster_state import follow
 from clusterctl.connection import Connection
-from reconciler.config_sync.encryption import id_of
-from reconciler.ports.store import Denied, Put, Transaction
+from reconciler.config_sync.archive import ConfigArchive
+from reconciler.config_sync.encryption import id_of, key_id_in
+from reconciler.ports.store import Denied, Indeterminate, Put, Transaction
 from tests.config_sync.servers import KEYS, Servers
 from tests.integration.etcd_cluster import OWN_RELEASE, EtcdCluster
 from tests.services.bed import lacks
@@ -67,6 +69,53 @@ async def test_an_agent_reads_encrypted_files_but_no_password_hash(tmp_path: Pat
         with pytest.raises(Denied):
             await servers.store.get(KEYS.password("ann"))
         assert KEYS.password("ann") in {item.key for item in (await collect(store, KEYS))[1]}
+
+
+async def test_the_largest_set_outlives_interrupted_changes_of_its_key(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    OWN_RELEASE.require()
+    async with AsyncExitStack() as stack:
+        cluster = EtcdCluster.start(tmp_path, 1)
+        stack.callback(cluster.stop)
+        await cluster.ready()
+        servers, store = Servers(tmp_path, cluster.store()), cluster.store()
+        for part in (store, servers.store, servers):
+            stack.push_async_callback(part.close)
+        old, new = servers.files_keys = ["ab" * 32, "ef" * 32]
+        rng, sizes = random.Random(1), [2**20] * 3 + [1000] * 996
+        files = {servers.folder / str(n): rng.randbytes(size) for n, size in enumerate(sizes)}
+        for path, content in files.items():
+            path.write_bytes(content)
+        await servers.start()
+        await (await servers.archive()).encrypt(id_of(old))
+        commit, archive = store.commit, ConfigArchive(store, KEYS, "one", servers.files_keys.copy)
+
+        async def dying(transaction: Transaction, **more: Any) -> Any:
+            """Die after the first write with the new key: of blobs, and then of the head."""
+            result = await commit(transaction, **more)
+            puts = [one for one in transaction.operations if isinstance(one, Put)]
+            if any(
+                one.key.startswith(fatal) and key_id_in(one.value) == id_of(new) for one in puts
+            ):
+                raise Indeterminate("killed")
+            return result
+
+        monkeypatch.setattr(store, "commit", dying)
+        for fatal in (KEYS.config, KEYS.config_head("one")):  # noqa: B007 - `dying` reads it
+            await archive.refresh()
+            with pytest.raises(Indeterminate, match="killed"):
+                await archive.encrypt(id_of(new))
+            reader = await servers.archive()
+            contents = await reader.contents((await reader.newest()).digests)
+            assert set(contents.values()) == set(files.values())
+        await (await servers.archive()).encrypt(id_of(new))
+        stored = (await store.list(KEYS.config)).items
+        assert {key_id_in(item.value) for item in stored} == {id_of(new)}
+        servers.files_keys = [new]
+        shutil.rmtree(servers.folder)
+        await servers.start()
+        assert {path: path.read_bytes() for path in servers.folder.iterdir()} == files
 
 
 async def test_more_files_than_one_answer_holds_stop_no_backup_or_watch(tmp_path: Path) -> None:
