@@ -7,7 +7,7 @@ every few seconds. Run it alone: Chromium drops its requests when another lab ad
 import asyncio
 import ssl
 import time
-from collections.abc import AsyncIterator, Iterator
+from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import AsyncExitStack, suppress
 from pathlib import Path
 from typing import Any
@@ -84,8 +84,10 @@ async def _while_used(lab: Lab, chromium: Chromium, pid: int, runs: int) -> Asyn
     await link_is(page, "live")
     yield {"benchmark": "console-cold", "value": round(1000 * (time.monotonic() - began))}
     cookies = await page.context.storage_state()
+    # As after a login. Without the key, an unmeasured page would come first and fill the cache.
+    first = await page.evaluate("withKey(location.href)")
     for number in range(runs):
-        fresh = await chromium.open(page.url, storage_state=cookies)  # with an empty cache
+        fresh = await chromium.open(first, storage_state=cookies)  # with an empty cache
         await link_is(fresh, "live")
         html, painted, size = await fresh.evaluate(_FIRST_VIEW)
         await fresh.context.close()
@@ -98,10 +100,16 @@ async def _while_used(lab: Lab, chromium: Chromium, pid: int, runs: int) -> Asyn
         events = await asyncio.to_thread(events_since, lab, seen - 10)
         online = max(one["at_wall"] for one in events if one["name"] == "group_online")
         yield {"benchmark": "console-change", "value": round(1000 * (seen - online))}
-    cookie = "; ".join(f"{one['name']}={one['value']}" for one in cookies["cookies"])
-    cost = await _crowd(lab, page.url, cookie, pid, runs)
+    cost = await _crowd(lab, page.url, _whole_cookies(cookies), pid, runs)
     yield {"benchmark": "console-200-cpu", "value": cost.cpu}
     yield {"benchmark": "console-200-memory", "value": cost.pss}
+
+
+def _whole_cookies(state: Mapping[str, Any]) -> str:
+    """Return a Cookie header. A browser keeps the second half of its session in `localStorage`."""
+    items = (item for origin in state["origins"] for item in origin["localStorage"])
+    keys = {item["name"]: item["value"] for item in items}
+    return "; ".join(f"{c['name']}={c['value']}{keys.get(c['name'], '')}" for c in state["cookies"])
 
 
 async def _crowd(lab: Lab, url: str, cookie: str, pid: int, moves: int) -> machine.Cost:
