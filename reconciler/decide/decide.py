@@ -318,6 +318,8 @@ def _group(
         unanswered=unanswered,
     )
     problem = unreadable_case(snapshot, keys, name)
+    if problem is None and barrier is not None:
+        problem = _maybe_replaced(snapshot)  # takeovers by time do not wait for a mere barrier
     if problem is not None:
         verdict = Verdict(group=name, phase=Phase.BLOCKED, reasons=(problem,), failures=failures)
         return GroupPlan(verdict=verdict), case
@@ -411,12 +413,14 @@ def _loss_warning(verdict: Verdict, stored: Stored[Verdict] | None) -> Reason | 
 
 def barrier_reason(snapshot: Snapshot) -> str | None:
     """Explain why nothing starts yet after a cold start: servers are missing, and the time is not
-    over."""
+    over. Time does not help if a missing server runs another store."""
     if _is_bypassed(snapshot):
         return None
     for stored in snapshot.ownerships.values():
         if _is_here(snapshot, stored.record) and proof_of_stop(snapshot, stored.record) is None:
             return None
+    if (replaced := _maybe_replaced(snapshot)) is not None:
+        return replaced
     missing = [
         name
         for name in sorted(snapshot.specs.servers)
@@ -426,6 +430,15 @@ def barrier_reason(snapshot: Snapshot) -> str | None:
     if not missing or snapshot.now >= _barrier_end(snapshot):
         return None
     return f"startup barrier: waiting for {', '.join(missing)}"
+
+
+def _maybe_replaced(snapshot: Snapshot) -> str | None:
+    """Name a server that may have gone on by `store recover`. Former servers do not hear it."""
+    for member in snapshot.store_members:
+        name = member.server
+        if member.is_foreign and name in snapshot.specs.servers and _never_heard(snapshot, name):
+            return f"startup barrier: {name} runs another store, which may have replaced this one"
+    return None
 
 
 def _is_bypassed(snapshot: Snapshot) -> bool:

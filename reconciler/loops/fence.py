@@ -360,7 +360,9 @@ class FenceLoop:
             at = member.answered_at if member.reachable else None
             # A nameless member may appear once for each network, but it has one vote.
             if server not in found or found[server].answered_at is None:
-                found[server] = StoreMember(server, at, member.is_leader, is_at_server)
+                found[server] = StoreMember(
+                    server, at, member.is_leader, is_at_server, member.is_foreign
+                )
         return tuple(found.values())
 
     async def _move_leader(self, server: str) -> None:

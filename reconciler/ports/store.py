@@ -152,7 +152,8 @@ class MemberHealth:
 
     `alarm` says why the store accepts no writes although it answers and renews leases, or is "".
     `endpoint` is the one of its `urls` that answered. `size` is the bytes of its database file,
-    and `used` how many of them hold data; both are 0 if unknown.
+    and `used` how many of them hold data; both are 0 if unknown. `is_foreign` means that the last
+    answer from its address came from another store.
     """
 
     server: str
@@ -164,6 +165,7 @@ class MemberHealth:
     urls: tuple[str, ...] = ()
     size: int = 0
     used: int = 0
+    is_foreign: bool = False
 
 
 QUOTA_BYTES = 2 * 1024**3

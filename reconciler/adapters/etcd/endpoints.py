@@ -106,6 +106,11 @@ class Endpoints:
         self.known_key = b"/"  # a key that this client may read, once it has read any
         self.is_closed = False
 
+    @property
+    def has_read(self) -> bool:
+        """Whether `known_key` is one that this client has read."""
+        return self.known_key != b"/"
+
     def in_order(self) -> list[Endpoint]:
         """Return working members as configured (own first), then the failed ones, oldest first."""
         return sorted(self._known, key=lambda endpoint: endpoint.down_since or 0.0)

@@ -54,6 +54,13 @@ class AttemptFailed(Exception):
         """Whether to avoid the member until it answers a probe."""
         return self.kind in _MEMBER_IS_AWAY
 
+    @property
+    def is_of_another_ca(self) -> bool:
+        """Whether the member's certificate was rejected for a reason other than its dates."""
+        text = str(self)
+        is_rejected = "CERTIFICATE_VERIFY_FAILED" in text or "certificate signature failure" in text
+        return is_rejected and "has expired" not in text and "not yet valid" not in text
+
 
 def store_error(failures: list[AttemptFailed], what: str) -> StoreError:
     """Return the port's error for a call that ended after these failures. The last one decides."""

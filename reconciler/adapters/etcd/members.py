@@ -7,7 +7,7 @@ from urllib.parse import urlsplit
 
 from reconciler.adapters.etcd.calls import Calls
 from reconciler.adapters.etcd.endpoints import Endpoint, Endpoints, Watermark
-from reconciler.adapters.etcd.failure import AttemptFailed, store_error
+from reconciler.adapters.etcd.failure import AttemptFailed, Kind, store_error
 from reconciler.adapters.etcd.wire import Member, MemberStatus, Wire
 from reconciler.ports.clock import Clock
 from reconciler.ports.store import DAMAGED, NO_SPACE, MemberHealth, StoreError, Unavailable
@@ -31,6 +31,7 @@ class Members:
         self._clock = clock
         self._known: tuple[Member, ...] = ()
         self._ids: dict[str, int] = {}  # by URL
+        self._foreign: set[str] = set()  # URLs; silence does not remove one
         self._learn_at = 0.0
 
     async def health(self, timeout_s: float) -> tuple[MemberHealth, ...]:
@@ -111,6 +112,9 @@ class Members:
         health = MemberHealth(
             server, url or urls[0], url is not None, False, self._clock.now(), urls=tuple(urls)
         )
+        if url is not None and url not in self._foreign:
+            self._foreign.difference_update(urls)
+        health = replace(health, is_foreign=not self._foreign.isdisjoint(urls))
         if url is None or (status := said[url]) is None:
             return health
         leads = status.leader_id != 0 and status.leader_id == status.header.member_id
@@ -120,12 +124,18 @@ class Members:
         )
 
     async def _answers(self, endpoint: Endpoint, timeout_s: float) -> bool:
+        key, is_readable = self._endpoints.known_key, self._endpoints.has_read
         try:
-            header = await endpoint.wire().answers(self._endpoints.known_key, timeout_s)
+            header = await endpoint.wire().answers(key, timeout_s)
             if header is not None:
                 self._watermark.same_cluster(header)
                 self._ids[endpoint.url] = header.member_id
+                self._foreign.discard(endpoint.url)
+            elif is_readable:
+                self._foreign.add(endpoint.url)  # all members of one store know the same users
         except AttemptFailed as failure:
+            if failure.kind is Kind.BACKWARD or failure.is_of_another_ca:
+                self._foreign.add(endpoint.url)
             # Members are asked at each suspicion: the calls of the failover then avoid a dead one.
             if failure.is_member_away and endpoint in self._endpoints.configured()[1:]:
                 self._endpoints.put_last(endpoint)
