@@ -17,6 +17,7 @@ import pytest
 
 from clusterctl import app
 from clusterctl.lab import inside, plan, up
+from reconciler.config_sync.encryption import files_keys
 
 SOURCE = Path(__file__).parents[2]
 TOOLS = (str(SOURCE / ".tools/usr/bin"),)
@@ -80,6 +81,12 @@ def eventually(condition: Callable[[], bool], what: str, timeout_s: float = WAIT
     while not condition():
         assert time.monotonic() < deadline, f"not within {timeout_s:.0f} s: {what}"
         time.sleep(0.05)
+
+
+def keys_in(cluster_key: str) -> tuple[list[str], list[str]]:
+    """Return the keys for heartbeats and for files. Servers with equal keys can have different
+    texts: a key that follows from a present heartbeat key may or may not be listed."""
+    return json.loads(cluster_key)["keys"], files_keys(cluster_key)
 
 
 def traces(directory: Path) -> list[str]:

@@ -7,7 +7,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.integration.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
+from tests.integration.lab_under_test import (
+    LabUnderTest,
+    clusterctl,
+    eventually,
+    keys_in,
+    needs_lab,
+)
 
 pytestmark = [*needs_lab, pytest.mark.long]
 
@@ -80,21 +86,22 @@ def another_heartbeat_key(lab: LabUnderTest) -> None:
 
     eventually(step, "the first step", 60.0)
     for _ in range(2):
-        wanted = json.loads(lab.output("n1", "cat", "/etc/clusterctl/cluster.key"))
+        wanted = keys_in(lab.output("n1", "cat", "/etc/clusterctl/cluster.key"))
+        heartbeat_keys, _ = wanted
         for name in ("n2", "n3"):
 
             def fetched(name: str = name, keys: object = wanted) -> bool:
-                return keys == json.loads(lab.output(name, "cat", "/etc/clusterctl/cluster.key"))
+                return keys == keys_in(lab.output(name, "cat", "/etc/clusterctl/cluster.key"))
 
             eventually(fetched, f"{name} has the keys of n1", 60.0)
-        if len(wanted["keys"]) == 2:
+        if len(heartbeat_keys) == 2:
             eventually(step, "the second step", 120.0)
-    assert len(wanted["keys"]) == 1
-    assert wanted != json.loads(before)
+    assert len(heartbeat_keys) == 1
+    assert heartbeat_keys != json.loads(before)["keys"]
     assert events(lab).count("server_suspected") == suspected
     for name in NAMES:  # no key has come to light
         log = (lab.directory / "servers" / name / "state/events.jsonl").read_text()
-        assert wanted["keys"][0] not in log
+        assert heartbeat_keys[0] not in log
 
 
 def orderly_shutdown(lab: LabUnderTest) -> None:

@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.integration.lab_under_test import keys_in
 from tests.packaging.installed_servers import (
     NAMES,
     InstalledServers,
@@ -175,13 +176,12 @@ def rotate(servers: InstalledServers) -> bool:
 
 
 def fetch_keys(walk: Walk) -> None:
-    wanted = walk.servers.run("n1", "cat", "/etc/clusterctl/cluster.key").stdout
+    def keys_of(name: str) -> object:
+        return keys_in(walk.servers.run(name, "cat", "/etc/clusterctl/cluster.key").stdout)
+
+    wanted = keys_of("n1")
     for name in ("n2", "n3"):
-
-        def fetched(name: str = name) -> bool:
-            return walk.servers.run(name, "cat", "/etc/clusterctl/cluster.key").stdout == wanted
-
-        eventually(fetched, f"{name} has the keys of n1")
+        eventually(lambda name=name: keys_of(name) == wanted, f"{name} has the keys of n1")
 
 
 def one_leaves(walk: Walk) -> None:
