@@ -156,7 +156,7 @@ def boot_to_confirm(server: str, records: StoredRecords) -> str:
     if server in records.sessions:
         text = (
             f"refused: {server} has a session in the store. If its power is gone, the session ends"
-            " by itself within seconds: try again then"
+            " by itself after timing.sessionTTL: try again then"
         )
         raise Failure(text, ExitCode.REFUSED, look)
     if view.heard_by:
