@@ -214,6 +214,10 @@ def uninstall(walk: Walk) -> None:
     for command in (line for _, line in walk.lines if re.match("clusterctl (stop|delete)", line)):
         walk("n1", command)
     walk("each", "systemctl stop clusterctl-agent")
+    # A purge would also end the pulse by removing its socket.
+    assert pid_of(servers, "n1", "reconciler.pulse")
+    walk.on("n1", "apt-get remove -y clusterctl")
+    eventually(lambda: not pid_of(servers, "n1", "reconciler.pulse"), "the removal ends the pulse")
     walk("each", "apt-get purge -y clusterctl")
     walk("each", "systemctl unmask etcd.service")
     for name in NAMES:
