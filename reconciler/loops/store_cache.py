@@ -68,12 +68,15 @@ class StoreCache:
         self.unreadable: dict[str, int] = {}
         # Deleted keys with their last revision, so that a late batch cannot bring them back.
         self._gone: dict[str, int] = {}
+        self._watched = 0  # the revision up to which the watch of run/ has reported everything
 
     async def follow_run(self) -> None:
         """Run for ever. Raises only `Denied`."""
         async for batch in self._store.watch(self._keys.run):
             if batch.listed:
                 self.begin_anew()
+            if batch.stale_reason is None:
+                self._watched = batch.revision
             self._take(batch)
             if batch.stale_reason is None:
                 self.fresh_at = self._clock.now()
@@ -142,6 +145,8 @@ class StoreCache:
                 self.absent_since[path[2]] = self._clock.now()
             self._assign(path, None)
             return
+        if held is None and revision < self._watched:
+            return  # a late answer: the watch has seen the key deleted, and will not say so again
         if item.mod_revision <= (held if held is not None else self._gone.get(key, 0)):
             return
         self._gone.pop(key, None)

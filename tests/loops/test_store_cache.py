@@ -1,5 +1,6 @@
 """What the cache of the store holds of records that it cannot read."""
 
+import asyncio
 import json
 
 from reconciler.adapters.clock import MonotonicClock
@@ -78,3 +79,19 @@ def test_keys_of_a_wrong_shape_are_no_records() -> None:
         held.put(key, KeyValue(key, MINE.to_bytes(), 1, 5), 5)
         held.put(key, None, 6)
     assert not any(held.maps.values())
+
+
+async def test_a_late_answer_does_not_bring_back_what_the_watch_saw_deleted() -> None:
+    held = mirror()
+    store = held._store
+    following = asyncio.create_task(held.follow_run())
+    await held.synced.wait()
+    own = await store.commit(Transaction((), (Put(KEY, MINE.to_bytes()),)))
+    gone = await store.commit(Transaction((), (Delete(KEY),)))
+    while held.revision < gone.revision:  # noqa: ASYNC110
+        await asyncio.sleep(0)
+    following.cancel()
+    held.apply_own(KEY, MINE.to_bytes(), own.revision)
+    assert "web" not in held.maps["groups"]
+    held.apply_own(KEY, MINE.to_bytes(), gone.revision + 1)
+    assert "web" in held.maps["groups"], "a write that the watch has not reached yet"
