@@ -80,6 +80,8 @@ def _faults(profile: str, names: list[str], runs: int) -> list[Run]:
     if not names:
         return []
     with place.lab_of(profile, place.web_specs()) as lab:
+        for server in place.SERVERS:  # a lab's own timeout is shorter than the slow BMC needs
+            lab.clusterctl("set", f"server/{server}", "fencing.levels[0].timeout-")
         return asyncio.run(_measure_faults(lab, profile, names, runs))
 
 
