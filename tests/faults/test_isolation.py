@@ -15,6 +15,9 @@ def _others(*names: str) -> list[str]:
 
 @pytest.mark.parametrize("network", ["private", "public"])
 def test_one_network_cut_is_no_reason_to_fence(cluster: ClusterUnderTest, network: str) -> None:
+    if network == "public":
+        cluster.ctl("set", "resource/web-address", "moveIfCutOff=false")
+    cluster.beats_on(cluster.owner())
     owner, life, began = cluster.owner(), cluster.last_run(), now_wall()
     cluster.break_("cut", owner, "--network", network)
     other = _others(owner)[0]
@@ -26,6 +29,18 @@ def test_one_network_cut_is_no_reason_to_fence(cluster: ClusterUnderTest, networ
     cluster.break_("heal")
     cluster.wait_group(on=owner)
     assert cluster.last_run().pid == life.pid
+    cluster.apply_group()
+
+
+def test_an_owner_without_its_clients_network_releases_its_group_and_is_not_fenced(
+    cluster: ClusterUnderTest,
+) -> None:
+    owner, began = cluster.owner(), now_wall()
+    cluster.break_("cut", owner, "--network", "public")
+    cluster.wait_group(not_on=owner)
+    assert cluster.group()["proof"] == "released"
+    cluster.beats_on(cluster.owner())
+    assert cluster.events("fence_requested", since=began) == []
 
 
 def test_an_isolated_owner_is_fenced_and_never_runs_twice(cluster: ClusterUnderTest) -> None:
