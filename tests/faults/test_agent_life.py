@@ -146,6 +146,10 @@ def test_agents_are_replaced_one_by_one_and_no_service_notices(whole: ClusterUnd
     """Everything starts under the older version, its pulses too; then each agent is replaced while
     the others still run the older one."""
     _unpack_previous(whole)
+    # The older version knows no `stallTolerance`. Any other timing turns the tolerance off too.
+    spec = whole.lab.directory / "specs" / "cluster.yaml"
+    spec.write_text(spec.read_text().replace("stallTolerance: 0s", "deadMan: 6s"))
+    whole.ctl("apply", str(spec))
     whole.ctl("stop", "group/web")
     for server in SERVERS:
         _stop_agent(whole, server)

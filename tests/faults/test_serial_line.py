@@ -61,7 +61,9 @@ def test_a_server_without_any_network_is_heard_on_the_line_and_left_alone(
     assert joined.paths("n2", "n1")["line"] == "heard"
     joined.beats_for(3.0)
     assert joined.events("fence_requested", since=began) == []
-    assert "n1 sends heartbeats but" in joined.ctl("status", check=False).out
+    is_at_the_line = joined.coordinator() == "n2"
+    said = "n1 sends heartbeats but" if is_at_the_line else "its heartbeats still arrive at n2"
+    assert said in joined.ctl("status", check=False).out
     joined.break_("heal")
     joined.wait_group(on="n1")
     assert joined.last_run().pid == life.pid
