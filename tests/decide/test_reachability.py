@@ -8,6 +8,7 @@ import pytest
 
 from clusterctl.notices.routing import item_of
 from reconciler.decide.decide import decide
+from reconciler.decide.hearing import PathView
 from reconciler.decide.mirrors import tail
 from reconciler.decide.ownership.addresses import cut_off, would_lose
 from reconciler.decide.ownership.case import GroupPlan
@@ -125,6 +126,24 @@ def test_a_server_that_nobody_hears_is_cut_off_although_it_hears_them() -> None:
     for name in ("n2", "n3"):
         scene.links[name].peers["front"]["n1"] = Contact.LOST
     assert moves_to(scene) == "n2"
+
+
+@pytest.mark.parametrize(
+    ("heard_on", "reports", "target"),
+    [("disk", False, None), ("disk", True, "n1"), ("private", False, "n1")],
+)
+def test_an_owner_that_could_not_read_it_is_asked_for_no_release(
+    heard_on: str, reports: bool, target: str | None
+) -> None:
+    scene = site().own("n3")
+    for name in ("n1", "n2"):
+        scene.links[name].peers["front"]["n3"] = Contact.LOST
+    if reports:
+        cut(scene, "n3")
+    paths = dict.fromkeys(("private", "front", "disk"), PathView(scene.now - 5, 100))
+    scene.peers["n3"] = replace(scene.peers["n3"], paths=paths | {heard_on: PathView(scene.now, 0)})
+    assert alarm(scene)
+    assert moves_to(scene) == target
 
 
 def test_without_heartbeats_on_the_network_only_the_link_counts() -> None:

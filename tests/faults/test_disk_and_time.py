@@ -54,6 +54,9 @@ def disk_is_heard(cluster: ClusterUnderTest) -> bool:
 def test_a_server_without_networks_is_heard_on_the_disk_and_left_alone(
     guarded: ClusterUnderTest,
 ) -> None:
+    if guarded.owner() == guarded.coordinator():  # else nobody decides until its session has ended
+        guarded.ctl("move", "group/web")
+    guarded.beats_on(guarded.owner())
     owner, life, began = guarded.owner(), guarded.last_run(), now_wall()
     other = next(name for name in SERVERS if name != owner)
     guarded.break_("cut", owner, "--network", "all")

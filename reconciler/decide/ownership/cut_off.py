@@ -29,9 +29,26 @@ def escape(case: GroupCase) -> Cause | None:
     if not lost or not addresses.moves_by_itself(snapshot, case.name):
         return None
     best = choose(_candidates(case))
-    if best is None or not _is_better(case, best.server):
+    if best is None or not _is_better(case, best.server) or _is_out_of_touch(case):
         return None
     return Cause(addresses.why_cut_off(snapshot, owner, lost[0]), CauseCode.CUT_OFF)
+
+
+def _is_out_of_touch(case: GroupCase) -> bool:
+    """Return whether the owner is heard on no network, and could not report a loss itself.
+
+    It would read the request for a release only when its networks are back, and stop for nothing.
+    """
+    snapshot, owner = case.snapshot, case.owner or ""
+    peer = snapshot.peers.peers.get(owner)
+    if peer is None or owner in losses(snapshot):
+        return False
+    networks = {one.name for one in snapshot.specs.cluster.spec.networks}
+    return all(
+        path.missed >= snapshot.specs.timing.heartbeat_misses
+        for name, path in peer.paths.items()
+        if name in networks
+    )
 
 
 def _candidates(case: GroupCase) -> tuple[Candidate, ...]:
