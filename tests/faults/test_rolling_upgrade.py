@@ -166,7 +166,7 @@ def cluster(tmp_path: Path) -> Iterator[UpgradedCluster]:
 def test_server_by_server_to_this_release_and_back(cluster: UpgradedCluster) -> None:
     cluster.apply_group()
     (cluster.lab.directory / "db.yaml").write_text(MIRRORED)
-    cluster.ctl("apply", str(cluster.lab.directory / "db.yaml"))
+    cluster.ctl("apply", str(cluster.lab.directory / "db.yaml"), "--yes")  # blank disks
     cluster.wait_group(name="db", timeout_s=PATIENCE_S)
 
     for server in ("n3", "n2", "n1"):  # releases work side by side, also as owner and standby
