@@ -39,6 +39,7 @@ def demo(tmp_path: Path) -> Iterator[tuple[Lab, str]]:
         printed = lab.clusterctl("demo", "--console", "--dir", str(lab.directory), timeout_s=300)
         (tmp_path / "mail.yaml").write_text(MAIL)
         lab.clusterctl("apply", "-f", str(tmp_path / "mail.yaml"))
+        lab.clusterctl("move", "web", "--to", "n1")  # the server of the console
         yield lab, re.findall(r"https://\S+code=\S+", printed)[0]
     finally:
         LabUnderTest(lab.directory).down()
@@ -117,7 +118,7 @@ async def the_calm_cluster_is_shown(page: Any) -> None:
     await sees(page, "mail@n3", "online")
     await screenshot(page, "cluster")
     await screenshot(page, "phone", PHONE)
-    await page.get_by_role("link", name="web from n1 to n2").click()
+    await page.get_by_role("link", name="web from n2 to").last.click()  # the crash of the demo
     await sees(page, "stages", "Fencing")
     await screenshot(page, "timeline")
     for path in ("/server/n1", "/group/web", "/events", "/health", "/logs/group/mail"):
