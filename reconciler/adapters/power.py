@@ -42,6 +42,13 @@ class RegisteredPower:
         except FenceError:
             return ""
 
+    def tells_whose(self, level: Mapping[str, Any]) -> bool:
+        """Return whether the level's device can report a GUID. An invalid level cannot."""
+        try:
+            return self._settings(level).tells_whose
+        except FenceError:
+            return False
+
     def _settings(self, level: Mapping[str, Any]) -> FenceType:
         try:
             return self._registry.fence_settings(level)

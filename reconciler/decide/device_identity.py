@@ -14,13 +14,15 @@ class Known:
 
     `uuid` is the machine's own UUID, "" if it is not known for every boot that counts. `found` are
     the GUIDs that devices reported while the machine ran, by what their settings switch. `lying`
-    are devices that reported *off* while it ran. `others` are GUIDs of the other servers.
+    are devices that reported *off* while it ran. `others` are GUIDs of the other servers, and
+    `foreign` are devices that reported one of them.
     """
 
     uuid: str = ""
     found: tuple[tuple[str, str], ...] = ()
     lying: tuple[str, ...] = ()
     others: tuple[str, ...] = ()
+    foreign: tuple[str, ...] = ()
 
     def guid(self, level: Mapping[str, Any], outlets: str) -> str | None:
         """Return the GUID that the device must report before any command is sent: the one in the

@@ -19,7 +19,7 @@ from reconciler.decide.actions import (
     PrepareFence,
     ProbeAddresses,
 )
-from reconciler.decide.device_identity import Known
+from reconciler.decide.device_identity import Known, typed_guid
 from reconciler.decide.fencing.execution import (
     ask_member_for_s,
     delay_s,
@@ -154,10 +154,20 @@ class FenceLoop:
         return self._devices[key]
 
     def _guid(self, server: str, level: int, known: Known) -> str | None:
-        """Return the GUID that the device must have to be used, or None if any will do."""
+        """Return the GUID that the device must have to be used, or None if any will do.
+
+        A fence agent never reports the GUID that another level found at the same BMC. Raises
+        `FenceError` if that was another server's, because the agent would switch it off unchecked.
+        """
         levels = self._levels(server)
+        if level >= len(levels):
+            return None
         outlets = self._outlets(server, level)
-        return known.guid(levels[level], outlets) if level < len(levels) else None
+        if self._power.tells_whose(levels[level]):
+            return known.guid(levels[level], outlets)
+        if outlets in known.foreign:
+            raise FenceError(f"{outlets} belongs to another server; no command was sent to it")
+        return typed_guid(levels[level])
 
     def _outlets(self, server: str, level: int) -> str:
         levels = self._levels(server)
@@ -301,9 +311,9 @@ class FenceLoop:
         """
         state, server, known = self._state, effect.server, effect.known
         began, outlets = state.clock.now(), self._outlets(server, 0)
-        expected = self._guid(server, 0, known)
-        guid, power, pause_s = None, None, PREPARE_AGAIN_S
+        expected, guid, power, pause_s = None, None, None, PREPARE_AGAIN_S
         with suppress(FenceError):  # the fence itself reports its own error
+            expected = self._guid(server, 0, known)
             device = self._device(server, 0, expected)
             if isinstance(device, WatchableDevice):
                 guid, power = await device.look()

@@ -86,7 +86,7 @@ class SelfTests:
         ran = result.ok and await self._ran_then(server, state.clock.now())
         identities = {name: s.record for name, s in state.cache.maps["identities"].items()}
         owner = owner_of(result.guid, identities, server) if result.guid else ""
-        if ran:
+        if ran and not self._another_level_knows(server, settings):
             reads_on = None if result.power is None else result.power is PowerState.ON
             outlets = self._power.outlets(settings)
             drilled = stored is not None and is_drilled(
@@ -109,6 +109,17 @@ class SelfTests:
         if before is None or before.ok != test.ok:
             name = "fence_test_passed" if test.ok else "fence_test_failed"
             state.events.emit(name, server=server, level=level, detail=test.detail)
+
+    def _another_level_knows(self, server: str, level: Mapping[str, Any]) -> bool:
+        """Return whether another level reads the GUID of the same device, which this one cannot.
+
+        This level's test must then not erase what that one found.
+        """
+        power, outlets = self._power, self._power.outlets(level)
+        return not power.tells_whose(level) and any(
+            power.tells_whose(other) and power.outlets(other) == outlets
+            for other in self._levels(server)
+        )
 
     def _problem(
         self, server: str, level: Mapping[str, Any], result: SelfTest, owner: str, *, ran: bool

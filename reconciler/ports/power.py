@@ -117,3 +117,7 @@ class Power(Protocol):
         The text changes only if it switches something else. See `plugin.FenceType.outlets`.
         """
         ...
+
+    def tells_whose(self, level: Mapping[str, Any]) -> bool:
+        """Return whether the device can report a GUID. See `plugin.FenceType.tells_whose`."""
+        ...

@@ -141,6 +141,12 @@ def test_the_executor_is_told_whose_the_device_is() -> None:
     scene = untyped(Scene()).machine("n3", BOARD, BMC).own("n3").silence("n3").slot("n3")
     effect = next(e for e in scene.decide().effects if isinstance(e, ExecuteFence))
     assert effect.known.guid(LEVEL, BMC) == BOARD
+    assert effect.known.foreign == ()
+    device = KnownDevice(outlets=BMC, guid=BOARD, belongs_to="n2")
+    identity = scene.tables["identities"]["n3"].record
+    scene.put("identities", "n3", identity.model_copy(update={"devices": (device,)}))
+    effect = next(e for e in scene.decide().effects if isinstance(e, ExecuteFence))
+    assert effect.known.foreign == (BMC,)
 
 
 # -- what a self-test teaches -----------------------------------------------------------------

@@ -191,6 +191,7 @@ def test_the_final_action_of_a_group_ends_the_server_where_it_failed_last(
         lambda: cluster.group(f"doomed-{taken}")["phase"] == "failed", "it goes on failing"
     )
     assert len(cluster.events("machine_action_taken", since=began)) == 1
+    cluster.ctl("stop", f"group/doomed-{taken}")  # without its resource it would be online
     for one in (f"resource/never-{taken}", f"group/doomed-{taken}"):
         cluster.ctl("delete", one)
     cluster.ctl("clear", f"server/{owner}")

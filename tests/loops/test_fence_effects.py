@@ -47,6 +47,9 @@ class Device:
     def outlets(self, level: Mapping[str, Any]) -> str:
         return ""
 
+    def tells_whose(self, level: Mapping[str, Any]) -> bool:
+        return True
+
     async def power_off(
         self, valid_until: float, boots: tuple[str, ...] = (), wanted: Wanted = always
     ) -> PowerOffReport:
@@ -72,6 +75,9 @@ class Machine:
     def system_uuid(self) -> str:
         return ""
 
+    def tells_whose(self, level: Mapping[str, Any]) -> bool:
+        return True
+
 
 class CountingStore:
     """A store whose members never answer."""
@@ -85,7 +91,11 @@ class CountingStore:
 
 
 async def run(
-    effect: Effect, store: object = None, device: Device | None = None, typed: bool = True
+    effect: Effect,
+    store: object = None,
+    device: Device | None = None,
+    typed: bool = True,
+    prober: Any = None,
 ) -> tuple[AgentState, Device]:
     """Run one effect. If `typed`, the specs name the GUID of each fence device."""
     state = AgentState(
@@ -105,7 +115,7 @@ async def run(
         del server.spec.fencing.levels[0]["guid"]
     state.specs = scene.snapshot().specs
     device = device or Device()
-    loop = FenceLoop(state, device, DeafProber())
+    loop = FenceLoop(state, device, prober or DeafProber())
     async with asyncio.timeout(DEADLINE_S):
         for _ in range(2):
             loop.start((effect,))
@@ -145,6 +155,36 @@ async def test_a_drill_sends_nothing_to_what_may_be_another_machines(
     state, device = await run(effect, device=Device(told), typed=False)
     assert device.commands == (0 if said else 1)
     assert said in state.local_fences[slot.record.nonce].detail
+
+
+class FenceAgent(Device):
+    """Switches a BMC, but cannot read its GUID."""
+
+    def outlets(self, level: Mapping[str, Any]) -> str:
+        return "BMC"
+
+    def tells_whose(self, level: Mapping[str, Any]) -> bool:
+        return False
+
+    async def power_off(
+        self, valid_until: float, boots: tuple[str, ...] = (), wanted: Wanted = always
+    ) -> PowerOffReport:
+        return replace(await super().power_off(valid_until, boots, wanted), guid=None)
+
+
+@pytest.mark.parametrize(
+    ("foreign", "commands", "outcome"),
+    [((), 1, FenceOutcome.CONFIRMED_OFF), (("BMC",), 0, FenceOutcome.FAILED)],
+)
+async def test_a_fence_agent_is_a_fallback_for_the_same_bmc_unless_that_is_another_servers(
+    foreign: tuple[str, ...], commands: int, outcome: FenceOutcome
+) -> None:
+    slot = Scene().slot("n3").fence_slot
+    assert slot is not None
+    known = Known("guid-n3", (("BMC", "guid-n3"),), foreign=foreign)
+    effect = ExecuteFence(slot.record, 1, float("inf"), (), known)
+    state, device = await run(effect, device=FenceAgent(), typed=False, prober=QuietProber())
+    assert (device.commands, state.local_fences[slot.record.nonce].outcome) == (commands, outcome)
 
 
 async def test_of_several_boots_only_the_newest_is_ended_by_a_device_that_ends_boots() -> None:

@@ -57,6 +57,9 @@ class Device:
     def outlets(self, level: Mapping[str, Any]) -> str:
         return "BMC"
 
+    def tells_whose(self, level: Mapping[str, Any]) -> bool:
+        return level["type"] != "agent"
+
     async def self_test(self) -> SelfTest:
         self.asked.set()
         await self.gate.wait()
@@ -90,7 +93,7 @@ class Machine:
 class Bench:
     """n1 tests the device of n3, whose machine is BOARD. The machine of n2 is OTHER."""
 
-    def __init__(self, result: SelfTest) -> None:
+    def __init__(self, result: SelfTest, types: tuple[str, ...] = ("plain",)) -> None:
         self.clock = EagerClock()
         self.peers, self.power = Peers(self.clock), Device(result)
         self.memory = MemoryState(self.clock)
@@ -105,7 +108,8 @@ class Bench:
             local_state=SimLocalState({}, {}),
             rng=random.Random(1),
         )
-        spec = {"addresses": {"private": "10.0.0.3"}, "fencing": {"levels": [{"type": "plain"}]}}
+        levels = [{"type": name} for name in types]
+        spec = {"addresses": {"private": "10.0.0.3"}, "fencing": {"levels": levels}}
         scene = Scene()
         scene.servers["n3"] = Server.model_validate({"metadata": {"name": "n3"}, "spec": spec})
         self.state.specs = scene.snapshot().specs
@@ -124,11 +128,11 @@ class Bench:
     def put(self, key: str, value: bytes) -> None:
         self.memory.commit(Transaction((), (Put(key, value),)))
 
-    async def test(self) -> "Bench":
+    async def test(self, level: int = 0) -> "Bench":
         self.power.gate.set()
         async with asyncio.timeout(DEADLINE_S):
             await self.state.cache.reread()
-            await self.tests._test("n3", 0)
+            await self.tests._test("n3", level)
         return self
 
     def known(self) -> tuple[str, ...]:
@@ -226,3 +230,13 @@ async def test_a_device_that_leaves_the_specs_during_its_test_ends_nothing() -> 
             assert not task.done(), task.exception()
             await asyncio.sleep(0)
     task.cancel()
+
+
+@pytest.mark.parametrize(("first", "kept"), [("plain", (BOARD,)), ("agent", ())])
+async def test_a_fence_agent_keeps_what_another_level_reads_from_the_same_bmc(
+    first: str, kept: tuple[str, ...]
+) -> None:
+    bench = await Bench(says(), (first, "agent")).test()
+    assert bench.known() == (BOARD,)
+    bench.power.result = says(None)
+    assert (await bench.test(1)).known() == kept

@@ -228,6 +228,9 @@ class SimPower:
     def outlets(self, level: Mapping[str, Any]) -> str:
         return f"{level['type']} {level['server']}"
 
+    def tells_whose(self, level: Mapping[str, Any]) -> bool:
+        return True
+
 
 class SimProber:
     """Asks the public network who still answers for an address (a resource's name here)."""

@@ -75,11 +75,13 @@ def known(snapshot: Snapshot, server: str, covers: Iterable[str] = ()) -> Known:
         return Known(others=others)
     identity = stored.record
     lying = tuple(device.outlets for device in identity.devices if device.read_off)
+    foreign = tuple(device.outlets for device in identity.devices if device.belongs_to)
     if set(covers) - set(identity.boots) or not identity.uuid:
-        return Known(lying=lying, others=others)  # a boot ran, or may run, on another machine
+        # A boot ran, or may run, on another machine.
+        return Known(lying=lying, others=others, foreign=foreign)
     bound = (device for device in identity.devices if not is_among(device.guid, others))
     found = tuple((device.outlets, device.guid) for device in bound)
-    return Known(identity.uuid, found, lying, others)
+    return Known(identity.uuid, found, lying, others, foreign)
 
 
 def learnt(identity: Identity, finding: Finding, by: str, wall: float) -> Identity | None:
