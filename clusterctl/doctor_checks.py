@@ -622,6 +622,18 @@ def _differences(context: CheckContext) -> Iterator[Check]:
         yield Check("versions", "cluster", Result.PASS, text)
 
 
+def _upgrade(context: CheckContext) -> Iterator[Check]:
+    """Name the servers on which the safety rules of a version before 0.3.0 are still in force."""
+    for name in context.live:
+        session, status = context.records.sessions[name], context.records.server_status.get(name)
+        if not session.vocabulary:
+            text = "its agent is older than 0.3.0, and keeps the old rules for holds and failovers"
+            yield Check("upgrade", name, Result.WARN, text, "upgrade its agent")
+        elif status is not None and status.old_pulse and status.boot_id == session.boot_id:
+            text = "its pulse is older than 0.3.0, and keeps the old rules for holds and failovers"
+            yield Check("upgrade", name, Result.WARN, text, f"clusterctl server reboot {name}")
+
+
 CHECKS: tuple[Callable[[CheckContext], Iterator[Check]], ...] = (
     _quorum,
     _witness,
@@ -650,4 +662,5 @@ CHECKS: tuple[Callable[[CheckContext], Iterator[Check]], ...] = (
     _readiness,
     _stray_checks,
     _differences,
+    _upgrade,
 )

@@ -178,7 +178,9 @@ def advice_without_fence(specs: SpecSet, records: StoredRecords, name: str) -> s
     if timed and not session.watchdog_s:
         return "its watchdog is not armed"
     if all(group.on_store_loss == "stop" and "expired" in group.proofs for group in timed):
-        return ""
+        may_be_virtual = promises.FEATURE not in session.features  # older agents do not say
+        is_blocked = may_be_virtual and advice_without_bmc(specs, name, virtual=True)
+        return "upgrade its agent" if is_blocked else ""
     if advice := advice_without_bmc(specs, name, hardware=bool(promise and promise.hardware)):
         is_older = promises.FEATURE not in session.features
         return "upgrade its agent" if is_older else f"no hardware watchdog was found: {advice}"

@@ -4,6 +4,7 @@ import asyncio
 import fcntl
 import json
 import os
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -29,9 +30,12 @@ if TYPE_CHECKING:
 @click.option(
     "--accept-data-loss", is_flag=True, help="Accept that the store's last changes may be lost."
 )
+@click.option("--yes-i-mean", "said", metavar="SERVER,...", help="Repeat the lost servers' names.")
 @click.option("--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for etcd.")
 @output_option("text", "json")
-def recover(lost: str, accept_data_loss: bool, wait_s: float, output: str) -> ExitCode:
+def recover(
+    lost: str, accept_data_loss: bool, said: str | None, wait_s: float, output: str
+) -> ExitCode:
     """Rebuild the store from this server's copy, after a majority was lost for good.
 
     This is refused while a lost server answers. The old data are kept. No group is started before
@@ -40,7 +44,7 @@ def recover(lost: str, accept_data_loss: bool, wait_s: float, output: str) -> Ex
     from clusterctl.bootstrap import departed
     from clusterctl.bootstrap.layout import BootstrapError, Layout
 
-    names = sorted({name.strip() for name in lost.split(",")} - {""})
+    names = _names(lost)
     if not names:
         raise Failure("--lost: expected names such as n2,n3", ExitCode.USAGE)
     if not accept_data_loss:
@@ -49,6 +53,7 @@ def recover(lost: str, accept_data_loss: bool, wait_s: float, output: str) -> Ex
             ExitCode.REFUSED,
             f"clusterctl store recover --lost {','.join(names)} --accept-data-loss",
         )
+    _require_promise(names, said)
     layout = Layout()
     try:
         with _alone(layout.state):
@@ -77,6 +82,23 @@ def recover(lost: str, accept_data_loss: bool, wait_s: float, output: str) -> Ex
         lines.append(f"next: on {survivors}: clusterctl cluster join - --discard-store …")
     click.echo("\n".join([*lines, f"next: {confirm}"]))
     return ExitCode.DONE
+
+
+def _names(text: str) -> list[str]:
+    return sorted({name.strip() for name in text.split(",")} - {""})
+
+
+def _require_promise(names: list[str], said: str | None) -> None:
+    """Have a person vouch for what no survivor can enforce. Raises `Failure` (5)."""
+    lost = ",".join(names)
+    what = (
+        f"You confirm that {lost} are off, and that no agent starts there before they have joined "
+        "again. Otherwise they may run groups a second time, and fence this server."
+    )
+    if said is None and sys.stdin.isatty():
+        said = click.prompt(f"{what} Type {lost} to go on", err=True)
+    if _names(said or "") != names:
+        raise Failure(f"refused: {what} Say so with --yes-i-mean {lost}", ExitCode.REFUSED)
 
 
 @contextmanager

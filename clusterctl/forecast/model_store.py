@@ -8,7 +8,7 @@ from clusterctl.views.preview import LEFT_OUT
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.keys import Keys
 from reconciler.decide.mirrors import tail
-from reconciler.decide.records import Coordinator, GroupStatus, Record, Session
+from reconciler.decide.records import Coordinator, GroupStatus, Identity, Record, Session
 from reconciler.decide.records.links import LinkReport
 from reconciler.decide.records.table import RUN, in_snapshot
 from reconciler.decide.servers import promises
@@ -92,5 +92,7 @@ def _just_installed(specs: Specs) -> StoredRecords:
     }
     first = min(sessions, default="")
     return StoredRecords(
-        coordinator=Coordinator(server=first, incarnation=first), sessions=sessions
+        coordinator=Coordinator(server=first, incarnation=first),
+        sessions=sessions,
+        identities={name: Identity(server=name, virtual=False) for name in sessions},
     )

@@ -61,7 +61,6 @@ from reconciler.decide.records import (
     FenceRecord,
     Hold,
     OperationKind,
-    OperationPhase,
     Ownership,
     Phase,
     Verdict,
@@ -76,9 +75,14 @@ from reconciler.decide.servers.membership import (
     standing,
     unreadable,
 )
-from reconciler.decide.servers.promises import end_of_promises, own_promise
+from reconciler.decide.servers.other_store import LOOK_FOR_S, is_bypassed, maybe_replaced
+from reconciler.decide.servers.promises import (
+    end_of_promises,
+    for_an_older_coordinator,
+    own_promise,
+)
 from reconciler.decide.servers.proofs import proof_of_stop
-from reconciler.decide.servers.store_leader import better_leader, members_known
+from reconciler.decide.servers.store_leader import LOOK_EVERY_S, better_leader, members_known
 from reconciler.decide.servers.store_life import doubt, forget_owner, plan_store, waiting
 from reconciler.decide.settled import Settled
 from reconciler.decide.snapshot import Snapshot, Stored
@@ -124,7 +128,8 @@ def decide_in_steps(snapshot: Snapshot, settled: Settled | None = None) -> Steps
         wake_at=_earliest(snapshot, fencing.wake_at),
     )
     if mine is Role.NONE:
-        return replace(base, own_writes=base.own_writes + fencing.results)
+        ended = for_an_older_coordinator(snapshot, keys)
+        return replace(base, own_writes=base.own_writes + fencing.results + ended)
     if mine is Role.DEPUTY:
         return _as_deputy(snapshot, base, fencing)
     if _victim(fencing.intent) == snapshot.me:
@@ -190,7 +195,7 @@ def _as_coordinator(
     barrier = None if operations.bypass else barrier_reason(known)
     wake = [*fencing.wake_at, *drills_end(known), *maintenance_due(known), *waits_end(known)]
     if barrier is not None:
-        wake.append(_barrier_end(known))
+        wake += _barrier_end(known), known.now + LOOK_FOR_S / 4
     # A slot that is freed right here leaves nothing to say about what is blocked until next time.
     blocked = None if fencing.results else dict(fencing.blocked)
     plan = partial(_group, known, keys, blocked, fencing.unanswered, barrier, operations)
@@ -212,7 +217,7 @@ def _as_coordinator(
         base,
         writes=tuple(writes[:limit]),
         take_coordinator=vacant,
-        effects=base.effects + operations.effects + _care_for_store(known),
+        effects=base.effects + operations.effects + _care_for_store(known, barrier),
         after_commit=power_on.effects,
         reasons=(Reason.of("coordinator_taken", server=snapshot.me),) if vacant else (),
         wake_at=_earliest(snapshot, tuple(wake)),
@@ -260,8 +265,8 @@ def _compared(writes: list[Write]) -> int:
     return len({w.key for w in writes} | {key for w in writes for key, _ in w.depends})
 
 
-def _care_for_store(snapshot: Snapshot) -> tuple[Effect, ...]:
-    if not members_known(snapshot):
+def _care_for_store(snapshot: Snapshot, barrier: str | None) -> tuple[Effect, ...]:
+    if not members_known(snapshot, LOOK_EVERY_S if barrier is None else LOOK_FOR_S / 5):
         return (AskMembers(),)
     target = better_leader(snapshot)
     return (MoveStoreLeader(target),) if target is not None else ()
@@ -318,8 +323,8 @@ def _group(
         unanswered=unanswered,
     )
     problem = unreadable_case(snapshot, keys, name)
-    if problem is None and barrier is not None:
-        problem = _maybe_replaced(snapshot)  # takeovers by time do not wait for a mere barrier
+    if problem is None and (replaced := maybe_replaced(snapshot)) is not None:
+        return _while_maybe_replaced(case, replaced), case
     if problem is not None:
         verdict = Verdict(group=name, phase=Phase.BLOCKED, reasons=(problem,), failures=failures)
         return GroupPlan(verdict=verdict), case
@@ -333,6 +338,20 @@ def _group(
     if case.operation and waits_for_target(snapshot, snapshot.operations[case.operation.id]):
         return GroupPlan(keep_verdict=True), case  # nor may a drain send it elsewhere meanwhile
     return with_cut_addresses(case, unless_paused(case, plan_group(case))), case
+
+
+def _while_maybe_replaced(case: GroupCase, reason: str) -> GroupPlan:
+    """Leave a group with an owner that is here, and give it to nobody else. It can be stopped."""
+    if case.record is not None and _is_here(case.snapshot, case.record):
+        plan = unless_paused(case, plan_group(case))
+        is_stop = case.operation is not None and case.operation.kind is OperationKind.STOP
+        if is_stop or (plan.ownership is None and not plan.leaves):
+            return plan
+    return GroupPlan(
+        verdict=Verdict(
+            group=case.name, phase=Phase.BLOCKED, reasons=(reason,), failures=case.failures
+        )
+    )
 
 
 def _without_specs(known: Snapshot, keys: Keys) -> list[Write]:
@@ -413,14 +432,12 @@ def _loss_warning(verdict: Verdict, stored: Stored[Verdict] | None) -> Reason | 
 
 def barrier_reason(snapshot: Snapshot) -> str | None:
     """Explain why nothing starts yet after a cold start: servers are missing, and the time is not
-    over. Time does not help if a missing server runs another store."""
-    if _is_bypassed(snapshot):
+    over."""
+    if is_bypassed(snapshot):
         return None
     for stored in snapshot.ownerships.values():
         if _is_here(snapshot, stored.record) and proof_of_stop(snapshot, stored.record) is None:
             return None
-    if (replaced := _maybe_replaced(snapshot)) is not None:
-        return replaced
     missing = [
         name
         for name in sorted(snapshot.specs.servers)
@@ -430,27 +447,6 @@ def barrier_reason(snapshot: Snapshot) -> str | None:
     if not missing or snapshot.now >= _barrier_end(snapshot):
         return None
     return f"startup barrier: waiting for {', '.join(missing)}"
-
-
-def _maybe_replaced(snapshot: Snapshot) -> str | None:
-    """Name a server that may have gone on by `store recover`. Former servers do not hear it."""
-    for member in snapshot.store_members:
-        name = member.server
-        if member.is_foreign and name in snapshot.specs.servers and _never_heard(snapshot, name):
-            return f"startup barrier: {name} runs another store, which may have replaced this one"
-    return None
-
-
-def _is_bypassed(snapshot: Snapshot) -> bool:
-    """Return whether an operator has lifted the barrier during this session. That must outlast one
-    decision, because a missing owner is challenged and fenced before its groups can start."""
-    own = snapshot.own_session
-    return own is not None and any(
-        stored.record.kind is OperationKind.BYPASS_BARRIER
-        and stored.record.phase is OperationPhase.DONE
-        and stored.mod_revision > own.mod_revision
-        for stored in snapshot.operations.values()
-    )
 
 
 def _is_here(snapshot: Snapshot, record: Ownership) -> bool:
@@ -473,7 +469,8 @@ def _barrier_end(snapshot: Snapshot) -> float:
     holder = snapshot.coordinator
     mine = holder is not None and holder.record.server == snapshot.me
     since = holder.seen_at if holder is not None and mine else snapshot.now
-    return since + snapshot.specs.cluster.spec.startup_barrier
+    unheard = any(_never_heard(snapshot, name) for name in snapshot.specs.servers)
+    return since + max(snapshot.specs.cluster.spec.startup_barrier, LOOK_FOR_S if unheard else 0.0)
 
 
 def _earliest(snapshot: Snapshot, times: tuple[float, ...]) -> float | None:

@@ -214,7 +214,7 @@ class StoreMember:
     answered_at: float | None
     is_leader: bool = False
     is_at_server: bool = False  # it was asked at that server's address, not at a shared one
-    is_foreign: bool = False  # another store answers in its place
+    foreign_since: float | None = None  # since when another store answers in its place
 
 
 @dataclass(frozen=True, slots=True)

@@ -363,6 +363,8 @@ class FenceLoop:
             for address in server.spec.addresses.values()
         }
         found: dict[str, StoreMember] = {}
+        known = self._state.store_members
+        foreign = {m.server: m.foreign_since for m in known if m.foreign_since is not None}
         for member in members:
             server = names.get(member.server, member.server)
             hosts = [urlsplit(url).hostname or "" for url in member.urls or (member.endpoint,)]
@@ -370,9 +372,8 @@ class FenceLoop:
             at = member.answered_at if member.reachable else None
             # A nameless member may appear once for each network, but it has one vote.
             if server not in found or found[server].answered_at is None:
-                found[server] = StoreMember(
-                    server, at, member.is_leader, is_at_server, member.is_foreign
-                )
+                since = foreign.get(server, self._state.clock.now()) if member.is_foreign else None
+                found[server] = StoreMember(server, at, member.is_leader, is_at_server, since)
         return tuple(found.values())
 
     async def _move_leader(self, server: str) -> None:

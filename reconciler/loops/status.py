@@ -249,6 +249,7 @@ class StatusLoop:
             "fencing": tuple(self._tests[key] for key in sorted(self._tests)),
             "warnings": tuple(warnings),
             "watchdog_s": view.watchdog_s,
+            "old_pulse": view.pulse_alive and view.self_fencing is None,
             "final_actions": state.machine_actions,
             "store": "quorum" if state.own_session is not None else "unknown",
             "cluster_keys": state.cluster_keys,

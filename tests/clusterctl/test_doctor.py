@@ -177,6 +177,14 @@ def test_a_standby_that_does_not_check_for_strays_is_named(healthy: FakeCluster)
     assert found(healthy, "strays", "n2")["result"] == "WARN"
 
 
+def test_an_older_agent_or_pulse_is_named(healthy: FakeCluster) -> None:
+    older = Session(server="n1", boot_id="boot-n1", incarnation="i", lease=1)
+    healthy.put(KEYS.session("n1"), older)
+    healthy.put(KEYS.server_status("n2"), status("n2", old_pulse=True))
+    assert "its agent is older" in found(healthy, "upgrade", "n1")["reason"]
+    assert found(healthy, "upgrade", "n2")["next"] == "clusterctl server reboot n2"
+
+
 def test_a_healthy_cluster_is_ready(healthy: FakeCluster) -> None:
     result = healthy.run("doctor")
     assert result.code == 0, result.out + result.err

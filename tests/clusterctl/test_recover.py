@@ -50,6 +50,12 @@ def test_the_loss_must_be_accepted() -> None:
     assert (status, "--lost n2,n3 --accept-data-loss" in error) == (5, True)
 
 
+@pytest.mark.parametrize("said", [(), ("--yes-i-mean", "n2"), ("--yes-i-mean", "n2,n3,n4")])
+def test_a_person_must_vouch_for_each_lost_server(said: tuple[str, ...]) -> None:
+    status, _, error = in_process("store", "recover", "--lost=n3,n2", "--accept-data-loss", *said)
+    assert (status, "--yes-i-mean n2,n3" in error, "a second time" in error) == (5, True, True)
+
+
 async def test_a_machine_without_etcd_answers_too(monkeypatch: pytest.MonkeyPatch) -> None:
     with socket.socket() as unused:
         unused.bind(("127.0.0.1", 0))

@@ -4,7 +4,14 @@ import pytest
 
 from reconciler.decide.actions import Want
 from reconciler.decide.local.rights import may_activate
-from reconciler.decide.records import OperationKind, OperationPhase, Ownership, Phase, Proof
+from reconciler.decide.records import (
+    Identity,
+    OperationKind,
+    OperationPhase,
+    Ownership,
+    Phase,
+    Proof,
+)
 from reconciler.decide.servers.expiry import longest_deadlines, must_hold, wait_s
 from specs.timing_rules import CLOCK_DRIFT, RESET_S
 from tests.decide.build import KEYS, Scene, boot, written
@@ -17,6 +24,7 @@ WAIT = ((D + W) * (1 + CLOCK_DRIFT) + RESET_S) / (1 - CLOCK_DRIFT)
 def scene(proofs: list[str] = PROOFS, **own: object) -> Scene:
     """n2 owned `web` under `stop` with an armed watchdog, and nobody can fence it."""
     made = Scene().server("n2", levels=0)
+    made.put("identities", "n2", Identity(server="n2", virtual=False))
     made.group("web", onStoreLoss="stop", proofs=proofs)
     terms: dict[str, object] = {"on_store_loss": "stop", "dead_man_s": D, "watchdog_s": W}
     return made.own("n2", epoch=4, **{**terms, **own})

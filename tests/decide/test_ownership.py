@@ -199,33 +199,6 @@ def test_the_barrier_ends_by_itself() -> None:
     assert granted(cold().at(101).decide()) is not None
 
 
-@pytest.mark.parametrize("owner", ["n1", "n3"])
-def test_servers_that_were_given_up_neither_start_nor_fence(owner: str) -> None:
-    """n3 has recovered the store, and has removed the others or replaced the keys since."""
-    scene = cold().never_heard("n3").own(owner, epoch=7, boot_id=boot(owner, 0)).at(101)
-    if owner == "n1":
-        scene.release("n1", epoch=7, cause="the server was restarted")
-    scene.challenge("n3").members_answer("n1", "n2")
-    assert (granted if owner == "n1" else intent)(scene.decide()) is not None
-    scene.members = tuple(replace(m, is_foreign=m.server == "n3") for m in scene.members)
-    decision = scene.decide()
-    assert (granted(decision), intent(decision)) == (None, None)
-
-
-def test_servers_that_were_given_up_take_nothing_over_with_a_proof() -> None:
-    scene = cold().never_heard("n3").own("n3", epoch=7).at(101)
-    scene.fenced("n3").members_answer("n1", "n2")
-    assert granted(scene.decide()) is not None
-    scene.members = tuple(replace(m, is_foreign=m.server == "n3") for m in scene.members)
-    assert granted(scene.decide()) is None
-
-
-def test_another_store_on_a_server_that_was_heard_does_not_prolong_the_barrier() -> None:
-    scene = cold().at(101).hear("n3").members_answer("n1", "n2")
-    scene.members = tuple(replace(m, is_foreign=m.server == "n3") for m in scene.members)
-    assert granted(scene.decide()) is not None
-
-
 def test_the_barrier_counts_anew_for_a_new_coordinator() -> None:
     assert granted(cold().lead(None).at(101).decide()) is None
 

@@ -18,6 +18,8 @@ def reported(made: Scene) -> Scene:
 SIGNS: dict[str, Callable[[Scene], object]] = {
     "reported": reported,
     "profile": lambda made: made.cluster.update(timing={"profile": "virtual"}),
+    "older agent": lambda made: made.put("identities", "n2", Identity(server="n2")),
+    "oldest agent": lambda made: made.tables["identities"].clear(),
     "unreadable": lambda made: made.unreadable.add(KEYS.identity("n2")),
 }
 
@@ -31,6 +33,7 @@ def listed() -> Scene:
 def test_a_group_without_a_disk_stays_blocked(sign: str, policy: str) -> None:
     made = listed() if policy == "keep" else dead(scene(), WAIT + 0.1)
     made.resources.clear()
+    made.put("identities", "n2", Identity(server="n2", virtual=False))
     assert proof(made) is Proof.EXPIRED
     SIGNS[sign](made)
     assert proof(made) is None
@@ -60,4 +63,4 @@ def test_a_server_reports_it_once_and_a_new_agent_does_not_take_it_back() -> Non
     assert (first.virtual, first.boots) == (True, (boot("n2"),))
     assert report(reported(owner()), True) is None
     assert report(reported(owner()), None) is None
-    assert report(reported(owner()), False).virtual is None
+    assert report(reported(owner()), False).virtual is False

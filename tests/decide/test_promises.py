@@ -171,6 +171,16 @@ def test_only_a_server_that_saw_everything_stopped_is_spared_the_reset() -> None
     assert not needs_self_fencing(made.local("web", Phase.OFFLINE).snapshot())
 
 
+def test_it_is_deleted_under_an_older_coordinator_too() -> None:
+    def deleted(made: Scene) -> bool:
+        writes = made.decide().own_writes
+        return any(w.key == KEYS.promise("n2") and w.record is None for w in writes)
+
+    made = promised(Scene().session("n2").session("n3", features=(FEATURE,))).lead("n3")
+    assert not deleted(made), "that is the coordinator's job"
+    assert deleted(made.lead("n2"))
+
+
 def test_the_promise_of_a_downgraded_agent_is_deleted() -> None:
     made = promised(Scene().session("n2", features=(FEATURE,)))
     assert promise_write(made) is None

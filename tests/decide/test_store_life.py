@@ -182,6 +182,14 @@ def test_an_agent_of_the_old_generation_is_no_proof() -> None:
     assert plan_store(made.snapshot(), KEYS) is None
 
 
+def test_a_server_that_was_given_up_stops_what_it_runs_once_it_hears_a_survivor() -> None:
+    epoch = (1 << 48) + 7
+    made = scene().own("n1", epoch=epoch).local("web", Phase.ONLINE, epoch=epoch)
+    assert made.decide().local["web"].want is Want.RUN
+    made.peers["n3"] = replace(made.peers["n3"], generation=2)
+    assert made.decide().local["web"].want is Want.STOP
+
+
 @pytest.mark.parametrize("silent", [False, True])
 def test_members_that_return_do_not_act_on_the_store_that_was_replaced(*, silent: bool) -> None:
     made = scene()

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from tests.integration.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
-from tests.integration.test_restore_lab import address, events, stop_etcd, with_etcd_when
+from tests.integration.test_restore_lab import address, stop_etcd, with_etcd_when
 from tests.mirror.pair import usable
 from tests.mirror.test_mirror_lab import SPECS, WAIT_S
 from tests.mirror.test_operator_lab import is_in, mirror, online, row, rows
@@ -22,7 +22,11 @@ pytestmark = [
     pytest.mark.skipif(usable() is not None, reason=usable() or ""),
 ]
 
-RECOVER = ("clusterctl", "store", "recover", "--lost", "n2,n3", "--accept-data-loss")
+LOST = ("n2", "n3")
+RECOVER = (
+    *("clusterctl", "store", "recover", "--lost", "n2,n3"),
+    *("--accept-data-loss", "--yes-i-mean", "n2,n3"),
+)
 ADDRESS = """---
 apiVersion: clusterctl/v1
 kind: Group
@@ -55,22 +59,42 @@ def test_a_survivor_rebuilds_the_store(lab: LabUnderTest, tmp_path: Path) -> Non
     specs = tmp_path / "specs.yaml"
     specs.write_text(SPECS.replace("[n1, n2]", "[n2, n1]") + ADDRESS)
     clusterctl("apply", "-f", str(specs))
+    remove_the_barrier(tmp_path / "cluster.json")
     first = online("n1", "n2")
     is_in("in-sync")
     if first != "n2":
         clusterctl("move", "db", "--to", "n2")
     row(lab, "n2", "acknowledged")
     clusterctl("token", "create", "ci")
+    lose_two_servers(lab)
+    go_on_alone(lab, recover(lab))
+    return_without_heartbeats(lab)
+    hear_the_survivor(lab)
+    join_again(lab)
+
+
+def remove_the_barrier(file: Path) -> None:
+    (cluster,) = json.loads(clusterctl("get", "cluster", "-o", "json").stdout)
+    cluster.pop("status", None)
+    cluster["spec"]["startupBarrier"] = "0s"
+    file.write_text(json.dumps(cluster))
+    clusterctl("apply", "-f", str(file))
+
+
+def lose_two_servers(lab: LabUnderTest) -> None:
     code, _, error = lab.run("n1", *RECOVER)
     assert (code, "has a quorum" in error) == (5, True), error
 
-    for name in ("n2", "n3"):
+    for name in LOST:
         stop_etcd(lab, name)
     code, _, error = lab.run("n1", *RECOVER)
     assert (code, "n2, n3 still answers" in error) == (5, True), error
-    for name in ("n2", "n3"):
+    for name in LOST:
         lab.lab("power", name, "off")
 
+
+def recover(lab: LabUnderTest) -> str:
+    """Return the command that is to follow."""
     stop_etcd(lab, "n1")
     # Nobody starts the new member, so this attempt ends after the old data were moved aside.
     eventually(
@@ -84,9 +108,13 @@ def test_a_survivor_rebuilds_the_store(lab: LabUnderTest, tmp_path: Path) -> Non
     assert "keys of n2, n3 still work" in told["stillValid"]
     assert lab.run("n1", "clusterctl", "doctor")[1].count("departed-keys") == 2
     assert serving(lab, "n1") == ([], [])
-    confirm = (*told["next"].split(), "--timeout", "10s")
+    return str(told["next"])
+
+
+def go_on_alone(lab: LabUnderTest, restored: str) -> None:
+    confirm = (*restored.split(), "--timeout", "10s")
     eventually(lambda: "fence confirm" in lab.run("n1", *confirm)[2], "a generation begins", WAIT_S)
-    for name in ("n2", "n3"):
+    for name in LOST:
         assert serving(lab, "n1") == ([], [])
         lab.output("n1", "clusterctl", "fence", "confirm", name, "--yes-i-mean", name)
     eventually(lambda: serving(lab, "n1") == ([], ["n1"]), "n1 has the address", WAIT_S)
@@ -101,20 +129,39 @@ def test_a_survivor_rebuilds_the_store(lab: LabUnderTest, tmp_path: Path) -> Non
     assert rows(lab, "n1") == {"acknowledged"}
     row(lab, "n1", "afterwards")
 
-    # The lost ones return, and are a majority of the old store, in which they own both groups.
-    for name in ("n2", "n3"):
+
+def return_without_heartbeats(lab: LabUnderTest) -> None:
+    """The lost ones are a majority of the old store, in which they own both groups."""
+    lab.lab("cut", "n1", "--network", "all", "--only", "heartbeat")  # as after a key rotation
+    for name in LOST:
         lab.lab("power", name, "on")
         lab.output(name, "rm", "/etc/clusterctl/disabled/etcd")
-    for name in ("n2", "n3"):
+    for name in LOST:
         eventually(partial(lab.reaches, name, "127.0.0.1"), f"etcd of {name} runs", WAIT_S)
-        eventually(lambda name=name: "store_doubted" in events(lab, name), f"{name} doubts", WAIT_S)  # type: ignore[misc]
-        log = (lab.directory / "servers" / name / "state/events.jsonl").read_text()
-        assert "n1 uses a store that has replaced this one" in log
+    blocked = "n1 runs another store"
+    eventually(lambda: any(blocked in log(lab, name) for name in LOST), "they find it", WAIT_S)
     assert serving(lab, "n1", "n2", "n3") == (["n1"], ["n1"])
 
-    for name in ("n2", "n3"):
+
+def log(lab: LabUnderTest, name: str) -> str:
+    return (lab.directory / "servers" / name / "state/events.jsonl").read_text()
+
+
+def hear_the_survivor(lab: LabUnderTest) -> None:
+    lab.lab("heal")
+    for name in LOST:
+        eventually(partial(knows_the_new_store, lab, name), f"{name} doubts", WAIT_S)
+    assert serving(lab, "n1", "n2", "n3") == (["n1"], ["n1"])
+
+
+def knows_the_new_store(lab: LabUnderTest, name: str) -> bool:
+    return "n1 uses a store that has replaced this one" in log(lab, name)
+
+
+def join_again(lab: LabUnderTest) -> None:
+    for name in LOST:
         stop_etcd(lab, name)
-    for name in ("n2", "n3"):
+    for name in LOST:
         token = lab.output("n1", "clusterctl", "cluster", "token")
         join = ["clusterctl", "cluster", "join", "-", "--discard-store", "--server", name]
         ready = "test ! -e /var/lib/clusterctl/etcd/member && test -e /etc/clusterctl/etcd.yaml"

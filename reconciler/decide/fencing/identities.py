@@ -44,17 +44,13 @@ def own_identity(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
     old = stored.record if stored else Identity(server=me)
     same = old.uuid == snapshot.system_uuid
     virtual = old.virtual if snapshot.virtual_watchdog is None else snapshot.virtual_watchdog
-    if (
-        same
-        and bool(virtual) == bool(old.virtual)
-        and (snapshot.boot_id in old.boots or not old.uuid)
-    ):
+    if same and virtual == old.virtual and (snapshot.boot_id in old.boots or not old.uuid):
         return ()
     needed = boots_of(snapshot, me)
     record = Identity(
         server=me,
         uuid=snapshot.system_uuid,
-        virtual=virtual or None,
+        virtual=virtual,
         boots=(
             *(b for b in old.boots if same and b in needed and b != snapshot.boot_id),
             snapshot.boot_id,

@@ -40,6 +40,7 @@ from reconciler.decide.servers.membership import (
     standing,
     unreadable,
 )
+from reconciler.decide.servers.other_store import maybe_replaced
 from reconciler.decide.servers.patience import (
     CHALLENGE_RENEW_S,
     reads_off,
@@ -305,6 +306,9 @@ def _choose_intent(
             slot = snapshot.fence_slot
             if slot is not None and slot.record.victim != victim:
                 blocked.append((victim, f"waiting for the fence of {slot.record.victim} to end"))
+            continue
+        if (replaced := maybe_replaced(snapshot)) and victim not in fences_requested(snapshot):
+            blocked.append((victim, replaced))
             continue
         reason = obstacle(snapshot, victim)
         if reason is not None:

@@ -38,7 +38,7 @@ from reconciler.decide.servers.membership import (
 )
 from reconciler.decide.servers.pause import pause_of_group, pause_on
 from reconciler.decide.servers.promises import broken_promise
-from reconciler.decide.servers.store_life import RESTORED, doubt, first_epoch
+from reconciler.decide.servers.store_life import RESTORED, doubt, first_epoch, is_replaced
 from reconciler.decide.snapshot import LocalGroup, Snapshot
 
 RESETS_AN_HOUR = 1
@@ -202,11 +202,15 @@ def _left_by_another_boot(snapshot: Snapshot, group: str) -> bool:
 
 def _keep_in_doubt(snapshot: Snapshot) -> dict[str, LocalWant]:
     """Keep everything running as it is while the store cannot be trusted, unless this server is
-    isolated."""
-    if not is_isolated(snapshot):
+    isolated, or the cluster has gone on with another store."""
+    if is_replaced(snapshot):
+        cause = Cause(RESTORED)
+    elif is_isolated(snapshot):
+        cause = Cause("this server is isolated from the cluster")
+    else:
         return {}
     return {
-        group: LocalWant(Want.STOP, local.epoch, Cause("this server is isolated from the cluster"))
+        group: LocalWant(Want.STOP, local.epoch, cause)
         for group, local in sorted(snapshot.local_groups.items())
         if local.phase is not Phase.OFFLINE
     }

@@ -117,7 +117,8 @@ class KnownDevice(BaseModel):
 class Identity(Record):
     """run/identities/<server>: which machine this server is, as it reports itself (SMBIOS UUID, ""
     without one), the `boots` that ran on it, and the fence devices that are known to be its own.
-    `virtual` means that a hypervisor can pause it together with its watchdog."""
+    `virtual` means that a hypervisor can pause it together with its watchdog. It is None while
+    that is unknown: agents before 0.3.0 do not report it, and drop it when they write."""
 
     server: str
     uuid: str = ""

@@ -163,9 +163,18 @@ def _may_resume(snapshot: Snapshot, record: Ownership) -> bool:
     is_virtual = (
         specs.timing.profile == "virtual"
         or (identity is not None and identity.record.virtual is True)
+        or _is_unreported(snapshot, record)
         or unreadable(snapshot, Keys(specs.cluster.metadata.name).identity(owner)) is not None
     )
     return is_virtual and not survives_a_pause(specs.resources_of(record.group).values())
+
+
+def _is_unreported(snapshot: Snapshot, record: Ownership) -> bool:
+    """Return whether the owner has not said what its watchdog is. Older agents never do."""
+    identity = snapshot.identities.get(record.owner or "")
+    promise = promise_of(snapshot, record.owner or "", record.boot_id)
+    is_hardware = promise is not None and promise.hardware
+    return not is_hardware and (identity is None or identity.record.virtual is None)
 
 
 def _sessionless_since(snapshot: Snapshot, server: str) -> float | None:
@@ -215,7 +224,8 @@ def why_no_expiry(snapshot: Snapshot, record: Ownership) -> tuple[str, ...]:
     if (mirror := degraded_mirror(snapshot, record.group)) is not None:
         return (f"its watchdog is no proof while mirror {mirror} is degraded",)
     if _may_resume(snapshot, record):
-        return (PAUSABLE,)
+        unknown = f"the agent of {owner} has not reported whether it runs in a virtual machine"
+        return (unknown, PAUSABLE) if _is_unreported(snapshot, record) else (PAUSABLE,)
     if owner in snapshot.holds:
         return ("its watchdog is no proof while its agent is on hold",)
     return ()

@@ -100,6 +100,15 @@ def own_promise(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
     return (Write(key, promise, stored.mod_revision if stored else 0, reason, depends),)
 
 
+def for_an_older_coordinator(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
+    """Delete what a coordinator that knows no promises leaves: its successor would rely on it."""
+    holder = snapshot.coordinator
+    session = snapshot.sessions.get(holder.record.server) if holder else None
+    if session is None or FEATURE in session.record.features or not session_proven(snapshot):
+        return ()
+    return tuple(end_of_promises(snapshot, keys))
+
+
 def end_of_promises(snapshot: Snapshot, keys: Keys) -> list[Write]:
     """Delete the promises of removed servers, and of those whose agent was downgraded."""
     return [

@@ -17,10 +17,10 @@ LOOK_EVERY_S = 5.0
 STEADY_FOR_S = 3.0
 
 
-def members_known(snapshot: Snapshot) -> bool:
+def members_known(snapshot: Snapshot, within_s: float = LOOK_EVERY_S) -> bool:
     """Return whether the voting members were asked recently."""
     return any(
-        member.answered_at is not None and snapshot.now - member.answered_at < LOOK_EVERY_S
+        member.answered_at is not None and snapshot.now - member.answered_at < within_s
         for member in snapshot.store_members
     )
 

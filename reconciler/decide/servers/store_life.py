@@ -61,6 +61,13 @@ def _has_newer_store(snapshot: Snapshot, number: int) -> str | None:
     return min((name for name, peer in peers.items() if peer.generation > number), default=None)
 
 
+def is_replaced(snapshot: Snapshot) -> bool:
+    """Return whether a server was heard in a generation above all that this one knows. A person
+    has then said `store restored`, and all groups are placed anew without this server."""
+    known = snapshot.known_store.generation if snapshot.known_store else 0
+    return _has_newer_store(snapshot, max(known, generation(snapshot))) is not None
+
+
 def left_from_before(snapshot: Snapshot) -> list[str]:
     """Return the groups that may still run here at an epoch from before the restore."""
     floor = first_epoch(snapshot)
