@@ -26,6 +26,7 @@ from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd import EtcdStore, TlsFiles
 from reconciler.adapters.etcd.endpoint_file import follow_endpoints
 from reconciler.adapters.journal import Journal
+from reconciler.adapters.linux.database_files import files_outside
 from reconciler.adapters.linux.diagnostics import answers
 from reconciler.adapters.linux.emergency import AddressProber
 from reconciler.adapters.linux.existing_data import DataInspector
@@ -167,6 +168,7 @@ class Agent:
                 self.host.inventory.stamps,
                 disk_problems=lambda: self.system_disk.problems,
                 existing_data=DataInspector(config.server),
+                files_outside=partial(files_outside, self.host, self.probes),
             ),
             store_failover=self.store.failover,
             power=RegisteredPower(self.registry, self.clock),

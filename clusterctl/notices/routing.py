@@ -23,6 +23,7 @@ ENDS: Mapping[str, tuple[str, ...]] = {
     "resource_started": ("resource_start_failed",),
     "resource_drift_ended": ("resource_drifted",),
     "resource_ready": ("resource_not_ready",),
+    "database_files_on_disk": ("database_files_outside",),
     "monitor_recovered": ("monitor_faulted", "monitor_parked", "recovery_*", "failure_posted"),
     "monitor_warning_ended": ("monitor_warned",),
     "failure_cleared": ("failure_posted",),

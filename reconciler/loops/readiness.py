@@ -20,6 +20,7 @@ from reconciler.decide.records.readiness import (
 )
 from reconciler.decide.snapshot import Specs
 from reconciler.loops.act import wait_for
+from reconciler.loops.database_files import DatabaseFiles, FilesOutside, no_database
 from reconciler.loops.state import AgentState
 from reconciler.plugin import ResourceType
 from reconciler.ports.driver import ResourceError
@@ -53,6 +54,7 @@ class StartChecks:
     stamps: Callable[[Iterable[str]], Awaitable[Mapping[str, str]]]
     disk_problems: Callable[[], tuple[str, ...]] = tuple
     existing_data: Callable[[Resource], Awaitable[ExistingData | None]] | None = None
+    files_outside: FilesOutside = no_database
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,6 +98,7 @@ class ReadinessLoop:
         self._worked_on: dict[str, str] = {}  # the last server on which each resource was active
         self._awaits_start = False
         self._failing: dict[str, str] = {}
+        self._databases = DatabaseFiles(state, checks.files_outside)
         self._free = asyncio.Semaphore(AT_ONCE)
         self._free_to_look = asyncio.Semaphore(LOOKS_AT_ONCE)
 
@@ -114,6 +117,7 @@ class ReadinessLoop:
                 self._known, self._is_outdated, due = {}, False, float("-inf")
             if specs is not None and (clock.now() >= due or specs.revision != revision):
                 await self._look(specs)
+                await self._databases.look(specs)
                 due, revision = clock.now() + LOOK_EVERY_S, specs.revision
             self._report(specs)
             pause_s = COMPARE_EVERY_S if self._awaits_start else LOOK_EVERY_S
@@ -245,6 +249,7 @@ class ReadinessLoop:
         state, known = self._state, self._known
         other_ids = self._other_user_ids()
         lacks = {name: one.found.lacks + other_ids.get(name, ()) for name, one in known.items()}
+        warnings = {n: one.found.warnings + self._databases.warnings(n) for n, one in known.items()}
         new = ServerReadiness(
             server=state.me,
             boot_id=state.boot_id,
@@ -253,7 +258,7 @@ class ReadinessLoop:
             lacks={name: found for name, found in lacks.items() if found},
             facts={name: dict(one.found.facts) for name, one in known.items() if one.found.facts},
             running=tuple(name for name, one in known.items() if one.found.runs),
-            warnings={n: one.found.warnings for n, one in known.items() if one.found.warnings},
+            warnings={name: found for name, found in warnings.items() if found},
             answers={
                 inquiry: {name: check.lacks for name, check in answer.checks.items()}
                 for inquiry, answer in self._answers.items()

@@ -15,6 +15,7 @@ from typing import Any
 from reconciler import json_lines
 from reconciler.probe import (
     command,
+    database_files,
     disk,
     health,
     http,
@@ -52,6 +53,7 @@ _OF_SERVICES: Mapping[str, Probe] = {
 PROBES: Mapping[str, Probe] = {
     **{name: guarded(check) for name, check in _OF_SERVICES.items()},
     "command": command.probe,
+    "database-files": database_files.probe,
     "disk": disk.probe,
     "health": health.probe,
     "inventory": inventory.probe,

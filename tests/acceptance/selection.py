@@ -37,7 +37,7 @@ LONG_TESTS: tuple[str, ...] = (
     "tests/simulation -m long -k 'guards or history or ordinary_life or regressions or quiet'",
     "tests/integration/test_service_sets.py tests/integration/test_disk_release.py -m long",
     "tests/integration/test_share_release.py -k 'a_copy_that_stays or a_separate_mount_stays'",
-    "tests/monitors/real/test_harmlessness.py",
+    "tests/monitors/real/test_harmlessness.py tests/monitors/real/test_database_files.py",
     "tests/mirror/test_consent_lab.py",
     "tests/integration/test_first_server_lab.py",
     "tests/integration/test_recover_lab.py",

@@ -1,7 +1,11 @@
 """A server without all data of a group's mirrored disks is no candidate, and the reason is told."""
 
+from dataclasses import replace
+
+from clusterctl.views.group import group_view
 from clusterctl.views.preview import preview
 from clusterctl.views.stored import StoredRecords
+from clusterctl.views.why import explain_group
 from reconciler.decide.keys import Keys
 from reconciler.decide.ownership.placement import Placing, candidates, choose
 from reconciler.decide.records import OperationKind, OperationPhase, Phase
@@ -74,6 +78,32 @@ def test_nobody_is_tried_that_would_refuse_and_nothing_counts_as_a_failure() -> 
         f"{c.server}: {c.reason}" for c in told.candidates
     ]
     assert told.next_command == "clusterctl mirror status data"
+
+
+def test_the_only_copy_on_a_drained_server_is_named_with_the_way_out() -> None:
+    scene = mirrored("n1").own(None, previous_owner="n1").cordon("n1")
+    told = verdict(scene.decide())
+    assert told is not None
+    records = StoredRecords(groups={"web": scene.snapshot().ownerships["web"].record})
+    records = replace(records, verdicts={"web": told})
+    view, why = group_view("web", records), explain_group("web", records, ())
+    assert (view.phase, view.needs_person) == (Phase.BLOCKED, True)
+    for reasons_shown in (view.reasons, why.because):
+        assert "the current data of data is on n1, which is drained" in reasons_shown
+    assert view.next_command == why.next_command == "clusterctl undrain n1"
+
+    del scene.tables["cordons"]["n1"]
+    new = granted(scene.decide())
+    assert new is not None
+    assert new.owner == "n1"
+
+
+def test_no_undrain_is_advised_for_a_server_that_is_away_or_stale() -> None:
+    away = mirrored("n1").own("n1").cordon("n1").silence("n1").fenced("n1")
+    for scene in (away, mirrored("n1").own("n1").silence("n1").fenced("n1").cordon("n2")):
+        told = verdict(scene.decide())
+        assert told is not None
+        assert "undrain" not in told.next_command
 
 
 def test_the_one_that_has_the_data_gets_the_group_when_it_is_back() -> None:

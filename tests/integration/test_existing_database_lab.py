@@ -58,6 +58,12 @@ READ = """
 PGPASSWORD=word psql -h 10.77.2.109 -U app -Atc 'select x from t' postgres
 MYSQL_PWD=word mariadb -h 10.77.2.110 -u app -Ne 'select x from d.t'
 """
+OUTSIDE = """
+install -d -o postgres /var/lib/local-space
+runuser -u postgres -- psql -c "create tablespace s location '/var/lib/local-space'"
+install -d -o mysql /var/lib/local-tables
+mariadb -e "create table d.far (x int) engine=Aria data directory '/var/lib/local-tables'"
+"""
 PROCESSES = f"systemctl show --value -p MainPID postgresql@{RELEASE}-main mariadb"
 
 
@@ -98,6 +104,19 @@ def until_probes_are(state: str) -> None:
         eventually(has_it, f"{name} is {state}", WAIT_S)
 
 
+def see_files_outside_reported(lab: LabUnderTest) -> None:
+    paths, before = ("/var/lib/local-space", "/var/lib/local-tables"), shell(lab, "n2", PROCESSES)
+    assert "database_files" not in ctl("events", "-o", "json")
+    shell(lab, "n2", OUTSIDE)
+
+    def is_reported() -> bool:
+        said = in_process("status")[1], ctl("events", "--severe", "-o", "json")
+        return all(path in text for path in paths for text in said)
+
+    eventually(is_reported, "files outside the disks are reported", WAIT_S)
+    assert shell(lab, "n2", PROCESSES) == before
+
+
 def test_existing_databases_are_brought_in(tmp_path: Path) -> None:
     options = ("--systemd", "--profile", "wan", "--state-size", "768")
     shown = [("status",), ("get", "monitors"), ("events", "--severe")]
@@ -120,6 +139,7 @@ def test_existing_databases_are_brought_in(tmp_path: Path) -> None:
             lab, "n2", "grep -rh ^work_mem /var/lib/clusterctl/replaced"
         )
         until_probes_are("healthy")
+        see_files_outside_reported(lab)
 
         shell(lab, "n2", "sed -i 's/= \\*/= 127.0.0.1/' /etc/mysql/mariadb.conf.d/90-cluster.cnf")
         ctl("stop", "resource/shop-server")

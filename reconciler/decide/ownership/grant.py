@@ -17,6 +17,7 @@ from reconciler.decide.ownership.case import (
     waiting,
 )
 from reconciler.decide.ownership.departures import about_to_stop, ahead_of_leader
+from reconciler.decide.ownership.drained_copy import drained_copy
 from reconciler.decide.ownership.placement import availability, candidates, choose
 from reconciler.decide.ownership.question import ask
 from reconciler.decide.ownership.relations import ruled_out
@@ -294,6 +295,8 @@ def _no_server(case: GroupCase, cause: Cause, found: tuple[Candidate, ...]) -> G
     """Report that nobody can run the group, and which other groups keep it off a healthy server."""
     command, is_hint = _next_command(case)
     reasons: tuple[str, ...] = (cause.text, "no server can run the group now")
+    if (drained := drained_copy(case.snapshot, case.name)) is not None:
+        reasons, command, is_hint = (*reasons, drained.reason), drained.command, False
     since = 0.0
     if others := _kept_off(case):
         since = case.waits_since_wall

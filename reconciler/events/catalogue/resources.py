@@ -135,6 +135,22 @@ EVENTS: tuple[EventType, ...] = (
     ),
     info("resource_ready", "group resource", "This server lacks nothing any more to start it."),
     warning(
+        "database_files_outside",
+        "group resource paths",
+        "A database has files that are not on a disk of its group. A failover would lose them.",
+        "Move them to a disk of the group.",
+    ),
+    info(
+        "database_files_on_disk", "group resource", "The database's files are on its disks again."
+    ),
+    warning(
+        "database_files_unknown",
+        "group resource reason",
+        "The agent could not check that the files of a database are on the disks of its group.",
+        "Nothing, if it is over soon: it is tried again, and the last result counts meanwhile.",
+        retried=True,
+    ),
+    warning(
         "readiness_unknown",
         "resource reason",
         "It could not be found out whether this server could start the resource.",
