@@ -156,7 +156,16 @@ class Agent:
         directories = (config.state_directory, config.run_directory)
         self.system_disk = SystemDisk(directories, self.clock, self.events)
         self.state.check_system_disk = self.system_disk.current_problems
-        ports = AgentPorts(
+        self.decisions = DecisionLog(config.state_directory, self.clock, VERSION)
+        self.state.on_decision = self.decisions.note
+        self.loops = AgentLoops(self.state, self._ports())
+        self.strays = StrayLoop(self.state, self._place, self._started, VERSION)
+        self.pulse_setup = PulseSetup(
+            config, self.state, self.peers, self.host, self.loops.group_of, self.loops.adopted
+        )
+
+    def _ports(self) -> AgentPorts:
+        return AgentPorts(
             version=VERSION,
             specs=RepositorySpecs(self.store, self.keys, self.clock, self.events, self._read_head),
             on_specs=self._use_specs,
@@ -167,7 +176,7 @@ class Agent:
                 self._check_start,
                 self.host.inventory.stamps,
                 disk_problems=lambda: self.system_disk.problems,
-                existing_data=DataInspector(config.server),
+                existing_data=DataInspector(self.config.server),
                 files_outside=partial(files_outside, self.host, self.probes),
             ),
             store_failover=self.store.failover,
@@ -177,13 +186,6 @@ class Agent:
             run_script=self._run_script,
             mirrors=self.host.mirrors,
             read_mirror=self.host.disks.idle_mirror,
-        )
-        self.decisions = DecisionLog(config.state_directory, self.clock, VERSION)
-        self.state.on_decision = self.decisions.note
-        self.loops = AgentLoops(self.state, ports)
-        self.strays = StrayLoop(self.state, self._place, self._started, VERSION)
-        self.pulse_setup = PulseSetup(
-            config, self.state, self.peers, self.host, self.loops.group_of, self.loops.adopted
         )
 
     async def run(self) -> None:

@@ -99,8 +99,17 @@ class AgentState:
         self.cluster_keys: tuple[str, ...] = ()  # ids of the keys that the pulse uses
         self.files_keys: tuple[str, ...] = ()  # ids of the keys for synchronised files
         self.machine_actions = local_state.machine_actions()
-        self.act_on_machine: ActOnMachine = _nobody_acts
         self.ended = asyncio.Event()  # the agent should end, and not be restarted
+        self._init_reports()
+        self._init_hooks()
+        self._woken = 0
+        self._wakes: list[asyncio.Event] = []
+        self._spec_wakes: list[asyncio.Event] = []
+        self.cache = StoreCache(keys, store, clock, events, self.wake, self._on_record)
+        self._views = self._read_only()
+
+    def _init_reports(self) -> None:
+        """Begin with nothing of what the loops find out."""
         self.local_groups: dict[str, LocalGroup] = {}
         self.monitors: dict[str, MonitorStatus] = {}
         self.monitors_known = False  # whether `monitors` is complete
@@ -108,16 +117,20 @@ class AgentState:
         self.mirror_sides_known = False  # whether `mirror_sides` is complete
         self.handed_over: dict[str, int] = {}  # not saved: a new agent must assume the worst
         self.readiness: ServerReadiness | None = None
-        self.check_system_disk: Callable[[], Awaitable[tuple[str, ...]]] | None = None
         self.links: LinkReport | None = None
         self.strays: StrayReport | None = None
         self.failovers: dict[str, FailoverReport] = {}
-        self.finds_instance: Callable[[str], Awaitable[bool]] | None = None
         self.local_fences: dict[str, LocalFence] = {}
         self.local_probes: dict[str, LocalProbe] = {}
         self.local_power_ons: dict[str, float] = {}
         self.local_prepared: frozenset[str] = frozenset()
         self.store_members: tuple[StoreMember, ...] = ()
+
+    def _init_hooks(self) -> None:
+        """Set the calls between loops to defaults, which the loops and the agent replace."""
+        self.act_on_machine: ActOnMachine = _nobody_acts
+        self.finds_instance: Callable[[str], Awaitable[bool]] | None = None
+        self.check_system_disk: Callable[[], Awaitable[tuple[str, ...]]] | None = None
         self.on_challenge: Callable[[], None] = lambda: None
         self.on_decision: Callable[..., Callable[..., None]] = lambda *_: lambda _: None
         self.on_inquiry: Callable[[], None] = lambda: None
@@ -125,11 +138,6 @@ class AgentState:
         # Turns the period of a regular look into the time until the next one, which is no longer.
         # An agent lets them fall together, because a wake-up costs more than most looks.
         self.next_look: Callable[[float], float] = lambda period_s: period_s
-        self._woken = 0
-        self._wakes: list[asyncio.Event] = []
-        self._spec_wakes: list[asyncio.Event] = []
-        self.cache = StoreCache(keys, store, clock, events, self.wake, self._on_record)
-        self._views = self._read_only()
 
     def new_wake(self) -> asyncio.Event:
         """Return a new event that is set at every change."""
