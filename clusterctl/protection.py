@@ -28,7 +28,7 @@ from reconciler.ports.store import Put, Store, Transaction, Unchanged
 from specs.spec_set import SpecSet
 
 PROTECT = "clusterctl store protect"
-TRIES = 10
+TRIES = 3
 
 
 def own_files_keys(connection: Connection) -> list[str]:
@@ -66,11 +66,8 @@ async def protect(connection: Connection) -> None:
         put = Put(key, Protection(files_key=common).to_bytes())
         await store.commit(Transaction((Unchanged(key, 0),), (put,)))
     await hide_passwords(Vault(connection))
-    try:
-        for archive in await open_archive(connection, "").others(None):
-            await _encrypt(archive, Protection.from_bytes(found.value).files_key)
-    except ArchiveError as error:
-        raise Failure(str(error), ExitCode.FAILED, PROTECT) from None
+    key_id = Protection.from_bytes(found.value).files_key
+    await _encrypt_all(open_archive(connection, ""), key_id, PROTECT)
 
 
 async def replace_files_key(store: Store, keys: Keys, layout: Layout) -> None:
@@ -85,11 +82,7 @@ async def replace_files_key(store: Store, keys: Keys, layout: Layout) -> None:
         Transaction((), (Put(keys.protection, Protection(files_key=new).to_bytes()),))
     )
     any_archive = ConfigArchive(store, keys, "", lambda: read_files_keys(layout.cluster_key))
-    try:
-        for archive in await any_archive.others(None):
-            await _encrypt(archive, new)
-    except ArchiveError as error:
-        raise Failure(str(error), ExitCode.FAILED, "clusterctl cluster rotate-ca") from None
+    await _encrypt_all(any_archive, new, "clusterctl cluster rotate-ca")
 
 
 async def reset_files_key(connection: Connection, *, confirmed: bool) -> list[str]:
@@ -137,6 +130,23 @@ async def is_exposed(connection: Connection, specs: SpecSet) -> bool:
     vault = Vault(connection)
     users = await vault.all(vault.key("users"), StoredAccount)
     return any(user.secret_hash for user in users.values())
+
+
+async def _encrypt_all(any_archive: ConfigArchive, key_id: str, again: str) -> None:
+    """Encrypt every archive that can be. Raises `Failure` that names the others."""
+    problems = []
+    for archive in await any_archive.others(None):
+        try:
+            await _encrypt(archive, key_id)
+        except Overtaken:
+            problems.append(
+                f"the files of {archive.resource} change too often; stop what writes them, see: "
+                f"clusterctl config history {archive.resource}"
+            )
+        except ArchiveError as error:
+            problems.append(str(error))
+    if problems:
+        raise Failure("\n".join(problems), ExitCode.FAILED, again)
 
 
 async def _encrypt(archive: ConfigArchive, key_id: str) -> None:

@@ -17,7 +17,13 @@ from clusterctl.protection import open_archive, reset_files_key
 from clusterctl.render.config_diff import diff_lines
 from clusterctl.render.table import clean, table
 from clusterctl.views.group import iso
-from reconciler.config_sync.archive import ArchiveError, ConfigArchive, Overtaken, Version
+from reconciler.config_sync.archive import (
+    ArchiveError,
+    ConfigArchive,
+    DamagedHead,
+    Overtaken,
+    Version,
+)
 from reconciler.config_sync.manifest import Manifest, differences
 from specs.errors import suggestion
 
@@ -144,7 +150,23 @@ def restore(
 @_resource
 @click.pass_obj
 def forget(cli: CliContext, resource: str) -> ExitCode:
-    """Remove all versions of a deleted RESOURCE from the store. Files on servers stay."""
+    """Remove all versions of a deleted RESOURCE from the store. Files on servers stay.
+
+    If its list of versions is damaged, RESOURCE may still exist. The server that runs it, or starts
+    it next, then publishes its files as the first version.
+    """
+
+    async def forget_damaged() -> bool:
+        async with connected(cli) as connection:
+            archive = open_archive(connection, resource)
+            try:
+                await archive.refresh()
+            except DamagedHead as damage:
+                await archive.forget(damage.unchanged)
+                return True
+            except ArchiveError:
+                pass  # reported below
+            return False
 
     async def work(connection: Connection, archive: ConfigArchive) -> ExitCode:
         if resource in await _resources(cli, connection):
@@ -154,6 +176,9 @@ def forget(cli: CliContext, resource: str) -> ExitCode:
         click.echo(f"all versions of {resource} are removed")
         return ExitCode.DONE
 
+    if asyncio.run(forget_damaged()):
+        click.echo(f"all versions of {resource} are removed")
+        return ExitCode.DONE
     return _with_archive(cli, resource, work)
 
 

@@ -9,9 +9,11 @@ An archive is either plain, as older agents need it, or encrypted as a whole; it
 """
 
 import asyncio
+import json
 import secrets
 import zlib
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -29,6 +31,8 @@ BATCH_BYTES, BATCH_KEYS = 256 << 10, 100
 NAMED_CHANGES = 3
 CALL_S = 5.0
 LISTED_BLOBS = 32
+RACES = 1000
+"""How often a step of `encrypt` may lose to a publisher, which is slowed down long before that."""
 TICK_S = 0.001
 """A version is dated at least this much after the one that it follows, whatever the clocks say."""
 
@@ -41,6 +45,17 @@ class ArchiveError(Exception):
 
 class Overtaken(ArchiveError):
     """The head or the ownership has changed since it was read. Nothing was published."""
+
+
+class DamagedHead(ArchiveError):
+    """No version can be found any more. `unchanged` holds while the head is the damaged one."""
+
+    def __init__(self, resource: str, unchanged: Unchanged) -> None:
+        super().__init__(
+            f"the list of versions of {resource} is damaged in the store; to begin again with the "
+            f"files on its server: clusterctl config forget {resource}"
+        )
+        self.unchanged = unchanged
 
 
 class Version(BaseModel):
@@ -62,13 +77,15 @@ class Version(BaseModel):
 
 class Head(Record):
     """config/<resource>/head: the versions, oldest first. `pending` means that a person has chosen
-    the newest one, and that no owner has written it to its files yet."""
+    the newest one, and that no owner has written it to its files yet. `converter` names the last
+    run of `encrypt`: only that one may add or delete blobs of another key."""
 
     model_config = ConfigDict(defer_build=True)
 
     versions: tuple[Version, ...] = ()
     pending: bool = False
     loose: tuple[str, ...] = ()
+    converter: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,6 +126,10 @@ class ConfigArchive:
             return
         self._cipher = self._cipher_of(key_id_in(found.value))
         value = self._cipher.decrypt(found.value, self._key) if self._cipher else found.value
+        try:
+            json.loads(value)  # a newer version writes JSON too
+        except ValueError:
+            raise DamagedHead(self._resource, Unchanged(self._key, found.mod_revision)) from None
         self._revision, self.head = found.mod_revision, _parsed(value, Head, self._key)
 
     @property
@@ -214,30 +235,75 @@ class ConfigArchive:
     async def encrypt(self, key_id: str) -> None:
         """Encrypt all versions with this key. They stay whole as they were until the head changes.
 
-        Every step rewrites the head, so of this and a publisher one is `Overtaken`.
+        Every step rewrites the head, so of this and a publisher one is `Overtaken`. Only that step
+        is then repeated, or files that keep changing would never get the key.
         """
         if not self._revision:
             return
-        old, new = self._cipher, self._cipher_of(key_id)
-        await self._delete_other_blobs()  # of an interrupted attempt
+        new, run = self._cipher_of(key_id), secrets.token_hex(8)
+        await self._insist(self.head.converter, (), converter=run)
+        old = self._cipher
+        await self._delete_other_blobs(run)  # of an interrupted attempt
         if old is not None and old.key_id == key_id:
             return
         blobs = await self._listed(self._no_encrypted_blobs if old else self._no_plain_blobs)
         packed = (old.decrypt(one.value, one.key) if old else one.value for one in blobs)
-        puts = (self._put(digest_of(_unpacked(one)), one, new) for one in packed if one)
-        for batch in _batches(puts):
-            await self._commit((), batch)
-        self._cipher = new
-        await self._commit((), (self._no_plain_blobs,))
-        await self._delete_other_blobs()
+        await self._convert(run, new, {digest_of(_unpacked(one)): one for one in packed if one})
+        await self._delete_other_blobs(run)
 
-    async def _delete_other_blobs(self) -> None:
+    async def _convert(self, run: str, new: Cipher | None, packed: Mapping[str, bytes]) -> None:
+        """Copy these blobs and those that are published meanwhile; then give the head the key."""
+        copied: set[str] = set()
+        for _ in range(RACES):
+            if packed:
+                for batch in _batches(self._put(*pair, new) for pair in packed.items()):
+                    await self._insist(run, batch)
+                copied.update(packed)
+            # A manifest that could not be read may have been published again.
+            self._digests = {name: found for name, found in self._digests.items() if found}
+            needed = await self.stored()
+            if packed := await self._undamaged(needed - copied):
+                continue
+            unused = copied - needed if all(self._digests.values()) else ()
+            self._cipher, loose = new, _sorted({*self.head.loose, *unused})
+            try:
+                return await self._commit((), (self._no_plain_blobs,), loose=loose)
+            except Overtaken:
+                await self._resume(run)
+        raise self._overtaken()
+
+    async def _undamaged(self, digests: Iterable[str]) -> dict[str, bytes]:
+        """Return the blobs that can be read, packed. If one was swept, the head has changed."""
+        found = {}
+        for digest in sorted(digests):
+            with suppress(ArchiveError):
+                found[digest] = zlib.compress(await self._content(digest))
+        return found
+
+    async def _insist(self, run: str, blobs: Sequence[Put | Delete], **changes: object) -> None:
+        for _ in range(RACES):
+            try:
+                return await self._commit((), blobs, **changes)
+            except Overtaken:
+                await self._resume(run)
+        raise self._overtaken()
+
+    async def _resume(self, run: str) -> None:
+        """Read the head again. Raises `Overtaken` unless only versions have changed."""
+        await self.refresh()
+        if not self._revision or self.head.converter != run:
+            raise self._overtaken()
+
+    def _overtaken(self) -> Overtaken:
+        return Overtaken(f"somebody else changed {self._resource} at the same time")
+
+    async def _delete_other_blobs(self, run: str) -> None:
         """Delete the encrypted blobs that have another key than the head."""
         own = self._cipher.key_id if self._cipher else ""
         blobs = await self._listed(self._no_encrypted_blobs)
         others = [Delete(one.key) for one in blobs if key_id_in(one.value) != own]
         for start in range(0, len(others), BATCH_KEYS):
-            await self._commit((), others[start : start + BATCH_KEYS])
+            await self._insist(run, others[start : start + BATCH_KEYS])
 
     async def _listed(self, blobs: Delete) -> Sequence[KeyValue]:
         listing = await self._store.list(blobs.key, timeout_s=4 * CALL_S, page_keys=LISTED_BLOBS)
@@ -309,7 +375,7 @@ class ConfigArchive:
         transaction = Transaction(compares, (*blobs, Put(self._key, value)))
         result = await self._store.commit(transaction, timeout_s=CALL_S)
         if not result.succeeded:
-            raise Overtaken(f"somebody else changed {self._resource} at the same time")
+            raise self._overtaken()
         self.head, self._revision = head, result.revision
 
     async def _record(self, key: str, model: type[_R]) -> tuple[int, _R | None]:

@@ -2,6 +2,8 @@
 
 import asyncio
 import json
+from types import SimpleNamespace
+from typing import Any, cast
 
 import pytest
 
@@ -43,6 +45,16 @@ def test_unknown_versions_and_forgotten_resources(cluster: FakeCluster) -> None:
     assert cluster.run("config", "forget", "one").code == 0
     assert cluster.records(KEYS.config) == {}
     assert cluster.run("config", "history", "one").code == 2
+
+
+@pytest.mark.parametrize(("head", "code"), [(b'{"versions": [', 0), (b'{"schema": 999}', 1)])
+def test_a_damaged_history_can_be_forgotten_but_not_a_newer_one(
+    cluster: FakeCluster, head: bytes, code: int
+) -> None:
+    cluster.put(KEYS.config_head("one"), cast("Any", SimpleNamespace(to_bytes=lambda: head)))
+    assert ("config forget one" in cluster.run("config", "history", "one").err) == (not code)
+    assert cluster.run("config", "forget", "one").code == code
+    assert bool(cluster.records(KEYS.config)) == bool(code)
 
 
 def test_the_type_is_refused_while_an_agent_cannot_read_it(cluster: FakeCluster) -> None:

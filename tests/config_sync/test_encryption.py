@@ -3,7 +3,9 @@
 import asyncio
 import json
 import zlib
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
+from itertools import count
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -12,9 +14,10 @@ import pytest
 
 from clusterctl.bootstrap import cluster_key, restoring
 from clusterctl.bootstrap.layout import Layout
-from clusterctl.protection import protect_new_cluster
+from clusterctl.failure import Failure
+from clusterctl.protection import _encrypt_all, protect_new_cluster
 from reconciler.config_sync import archive as archives
-from reconciler.config_sync.archive import Overtaken, Publisher
+from reconciler.config_sync.archive import DamagedHead, Overtaken, Publisher
 from reconciler.config_sync.encryption import (
     Cipher,
     Protection,
@@ -130,6 +133,94 @@ async def test_an_interrupted_change_of_the_key_loses_no_version(
         old = await archive.manifest(archive.head.versions[-2])
         assert list((await archive.contents(old.digests)).values()) == [b"hunter2"]
     assert await servers.published() == {"secrets": "hunter2", "more": "1"}
+
+
+def interfere(
+    servers: Servers, patch: pytest.MonkeyPatch, other: Callable[[int], Awaitable[None]]
+) -> None:
+    """Run `other` before each commit but its own, with the number of that commit."""
+    commit, numbers, busy = servers.store.commit, count(1), asyncio.Lock()
+
+    async def later(*args: Any, **more: Any) -> Any:
+        if not busy.locked():
+            async with busy:
+                await other(next(numbers))
+        return await commit(*args, **more)
+
+    patch.setattr(archives, "BATCH_KEYS", 1)
+    patch.setattr(servers.store, "commit", later)
+
+
+@pytest.mark.parametrize("was_plain", [True, False])
+async def test_files_that_keep_changing_get_the_key(
+    servers: Servers, was_plain: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if not was_plain:
+        await protect(servers)
+    await servers.change(a="1", b="2", c="3", d="4")
+    servers.files_keys = [KEY, NEW]
+
+    async def publish(number: int) -> None:
+        if number % 4 == 1:
+            await servers.change(counter=str(number))
+
+    with monkeypatch.context() as patch:
+        interfere(servers, patch, publish)
+        await _encrypt_all(servers.open(""), id_of(NEW), "again")
+    servers.files_keys = [NEW]
+    archive = await servers.archive()
+    await archive.sweep()
+    stored = (await servers.store.list(KEYS.config)).items
+    assert {key_id_in(item.value) for item in stored} == {id_of(NEW)}
+    assert len(await archive.contents(await archive.stored())) == len(stored) - 1
+    assert await servers.published() == servers.files()
+
+
+@pytest.mark.parametrize("at", range(1, 6))
+async def test_two_conversions_lose_no_version(
+    servers: Servers, at: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await protect(servers)
+    await servers.change(secrets="hunter2")
+    servers.files_keys = [KEY, NEW]
+
+    async def convert(number: int) -> None:
+        if number == at:
+            await (await servers.archive()).encrypt(id_of(KEY))
+
+    interfere(servers, monkeypatch, convert)
+    await _encrypt_all(servers.open(""), id_of(NEW), "again")
+    archive = await servers.archive()
+    assert all([await archive.manifest(version) for version in archive.head.versions])
+    assert await servers.published() == {"secrets": "hunter2"}
+
+
+async def test_files_that_always_win_are_named(
+    servers: Servers, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    await servers.change(counter="0")
+    await protect(servers)
+    monkeypatch.setattr(archives, "RACES", 2)
+    interfere(servers, monkeypatch, lambda number: servers.change(counter=str(number)))
+    with pytest.raises(Failure, match="clusterctl config history one"):
+        await _encrypt_all(servers.open(""), id_of(KEY), "again")
+
+
+async def test_damage_holds_up_no_other_files_and_has_a_way_out(servers: Servers) -> None:
+    await protect(servers)
+    await servers.change(good="1", bad="2")
+    blob = KEYS.config_encrypted("one", Cipher(id_of(KEY), [KEY]).name_of(digest_of(b"2")))
+    cut = Cipher(id_of(KEY), [KEY]).encrypt(b"{}", "")[:-1]
+    await servers.store.commit(Transaction((), (Put(blob, cut), Put(KEYS.config_head("a"), cut))))
+    servers.files_keys = [KEY, NEW]
+    with pytest.raises(Failure, match=r"clusterctl config forget a$"):
+        await _encrypt_all(servers.open(""), id_of(NEW), "again")
+    with pytest.raises(DamagedHead) as damage:
+        await servers.open("a").refresh()
+    servers.files_keys = [NEW]
+    assert await (await servers.archive()).contents([digest_of(b"1")])
+    await servers.open("a").forget(damage.value.unchanged)
+    await _encrypt_all(servers.open(""), id_of(NEW), "again")
 
 
 async def test_no_archive_begins_with_a_replaced_key(servers: Servers) -> None:
