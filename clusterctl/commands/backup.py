@@ -119,17 +119,24 @@ def restore(
     The other servers must join the new store. No group is started before `clusterctl store
     restored`. If this command was interrupted, repeat it.
     """
+    from clusterctl.bootstrap.departed import rotate_command
+
     todo, count = asyncio.run(_restore(file, server, addresses, without, wait_s, output))
-    name = todo.identity.server
+    name, created = todo.identity.server, todo.backup.manifest.created
+    # Always: the record of a later departure was lost with the store.
+    rotate = rotate_command(todo.backup.manifest.cluster)
     data = {"server": name, "keys": count, "endpoint": todo.endpoint, "next": NEXT}
-    data |= {"omitted": todo.backup.omitted, **revival_json(todo.revival)}
+    data |= {"omitted": todo.backup.omitted, "ifServersLeft": rotate, **revival_json(todo.revival)}
     lines = [
         f"{count} keys are in a new store on {name}; no agent acts on it yet",
         *revival_lines(todo.revival),
         omitted_text(todo.backup.omitted),
     ]
+    lines.append(
+        f"warning: a server that left or was replaced after {created} knows keys that are in use "
+        f"again, such as that of synchronised files; if there is one, finish with: {rotate}"
+    )
     if todo.revival.accounts:
-        created = todo.backup.manifest.created
         lines.append(f"warning: users and tokens that were removed after {created} are valid again")
     lines.append(
         "next: on each other server `clusterctl cluster join - --discard-store …` with a token of "

@@ -1,12 +1,15 @@
 """Accounts, the audit, pauses, drains and sync state on their way through a backup."""
 
+import asyncio
 import json
 import time
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
+from click.testing import CliRunner
 
 from clusterctl.access.accounts import (
     Accounts,
@@ -22,6 +25,7 @@ from clusterctl.access.vault import Vault
 from clusterctl.bootstrap import backup, restoring
 from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.bootstrap.revival import revive
+from clusterctl.commands import backup as backup_command
 from clusterctl.connection import Connection
 from reconciler.decide.records import Cordon, Record, StoreLife
 from reconciler.decide.records.maintenance import Pause
@@ -145,3 +149,19 @@ async def test_a_repeated_restore_leaves_a_confirmed_store_alone(tmp_path: Path)
     await new.store.commit(Transaction((), now))
     await restored(await saved(old, tmp_path), into=new)
     assert [item.value for item in (await new.store.list(KEYS.run)).items] == [b"new", life]
+
+
+@pytest.mark.parametrize("output", ["text", "json"])
+def test_a_restore_says_how_to_replace_the_keys_that_come_back(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, output: str
+) -> None:
+    found = asyncio.run(saved(connection(), tmp_path))
+    todo = SimpleNamespace(
+        backup=found,
+        revival=restoring.revival_of(found),
+        identity=restoring.Identity("n1", ()),
+        endpoint="",
+    )
+    monkeypatch.setattr(backup_command, "_restore", AsyncMock(return_value=(todo, 1)))
+    said = CliRunner().invoke(backup_command.restore, ["a.backup", "-o", output]).output
+    assert f"clusterctl cluster rotate-ca --yes-i-mean {KEYS.cluster}" in said
