@@ -12,6 +12,7 @@ from contextlib import suppress
 from clusterctl.access.accounts import find_user, sessions_of
 from clusterctl.access.audit import log_unstored
 from clusterctl.access.limits import RateLimit, TooOften
+from clusterctl.access.passes import key_in_pass
 from clusterctl.access.roles import Caller, Method, NotLoggedIn, Role
 from clusterctl.access.vault import Kept, Vault, digest
 from reconciler.ports.store import Delete, Denied, Put, StoreError
@@ -109,6 +110,13 @@ class Sessions:
                 self._late_writes.take(key)
                 await self._vault.change(key, Session, lambda old: old and old.with_cookie(cookie))
         return await self.rights(session, login, or_old=or_old)
+
+    async def key_of(self, half: str, given: str, *, or_old: bool) -> str:
+        """Return the key that a pass stands for, or "". `caller` still has to check the session."""
+        key = self._vault.key("sessions", half.partition(".")[0])
+        session = self._here(key) or await self._vault.get(key, Session, or_old=or_old)
+        known = (*(session.cookies if session else ()), *self._unstored)  # with hand-overs
+        return key_in_pass(half, given, known, self._clock.wall())
 
     async def rights(self, session: Session, login: LoginSpec, *, or_old: bool = True) -> Caller:
         """Return what the session's user may do now. Raises `NotLoggedIn` if that is nothing."""

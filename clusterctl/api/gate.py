@@ -66,10 +66,14 @@ class Gate:
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         # Without the handlers of an application around this one, all errors arrive here.
         scope = {**scope, "app": self, "starlette.exception_handlers": ({}, {})}
-        key, query = session_key.take_key(scope["query_string"].decode("latin-1"))
+        given, query = session_key.take_key(scope["query_string"].decode("latin-1"))
         scope["query_string"] = query.encode("latin-1")
         request, has_begun = Request(scope, receive), False
-        visit = scope["visit"] = Visit(self.site, self.listener, self.name, request, key=key)
+        visit = scope["visit"] = Visit(self.site, self.listener, self.name, request)
+        visit.key = request.headers.get(
+            session_key.HEADER, "" if session_key.is_pass(given) else given
+        )
+        visit.in_address = given
 
         async def send_with_headers(message: Message) -> None:
             nonlocal has_begun
@@ -80,7 +84,7 @@ class Gate:
 
         try:
             visit.site.requests.take(visit.client)
-            kept = session_key.key_of_referrer(request) if visit.lacks_key else ""
+            kept = session_key.key_of_referrer(request) if visit.lacks_key and not given else ""
             if kept and session_key.opens_page(request):
                 again = RedirectResponse(session_key.with_key(query and f"?{query}", kept), 307)
                 await again(scope, receive, send_with_headers)
@@ -159,6 +163,8 @@ def _add_headers(visit: Visit, headers: MutableHeaders) -> None:
     consoles = " ".join(("'self'", *(visit.other_consoles(view).values() if view else ())))
     headers["Content-Security-Policy"] = _POLICY.format(consoles=consoles)
     if visit.key and re.match(r"/(?![/\\])", headers.get("location", "")):
-        headers["location"] = session_key.with_key(headers["location"], visit.key)
+        has_no_scripts = visit.in_address == visit.key
+        if proof := visit.key if has_no_scripts else visit.new_pass():
+            headers["location"] = session_key.with_key(headers["location"], proof)
     for name, value in _HEADERS.items():
         headers.setdefault(name, value)

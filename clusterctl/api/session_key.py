@@ -1,8 +1,11 @@
 """Splits the secret of a browser's session, so that its cookie alone is no session.
 
 Browsers send a cookie to every port of its host. So the cookie gets only one half, and the other,
-the key, stays where only the console's own origin reads it: see `console/static/session.js`. Each
-request brings the key in its query, from which the gate takes it before any page sees it.
+the key, stays where only the console's own origin reads it: see `console/static/session.js`.
+
+Scripts send the key in a header. An address cannot have one, and proxies log addresses, so it has a
+pass instead (`access.passes`). Only a browser without scripts has the key itself there. The gate
+takes either from the query before any page sees it.
 """
 
 import re
@@ -10,9 +13,10 @@ from urllib.parse import urlsplit
 
 from starlette.requests import HTTPConnection
 
+HEADER = "x-session-key"
 _LENGTH = 32
 _NAME = "session-key"
-_PARAMETER = re.compile(rf"(?:^|&){_NAME}=([0-9a-f]{{{_LENGTH}}})(?=&|$)")
+_PARAMETER = re.compile(rf"(?:^|&){_NAME}=((?:[0-9]{{1,12}}_)?[0-9a-f]{{{_LENGTH}}})(?=&|$)")
 _HALF = re.compile(r"[0-9a-f]{32}\.[0-9a-f]{32}")
 
 
@@ -25,8 +29,12 @@ def is_half(cookie: str) -> bool:
     return bool(_HALF.fullmatch(cookie))
 
 
+def is_pass(given: str) -> bool:
+    return len(given) > _LENGTH
+
+
 def take_key(query: str) -> tuple[str, str]:
-    """Return the key in a query, or "", and the query without it."""
+    """Return the key or pass in a query, or "", and the query without it."""
     found = _PARAMETER.findall(query)
     return (found[-1], _PARAMETER.sub("", query).removeprefix("&")) if found else ("", query)
 

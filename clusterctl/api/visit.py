@@ -17,6 +17,7 @@ from clusterctl.access.audit import Auditor
 from clusterctl.access.consoles import consoles_of
 from clusterctl.access.known import address_mark, browser_mark, remember
 from clusterctl.access.limits import TooOften
+from clusterctl.access.passes import make_pass
 from clusterctl.access.roles import (
     ANY_GROUP,
     NOBODY,
@@ -45,6 +46,7 @@ class Visit:
     """One request. `cookie` is empty unless a session is what the caller was recognised by.
 
     It is the whole secret. A browser has it in two halves, and `key` is the second one.
+    `in_address` is what the query had for it: a pass, or the key itself.
     """
 
     site: Site
@@ -55,6 +57,7 @@ class Visit:
     cookie: str = ""
     form: FormData = field(default_factory=FormData)
     key: str = ""
+    in_address: str = ""
 
     @property
     def connection(self) -> Connection:
@@ -83,6 +86,10 @@ class Visit:
     @property
     def lacks_key(self) -> bool:
         return not self.key and session_key.is_half(self.http.cookies.get(self.cookie_name(), ""))
+
+    def new_pass(self) -> str:
+        half, key = session_key.split(self.cookie)
+        return key and make_pass(half, key, self.connection.clock.wall())
 
     @property
     def auditor(self) -> Auditor:
@@ -149,6 +156,8 @@ class Visit:
         if user is not None and user.account.login is Method.CERTIFICATE:
             self.caller = user.caller
         elif cookie := self.http.cookies.get(self.cookie_name()):
+            if self.lacks_key and self.in_address:
+                self.key = await site.sessions.key_of(cookie, self.in_address, or_old=or_old)
             cookie += self.key if session_key.is_half(cookie) else ""
             login = self.listener.login
             self.caller = await site.sessions.caller(cookie, self.client, login, or_old=or_old)

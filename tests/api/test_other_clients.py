@@ -1,5 +1,6 @@
 """What others on the network, or on the console's host, can do to somebody's login."""
 
+import re
 import socket
 from typing import Any
 
@@ -7,6 +8,7 @@ import httpx2
 import pytest
 
 from clusterctl.access.accounts import NewUser
+from clusterctl.access.passes import PASS_S
 from clusterctl.access.roles import NotLoggedIn
 from clusterctl.access.sessions import csrf_of, ticket_of
 from clusterctl.api.app import application
@@ -98,6 +100,26 @@ async def test_other_local_ports_get_no_cookie(world: World, chromium: Chromium)
 PAGE = {"Accept": "text/html"}
 
 
+def key_on(page: str) -> str:
+    return str(re.findall(r'data-key="([0-9a-f]{32})"', page)[0])
+
+
+async def test_a_logged_address_is_soon_no_session(
+    world: World, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    browser, clock = await client_at(world, 1), world.site.connection.clock
+    now = int(clock.wall())
+    monkeypatch.setattr(type(clock), "wall", lambda _: now)
+    logged = (await browser.get(await login_url(world.site, ""), headers=PAGE)).headers["location"]
+    header = {"X-Session-Key": key_on((await browser.get(logged)).text)}
+    made, now = now, now + PASS_S + 1
+    for address in (logged, logged.replace(str(made), str(now)), logged.replace(f"{made}_", "")):
+        assert (await browser.get(f"/session-pass{address[1:]}")).status_code != 200
+        assert header["X-Session-Key"] not in (await browser.get(address, headers=PAGE)).text
+    fresh = (await browser.get("/session-pass", headers=header)).text
+    assert (await browser.get(f"{V1}/me?session-key={fresh}")).status_code == 200
+
+
 @pytest.mark.usefixtures("ann")
 @pytest.mark.parametrize("way", ["password", "link", "handover"])
 async def test_a_browsers_cookie_alone_is_no_session(world: World, way: str) -> None:
@@ -113,10 +135,9 @@ async def test_a_browsers_cookie_alone_is_no_session(world: World, way: str) -> 
         form = {"ticket": ticket_of(*other.cookies.values())}
         answer = await browser.post("/handover", data=form, headers=PAGE)
     other.cookies = browser.cookies
-    cookie, key = (
-        other.cookies[f"session-demo-{ListenerSpec().port}"],
-        answer.headers["location"][-32:],
-    )
+    cookie = other.cookies[f"session-demo-{ListenerSpec().port}"]
+    key = key_on((await browser.get(answer.headers["location"])).text)
+    assert key not in answer.headers["location"]
     for path in ("/", "/settings", f"{V1}/me", f"{V1}/me?session-key={'0' * 32}"):
         refused = await other.get(path, headers=PAGE)
         assert (refused.status_code, key in refused.text) == (401, False)
@@ -149,6 +170,10 @@ async def test_a_browser_keeps_the_key_from_page_to_page(
         (cookie,) = await page.context.cookies(["http://127.0.0.1:8080"])
         async with httpx2.AsyncClient(cookies={cookie["name"]: cookie["value"]}) as other:
             assert (await other.get(f"{url}{V1}/me")).status_code == 401
+        if not scripts:
+            await page.wait_for_url(re.compile(r"session-key=[0-9a-f]{32}$"))
+        key, sent = key_on(await page.content()), []
+        page.context.on("request", lambda request: sent.append(request.url))
         for name in ("Groups", "Events"):
             await page.get_by_role("link", name=name, exact=True).click()
             await page.get_by_role("heading", name=name, exact=True).wait_for()
@@ -161,4 +186,5 @@ async def test_a_browser_keeps_the_key_from_page_to_page(
         await page.get_by_role("button", name="Log out").click()
         await page.wait_for_url(f"{url}/login")
         assert not await page.context.cookies()
+        assert any(key in address for address in sent) != scripts
         await page.context.close()

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from urllib.parse import quote, unquote
 
 from starlette.requests import Request
-from starlette.responses import RedirectResponse, Response
+from starlette.responses import PlainTextResponse, RedirectResponse, Response
 from starlette.routing import Route
 
 from clusterctl.access.accounts import bind_subject, find_user
@@ -109,6 +109,10 @@ async def _hand_over(request: Request) -> Response:
     return _enter(visit, _next(request))
 
 
+async def _pass(request: Request) -> Response:
+    return PlainTextResponse(visit_of(request).new_pass())
+
+
 async def _logout(request: Request) -> Response:
     visit = visit_of(request)
     await visit.log_out()
@@ -158,5 +162,6 @@ ROUTES = [
     Route("/login/oidc", _to_provider),
     Route("/login/oidc/back", _from_provider),
     Route("/handover", _hand_over, methods=["POST"]),
+    Route("/session-pass", _pass),
     Route("/logout", _logout, methods=["POST"]),
 ]

@@ -11,6 +11,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
 
 from clusterctl.access.roles import ANY_GROUP, Role
+from clusterctl.api import session_key
 from clusterctl.api.live import View
 from clusterctl.api.visit import Visit, visit_of
 from clusterctl.console.frame.moment import Moment
@@ -77,19 +78,23 @@ def _frame(request: Request, visit: Visit) -> dict[str, Any]:
     latest = visit.site.live.latest if visit.may(Role.VIEWER, ANY_GROUP) else None
     view, theme = latest and latest.seen_by(visit.caller), request.cookies.get(THEME_COOKIE)
     path, query = request.scope["path"], request.scope["query_string"].decode("latin-1")
+    here = local_path(f"{path}?{query}".rstrip("?") if request.method == "GET" else "")
+    key = visit.key if visit.cookie.endswith(visit.key) else ""
+    came_by_pass = key and request.method == "GET" and session_key.is_pass(visit.in_address)
     return {
         "cluster": visit.connection.settings.cluster,
         "server": visit.site.server,
         "who": visit.caller.name,
         "wall": visit.connection.clock.wall(),
         "theme": theme if theme in THEMES else THEMES[0],
-        "here": local_path(f"{path}?{query}".rstrip("?") if request.method == "GET" else ""),
+        "here": here,
         "menu": list(_menu(visit, path.removeprefix("/").partition("/")[0])),
         "is_stale": bool(view and view.stale_since),
         "parts": verdict_parts(visit, view) if view else {},
         "others": list(visit.other_consoles(view).values()) if view else [],
         "ticket": visit.ticket,
-        "key": visit.key if visit.cookie.endswith(visit.key) else "",
+        "key": key,
+        "without_scripts": session_key.with_key(here, key) if came_by_pass else "",
     }
 
 

@@ -9,7 +9,7 @@ const CHECK_TIMEOUT_MS = 20_000;
 const SEND_TIMEOUT_MS = 180_000; // an apply may have to stop a group first
 const ASKS_WHO_YOU_ARE = '[name="current_password"], [href="/login/oidc?afresh"]';
 
-const headers = { "X-In-Place": "1" };
+const headers = () => ({ "X-In-Place": "1", ...keyHeader() });
 const keeping = document.getElementById("keeping");
 const form = document.querySelector("form[data-keep]");
 const key = `typed ${keeping.dataset.account} ${location.pathname}${location.search}`;
@@ -47,9 +47,9 @@ function morph(old, fresh) {
 async function send(button, fields = typed()) {
   if (isLeaving) return;
   const sentAt = keystrokes;
-  const answer = await fetch(withKey(location.href), {
+  const answer = await fetch(location.href, {
     method: "POST",
-    headers,
+    headers: headers(),
     body: new URLSearchParams([...fields, ["csrf", form.elements.csrf.value], ...(button ? [button] : [])]),
     signal: AbortSignal.timeout(button ? SEND_TIMEOUT_MS : CHECK_TIMEOUT_MS),
   });
@@ -79,9 +79,7 @@ async function send(button, fields = typed()) {
 // The page that asks for the password carries the form on.
 function leaveWith([name, value]) {
   forget();
-  form.append(Object.assign(document.createElement("input"), { type: "hidden", name, value }));
-  addKeyTo(form);
-  form.submit();
+  submitWithKey(form, name, value);
 }
 
 function revealAdded(name) {
@@ -114,7 +112,7 @@ async function restore(fields) {
 async function follow(part) {
   if (!document.hidden) {
     const signal = AbortSignal.timeout(CHECK_TIMEOUT_MS);
-    const page = await fetch(withKey(location.href), { headers, signal }).then(pageOf).catch(() => null);
+    const page = await fetch(location.href, { headers: headers(), signal }).then(pageOf).catch(() => null);
     const fresh = page?.getElementById(part.id);
     part.classList.toggle("old", !fresh);
     if (fresh) morph(part, fresh);

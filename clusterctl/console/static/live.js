@@ -12,16 +12,19 @@ const page = document.body.dataset;
 const language = document.documentElement.lang;
 const relative = new Intl.RelativeTimeFormat(language, { style: "short" });
 const byId = (id) => document.getElementById(id);
-const ask = (address) => fetch(withKey(address), { signal: AbortSignal.timeout(SILENCE_MS) });
+const ask = (address) => fetch(address, { headers: keyHeader(address), signal: AbortSignal.timeout(SILENCE_MS) });
 
-let stream, timer, isSearching, wasLive;
+let stream, attempt, timer, isSearching, wasLive;
 let wall = Number(page.wall); // the server's clock: the browser's may be wrong
 
-function connect() {
+async function connect() {
   disconnect();
   let leastDelay = Infinity;
-  stream = new EventSource(withKey(page.stream));
   timer = setTimeout(lose, SILENCE_MS, PATIENCE_MS);
+  const mine = (attempt = withKey(page.stream));
+  const address = await mine;
+  if (attempt !== mine) return;
+  stream = new EventSource(address);
   stream.onerror = () => {
     if (stream.readyState === EventSource.CLOSED) checkSession(); // the server refused it
     startOver();
@@ -45,6 +48,7 @@ function connect() {
 }
 
 function disconnect() {
+  attempt = null;
   stream?.close();
   clearTimeout(timer);
 }

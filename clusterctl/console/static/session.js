@@ -1,36 +1,65 @@
 // Keeps the key of the session, and adds it to each request. The cookie is only the other half of
 // the secret, since it also goes to other ports of this host; localStorage does not.
+// Proxies log addresses, so the key goes in a header, or a pass that soon expires stands for it.
 // This runs before the page is shown. Without it, the key stays in the address of each page.
 
 {
   const NAME = "session-key";
+  const TIMEOUT_MS = 20_000;
   const { item, key, resume } = document.currentScript.dataset;
   let stored = () => localStorage.getItem(item);
 
-  window.withKey = (address) => {
+  const isOwn = (address) => stored() && new URL(address, location.href).origin === location.origin;
+  window.keyHeader = (address = "") => (isOwn(address) ? { "X-Session-Key": stored() } : {});
+
+  // Resolves to the address with a pass, or as it is if the server gives none.
+  window.withKey = async (address) => {
     const url = new URL(address, location.href);
-    if (url.origin === location.origin && stored()) url.searchParams.set(NAME, stored());
+    if (!isOwn(url)) return url.href;
+    const pass = await fetch("/session-pass", { headers: keyHeader(), signal: AbortSignal.timeout(TIMEOUT_MS) })
+      .then((answer) => answer.ok && answer.text())
+      .catch(() => "");
+    if (pass) url.searchParams.set(NAME, pass);
     return url.href;
   };
-  window.addKeyTo = (form) => form.setAttribute("action", withKey(form.getAttribute("action") ?? ""));
+
+  window.submitWithKey = async (form, name, value) => {
+    const action = await withKey(form.getAttribute("action") ?? "");
+    const button = Object.assign(document.createElement("input"), { type: "hidden", name: name ?? "", value });
+    form.setAttribute("action", action);
+    form.append(button);
+    form.submit();
+    button.remove();
+  };
+
+  const comeBack = async () => {
+    const address = await withKey(location.href);
+    const login = `/login?next=${encodeURIComponent(location.pathname + location.search)}`;
+    location.replace(new URL(address).searchParams.has(NAME) ? address : login);
+  };
 
   try {
     if (key) localStorage.setItem(item, key);
-    if (resume && stored()) location.replace(withKey(location.href));
     const search = location.search.replace(new RegExp(`[?&]${NAME}=\\w+$`), "");
     if (search !== location.search) history.replaceState(null, "", location.pathname + search + location.hash);
+    if (resume && stored()) comeBack();
   } catch {
     stored = () => key; // the browser allows no storage
   }
 
-  addEventListener("htmx:configRequest", ({ detail }) => (detail.path = withKey(detail.path)));
-  addEventListener("submit", (event) => event.defaultPrevented || addKeyTo(event.target));
+  addEventListener("htmx:configRequest", ({ detail }) => Object.assign(detail.headers, keyHeader(detail.path)));
+  addEventListener("submit", (event) => {
+    const { target: form, submitter } = event;
+    if (event.defaultPrevented || form.getAttribute("method") !== "post" || !stored()) return;
+    event.preventDefault();
+    submitWithKey(form, submitter?.name, submitter?.value);
+  });
   // Other ways to a page, such as a bookmark or a new tab, take one more request: see `resume`.
   addEventListener("click", (event) => {
     const link = event.target.closest("a[href^='/']");
     const isPlain = !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey);
     if (!link || !isPlain || event.defaultPrevented || !stored()) return;
     event.preventDefault();
-    location.assign(withKey(link.href));
+    withKey(link.href).then((address) => location.assign(address));
   });
 }
