@@ -6,6 +6,7 @@ import signal
 import subprocess
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -102,3 +103,16 @@ spec: {group: web, type: application, command: [sleep, '600']}
     await host.runners.start("db", Workload(("sleep", "600"), {"PATH": DEFAULT_PATH}), permit())
     await driver.spec.deactivate(driver.place, 1)
     assert [name for name, _ in driver.place.events.events] == ["resource_killed"]
+
+
+async def test_programs_share_the_search_for_an_engine(
+    host: LinuxHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    search, clock = Mock(return_value=False), Mock(**{"monotonic.return_value": 100.0})
+    monkeypatch.setattr("reconciler.adapters.linux.processes.has_engine", search)
+    monkeypatch.setattr("reconciler.adapters.linux.processes.time", clock)
+    for searches in (1, 2):
+        for name in ("a", "b", "c"):
+            assert await host.processes.container_clients(name) == ()
+        assert search.call_count == searches
+        clock.monotonic.return_value += 1.0

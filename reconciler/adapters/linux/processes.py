@@ -25,6 +25,8 @@ from reconciler.runner.tree import KILL_LIMIT_S, signal_all
 POLL_S = 0.05
 GATHER_S = 0.02
 CLIENTS_S = 2.0
+NO_ENGINE_S = 1.0
+"""Each running program asks for an engine regularly, and a search takes dozens of system calls."""
 _MARKS = (f"{TOKEN_VARIABLE}=".encode(), b"CLUSTER_EPOCH=")
 _COMM_BYTES = 15
 _Table = dict[bytes, list[tuple[Path, list[bytes]]]]
@@ -55,6 +57,7 @@ class LinuxProcesses:
         self._next_scan: asyncio.Task[_Table] | None = None
         self._seen: dict[tuple[str, str], FoundProcess] = {}
         self._guarded: dict[str, list[str]] = {}
+        self._no_engine_until = float("-inf")
         self._tracked = {path.stem: _read(path) for path in json_files(self._directory)}
 
     async def outside(self, records: Sequence[Record]) -> list[tuple[str, Outside]]:
@@ -83,7 +86,10 @@ class LinuxProcesses:
         return has_engine()
 
     async def container_clients(self, resource: str) -> tuple[tuple[str, ...], ...]:
+        if (now := time.monotonic()) < self._no_engine_until:
+            return ()
         if not has_engine():
+            self._no_engine_until = now + NO_ENGINE_S
             return ()
         held = self._record_of(resource) or self._units.claims().get(resource)
         try:
