@@ -6,19 +6,25 @@
 {
   const NAME = "session-key";
   const TIMEOUT_MS = 20_000;
-  const { item, key, resume } = document.currentScript.dataset;
+  const FRESH_MS = 10_000;
+  const loadedAt = Date.now();
+  const { item, key, pass: ownPass, resume } = document.currentScript.dataset;
   let stored = () => localStorage.getItem(item);
 
   const isOwn = (address) => stored() && new URL(address, location.href).origin === location.origin;
   window.keyHeader = (address = "") => (isOwn(address) ? { "X-Session-Key": stored() } : {});
 
+  const newPass = () =>
+    fetch("/session-pass", { headers: keyHeader(), signal: AbortSignal.timeout(TIMEOUT_MS) })
+      .then((answer) => answer.ok && answer.text())
+      .catch(() => "");
+
   // Resolves to the address with a pass, or as it is if the server gives none.
   window.withKey = async (address) => {
     const url = new URL(address, location.href);
     if (!isOwn(url)) return url.href;
-    const pass = await fetch("/session-pass", { headers: keyHeader(), signal: AbortSignal.timeout(TIMEOUT_MS) })
-      .then((answer) => answer.ok && answer.text())
-      .catch(() => "");
+    const isFresh = key === stored() && Math.abs(Date.now() - loadedAt) < FRESH_MS;
+    const pass = isFresh ? ownPass : await newPass();
     if (pass) url.searchParams.set(NAME, pass);
     return url.href;
   };
@@ -32,10 +38,16 @@
     button.remove();
   };
 
-  const comeBack = async () => {
-    const address = await withKey(location.href);
-    const login = `/login?next=${encodeURIComponent(location.pathname + location.search)}`;
-    location.replace(new URL(address).searchParams.has(NAME) ? address : login);
+  // Synchronous, or the login form of this page would be shown meanwhile.
+  const comeBack = () => {
+    const request = new XMLHttpRequest();
+    request.open("GET", "/session-pass", false);
+    request.setRequestHeader("X-Session-Key", stored());
+    request.send();
+    if (request.status !== 200) return;
+    const url = new URL(location.href);
+    url.searchParams.set(NAME, request.responseText);
+    location.replace(url);
   };
 
   try {
