@@ -47,7 +47,7 @@ def test_unknown_versions_and_forgotten_resources(cluster: FakeCluster) -> None:
     assert cluster.run("config", "history", "one").code == 2
 
 
-@pytest.mark.parametrize(("head", "code"), [(b'{"versions": [', 0), (b'{"schema": 999}', 1)])
+@pytest.mark.parametrize(("head", "code"), [(b'{"versions": [', 0), (b'{"schema": 999}', 6)])
 def test_a_damaged_history_can_be_forgotten_but_not_a_newer_one(
     cluster: FakeCluster, head: bytes, code: int
 ) -> None:
