@@ -60,20 +60,21 @@ def _watchdogs(proposal: Proposal, facts: Mapping[str, ServerFacts]) -> Iterator
     must fit the timing rules, too."""
     for name, server in proposal.new.servers.items():
         ref, watchdog = ObjectRef("Server", name), server.spec.watchdog
-        least = facts[name].watchdog_least_s if name in facts else 0.0
-        if str(ref) not in proposal.texts or watchdog is None or watchdog.timeout >= least:
+        if str(ref) not in proposal.texts or watchdog is None or name not in facts:
             continue
-        cluster = proposal.new.cluster
-        if cluster and cluster.spec.timing.resolved().watchdog_timeout(watchdog.timeout) >= least:
+        item, cluster = proposal.new.objects[ref], proposal.new.cluster
+        timing = cluster.spec.timing.resolved() if cluster else None
+        turns, supported = facts[name].watchdog_turns, facts[name].watchdog_least_s
+        armed = timing.watchdog_timeout(watchdog.timeout, turns) if timing else watchdog.timeout
+        least = max(armed, supported)
+        fits = timing is None or next(check_watchdog(item, least, timing), None) is None
+        if fits and armed >= supported:
             continue
-        item = proposal.new.objects[ref]
         text = (
             f"{watchdog.device} of {name} supports no time-out below {least:g}s and will use that"
         )
-        if cluster is not None:
-            timing = cluster.spec.timing.resolved()
-            if next(check_watchdog(item, least, timing), None) is not None:
-                text += f"; lower deadMan or raise sessionTTL until {timing_sums(timing, least)[1]}"
+        if timing is not None and not fits:
+            text += f"; lower deadMan or raise sessionTTL until {timing_sums(timing, least)[1]}"
         yield item.problem(("spec", "watchdog", "timeout"), text, "W0613")
 
 

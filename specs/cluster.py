@@ -18,6 +18,8 @@ NEWER_FIELDS = ("heartbeat_neighbours", "store_election")
 
 ProfileName = Literal["default", "fast-lan", "no-realtime", "virtual", "wan"]
 
+MOST_TURNS = 2
+"""How often a watchdog may count down before it resets the machine, as `iTCO_wdt` does."""
 CLOCK_DRIFT = 0.1
 """How much the speed of two clocks may differ at most (rho)."""
 RESET_S = 1.0

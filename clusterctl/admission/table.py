@@ -4,6 +4,7 @@ A new rule also gets a bad spec in `tests/configure/test_admission.py`.
 """
 
 from clusterctl.admission.existing_data import check_existing_data, with_data
+from clusterctl.admission.held_servers import refuse_exposing_held_groups
 from clusterctl.admission.init_profile import check_init_profile
 from clusterctl.admission.mirror_lineage import check_lineage
 from clusterctl.admission.removals import refuse_removals
@@ -51,6 +52,7 @@ CLUSTER_RULES: tuple[Rule[ClusterCheck], ...] = (
     Rule("versions", lambda c: refuse_beside_older_agents(c.proposal, c.records, c.types)),
     Rule("absent-agents", check_absent_agents),
     Rule("init-profile", lambda c: check_init_profile(c.proposal)),
+    Rule("held-servers", refuse_exposing_held_groups),
     Rule("removals", refuse_removals),
     Rule("stays-down", check_stays_down),
 )

@@ -45,9 +45,9 @@ def _named(server: str | None) -> Ref:
 def hold(cli: CliContext, for_s: float, server: str | None, options: OperationOptions) -> ExitCode:
     """Let the agent of a server be stopped for longer than the dead-man deadline.
 
-    If the server is cut off, it keeps only groups that no other server can take over, as during a
-    pause. It gets no new groups, and is still fenced if its heartbeats stop. The hold ends by
-    itself.
+    If the server is cut off, it keeps only groups that no other server can take over. Even a short
+    cut freezes the others until the agent is back. It gets no new groups, and is still fenced if
+    its heartbeats stop. The hold ends by itself.
     """
     return operate(cli, OperationKind.HOLD, _named(server), options, for_s=for_s)
 

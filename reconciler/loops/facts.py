@@ -73,6 +73,7 @@ class FactsLoop:
             realtime=gauges.realtime(),
             certificates=gauges.certificates(),
             storage=await gauges.storage(),
+            watchdog_turns=gauges.watchdog_turns(watchdog.device if watchdog else DEFAULT_WATCHDOG),
             watchdog_least_s=gauges.watchdog_least_s(
                 watchdog.device if watchdog else DEFAULT_WATCHDOG
             ),

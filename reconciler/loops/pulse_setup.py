@@ -6,7 +6,6 @@ deadline is only made longer once the other servers know of it.
 
 import asyncio
 import json
-import math
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -25,7 +24,6 @@ from reconciler.config import AgentConfig
 from reconciler.config_sync.encryption import id_of, read_files_keys
 from reconciler.decide.local.confirmation import (
     confirm_within,
-    exposed_at,
     may_be_taken_alive,
     may_freeze,
 )
@@ -231,9 +229,7 @@ class PulseSetup:
         terms = {"policy": self._state.policy_of(group), "group": group, "freeze": freeze}
         if specs is not None and not may_be_taken_alive(specs, self._state.me, group):
             return terms
-        snapshot = self._state.snapshot() if self._state.cache.maps["pauses"] else None
-        at = exposed_at(snapshot, group) if snapshot is not None else 0.0
-        return {**terms, "exposed_at": at} if math.isfinite(at) else terms
+        return {**terms, "exposed": True}
 
     async def announce_thawed(self) -> None:
         """Announce the addresses of thawed groups, so that clients find them again at once."""

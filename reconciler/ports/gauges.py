@@ -21,6 +21,10 @@ class Gauges(Protocol):
         """Return whether the pulse has its real-time priority, or None while there is no pulse."""
         ...
 
+    def watchdog_turns(self, device: str) -> int:
+        """Return how often this watchdog may count down before it resets, or 1 if unknown."""
+        ...
+
     def watchdog_least_s(self, device: str) -> float:
         """Return the shortest time-out that this watchdog accepts, or 0 if unknown."""
         ...

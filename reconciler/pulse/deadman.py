@@ -10,7 +10,7 @@ With self-fencing, everything is also ended if this server is unproven *and* una
 majority for longer than the deadline. Not knowing who is heard does not delay that.
 
 During a hold, `keep` waits until the hold ends. `stop` does not, nor does an entry that is
-exposed: from its `exposed_at` on, other servers may take its group over while it runs here.
+exposed: other servers may take its group over while it runs here.
 """
 
 from dataclasses import dataclass, replace

@@ -45,7 +45,6 @@ def check_entry(entry: Mapping[str, Any]) -> None:
     }
     fields = wanted.get(str(entry.get("kind")))
     known = entry.get("policy", "keep") in ("keep", "stop")
-    known = known and isinstance(entry.get("exposed_at", 0), int | float)
     if (
         fields is None
         or not known

@@ -4,15 +4,15 @@
 frozen group nor thaws it without a proof.
 
 A group is frozen, thawed and ended as a whole: these are the entries of the kill list that name it
-and have `"freeze": true`. The agent learns of a freeze before it happens, and of a thaw after it is
-done, so that it takes neither for a fault.
+and have `"freeze": true`, or all of them after a long pause of the machine. The agent learns of a
+freeze before it happens, and of a thaw after it is done, so that it takes neither for a fault.
 """
 
 import json
 import os
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from reconciler.files import replace_file
@@ -51,12 +51,15 @@ class Situation:
     def can_judge(self) -> bool:
         """Whether groups may be frozen now.
 
-        A pulse that was paused cannot tell whether it is alone. And without an agent, nothing could
-        thaw a frozen group.
+        A pulse that was paused cannot tell whether it is alone. And only an agent can thaw a frozen
+        group.
         """
-        return (
-            self.linked is not None and self.confirm_within > 0 and self.attended and not self.held
-        )
+        return self.linked is not None and self.confirm_within > 0 and self.expects_agent
+
+    @property
+    def expects_agent(self) -> bool:
+        """Whether there is an agent, or a hold says that it will be back."""
+        return self.attended or self.held
 
 
 @dataclass(slots=True)
@@ -127,21 +130,33 @@ class Freezing:
             self.asks = False
             self._over.clear()
             return
-        here = _by_group(entries)
+        here = _by_group(
+            entries, lambda entry: entry.get("freeze") or entry["group"] in self._groups
+        )
         if self._contact.since is not None:
             self._over.clear()
         found = self._forgotten(here)
         new = [*found, *(group for group in here if self._must_freeze(group, situation))]
-        for group in new:
-            self._groups[group] = Frozen(now)
-            self._thawed.pop(group, None)
         self._freeze(new, here, now)
         self._thaw([group for group in self._groups if self._may_thaw(group, situation)], now)
-        if not situation.attended:
+        if not situation.expects_agent:
             left = [g for g, f in self._groups.items() if now - f.since > situation.deadline]
             self.end(left)
         lost = self._contact.lost_since is not None and situation.confirm_within > 0
         self.asks = lost or bool(self._groups)
+
+    def resume(self, entries: Iterable[Entry], now: float) -> None:
+        """Freeze every group at once, because this machine was paused for longer than the deadline.
+
+        Any of them may have another owner, whoever is heard and whatever was confirmed before.
+        """
+        self._contact = replace(self._contact, since=None)
+        self._confirmed.clear()
+        for frozen in self._groups.values():
+            frozen.since = now
+        here = _by_group(entries, lambda entry: entry["group"] not in self._over)
+        self.asks = self.asks or bool(here)
+        self._freeze([group for group in here if group not in self._groups], here, now)
 
     def end(self, groups: Iterable[str]) -> None:
         """Kill these groups while they are frozen, because they must never run again.
@@ -179,6 +194,9 @@ class Freezing:
 
     def _freeze(self, new: Sequence[str], here: Mapping[str, list[Entry]], now: float) -> None:
         """Freeze new groups and new entries, and from time to time all entries again."""
+        for group in new:
+            self._groups[group] = Frozen(now)
+            self._thawed.pop(group, None)
         due: list[Entry] = []
         for group, frozen in self._groups.items():
             more = [dict(entry) for entry in here.get(group, ()) if entry not in frozen.entries]
@@ -263,10 +281,12 @@ class Freezing:
             self._groups, self._boot_id = groups, str(content["boot_id"])
 
 
-def _by_group(entries: Iterable[Entry]) -> dict[str, list[Entry]]:
-    """Return the entries that can be frozen, by group."""
+def _by_group(
+    entries: Iterable[Entry], is_wanted: Callable[[Entry], object]
+) -> dict[str, list[Entry]]:
+    """Return the entries that are wanted, by group."""
     found: dict[str, list[Entry]] = {}
     for entry in entries:
-        if entry.get("freeze") and entry.get("group"):
+        if entry.get("group") and is_wanted(entry):
             found.setdefault(str(entry["group"]), []).append(entry)
     return found

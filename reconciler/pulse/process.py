@@ -18,6 +18,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from reconciler.pulse import settings
+from reconciler.pulse.absence import Absence
 from reconciler.pulse.feeding import Feeding
 from reconciler.pulse.freezing import Freezing, Situation
 from reconciler.pulse.judge import Judge, Settings
@@ -89,6 +90,8 @@ class Pulse:
         self._neighbours = Neighbours()
         self._many = ManyPeers()
         self._witnesses = Witnesses()
+        self._absence = Absence()
+        self._was_paused = False  # for longer than the deadline, and not yet acted on
         self._silent: dict[str, float | None] = {}  # with when each was last heard
         self._summary = _Summary()
         self._summed_up: object = None
@@ -153,6 +156,7 @@ class Pulse:
         if self._judge is not None and ticking:
             self._judge.woke(now, self._tick_at)
         answers = self._drain(now)
+        self._watch_pause(now)
         changed = self._judge is not None and self._judge.judge(now)
         self._sum_up(now)
         if ticking or (changed and self._summary.told != self._sent):
@@ -236,8 +240,15 @@ class Pulse:
                     answers.add(beat.sender)
                 if not heard.refused and sequence == self._judge.peers[beat.sender].newest_sequence:
                     self._witness(beat.sender, (beat.start, sequence), beat.silent, at)
+                    self._note_absence(beat, sequence, at)
         self._judge.postpone()
         return answers
+
+    def _note_absence(self, beat: Heartbeat, sequence: int, at: float) -> None:
+        if (wanted := self._configuration) is not None:
+            interval = min(wanted.interval, (self._pace or wanted).interval)
+            if self._absence.is_revealed(beat, sequence, at, interval, wanted.dead_man):
+                self._was_paused = True
 
     def _witness(
         self, sender: str, beat: tuple[str, int], silent: frozenset[str], at: float
@@ -331,6 +342,15 @@ class Pulse:
         if self._dead_man.condemned is not condemned:
             self._publish(now)
         self._watch_contact(now)
+
+    def _watch_pause(self, now: float) -> None:
+        """Freeze everything after a pause that outlasted the deadline, by our clock or a peer's."""
+        was_paused, self._was_paused = self._was_paused, False
+        wanted = self._configuration
+        if wanted is None or wanted.confirm_within <= 0:
+            return
+        if was_paused or now - self._tick_at > wanted.dead_man:
+            self._freezing.resume(self._dead_man.left, now)
 
     def _watch_contact(self, now: float) -> None:
         """Freeze groups that other servers may take over, and thaw those that are still ours.

@@ -5,7 +5,6 @@ new pulse inherits the deadline.
 """
 
 import json
-import math
 import os
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -166,7 +165,7 @@ class DeadMan:
         # Policies matter only without a proof, and the list may be long.
         unproven = self._entries if now - self._proven_at > deadline else ()
         stop = [entry for entry in unproven if _policy(entry) is Policy.STOP]
-        exposed = [e for e in unproven if now >= e.get("exposed_at", math.inf) and e not in stop]
+        exposed = [e for e in unproven if e.get("exposed") and e not in stop]
         situation = deadman.Situation(
             now,
             deadline,

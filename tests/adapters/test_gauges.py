@@ -7,7 +7,7 @@ import pytest
 
 from reconciler.adapters.linux.gauges import LinuxGauges
 from reconciler.adapters.linux.network import LOOPBACK, LinuxNetwork
-from reconciler.adapters.linux.watchdog import least_time_out
+from reconciler.adapters.linux.watchdog import least_time_out, turns_of
 from reconciler.ports.host import HostError
 
 
@@ -44,6 +44,7 @@ def test_what_a_driver_tells_of_its_watchdog(
     (tmp_path / "watchdog0").mkdir()
     (tmp_path / "watchdog0/identity").write_text(f"{identity}\n")
     (tmp_path / "watchdog0/min_timeout").write_text(f"{least}\n")
+    assert turns_of("/dev/watchdog", tmp_path) == (2 if identity == "iTCO_wdt" else 1)
     assert least_time_out("/dev/watchdog", tmp_path) == seconds
     assert least_time_out("/dev/watchdog0", tmp_path) == seconds
     assert least_time_out("/dev/watchdog1", tmp_path) == 0.0

@@ -210,3 +210,5 @@ spec:
     assert "data.yaml:6:23  warning: spec.watchdog.timeout: /dev/watchdog of n1" in said
     assert "supports no time-out below 9s" in said
     assert "(deadMan 10s + watchdog 9s)" in said, "what has to change with it"
+    told.put(KEYS.server_facts("n1"), ServerFacts(server="n1", boot_id="b", watchdog_turns=2))
+    assert "(deadMan 10s + watchdog 10s)" in applied(told, server.replace("1s", "2s"))[1]

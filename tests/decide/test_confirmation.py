@@ -5,9 +5,11 @@ from dataclasses import replace
 
 import pytest
 
+from reconciler.decide.fencing.levels import levels_in_force
 from reconciler.decide.local.confirmation import MOST_GROUPS, claims, confirm_within, may_freeze
 from reconciler.decide.snapshot import OwnSession
-from specs.cluster import PROFILES
+from specs.cluster import PROFILES, TimingSpec
+from specs.server import Server
 from tests.decide.build import KEYS, Scene
 
 
@@ -78,6 +80,22 @@ def test_the_own_watchdog_does_not_lie() -> None:
     server = specs.servers["n1"]
     only = server.model_copy(update={"spec": server.spec.model_copy(update={"fencing": pill})})
     assert not may_freeze(replace(specs, servers={"n1": only}), "n1", "web")
+
+
+def test_a_pill_has_time_for_a_watchdog_that_counts_down_twice() -> None:
+    specs = Scene().snapshot().specs
+    timing = TimingSpec.model_validate({"stallTolerance": "4s"})
+    spec = specs.cluster.spec.model_copy(update={"timing": timing})
+    pill = {"type": "poison-pill", "timeout": "5s"}
+    written = {
+        "addresses": {"private": "10.0.1.1"},
+        "watchdog": {"timeout": "1s"},
+        "fencing": {"levels": [pill]},
+    }
+    server = Server.model_validate({"metadata": {"name": "n1"}, "spec": written})
+    cluster = specs.cluster.model_copy(update={"spec": spec})
+    levels = levels_in_force(replace(specs, cluster=cluster, servers={"n1": server}), "n1")
+    assert levels[0]["timeout"] in ("16s", "17s")  # the watchdog has 10 s instead of 1 s
 
 
 def test_the_others_are_not_given_much_time_beside_a_server_that_runs_on() -> None:

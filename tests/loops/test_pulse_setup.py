@@ -140,7 +140,7 @@ async def test_an_empty_kill_list_replaces_that_of_the_agent_before(
 async def test_an_agent_without_records_leaves_the_list_of_a_held_server(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    """It knows of no pause, so its own list would end what the hold is to keep."""
+    """It may not know the specs, so its own list would end what the hold is to keep."""
 
     async def one_look(*_: object) -> None:
         raise asyncio.CancelledError

@@ -22,7 +22,7 @@ from tests.simulation.scenarios import (
     rejoin,
     runs_on,
 )
-from tests.simulation.test_holding import hold
+from tests.simulation.test_holding import accept_no_fence, hold
 from tests.simulation.variants import PLAIN, Variant, variant_of
 
 
@@ -97,6 +97,7 @@ async def resumed_behind_a_lying_bmc(cluster: SimCluster) -> None:
 
 async def paused_and_held_while_the_switch_is_away(cluster: SimCluster) -> None:
     await all_up(cluster)
+    await accept_no_fence(cluster)
     await pause(cluster)
     await hold(cluster, "n1", 120.0)
     isolate(cluster, "n1")

@@ -111,13 +111,23 @@ def test_a_confirmation_of_another_group_is_none() -> None:
     [
         {"confirm_within": 0.0},  # an agent that cannot confirm
         {"attended": False},  # no agent at all
-        {"held": True},
         {"storeless": True},
     ],
 )
 def test_nothing_is_frozen_that_nobody_could_thaw_or_take_over(more: dict[str, Any]) -> None:
     world = World()
     alone(world, None, **more)
+    assert not world.frozen
+
+
+@pytest.mark.parametrize("attended", [True, False])
+def test_a_held_server_freezes_too_and_waits_for_its_agent(attended: bool) -> None:
+    world = World()
+    freezing = alone(world, None, held=True, attended=attended)
+    freezing.watch(replace(NOW, now=60.0, held=True, attended=False), LIST)
+    assert (world.frozen, world.ended) == (["cgroup", "address"], [])
+    freezing.confirm(["web"], 60.1, 60.1)
+    freezing.watch(replace(NOW, now=60.1, held=True), LIST)
     assert not world.frozen
 
 

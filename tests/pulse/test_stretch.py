@@ -65,13 +65,12 @@ def test_a_hold_does_not_keep_what_others_may_take_over() -> None:
 
     watch = DeadMan(None, 0.0, end=end, seen_ended=lambda _: False)
     kept = {"kind": "cgroup", "path": "kept"}
-    paused = {"kind": "cgroup", "path": "paused", "exposed_at": 50}
-    watch.register([kept, paused, {"kind": "cgroup", "path": "exposed", "exposed_at": 0.0}], 0.0)
+    watch.register([kept, {"kind": "cgroup", "path": "exposed", "exposed": True}], 0.0)
     watch.stretch("01", 100.0, 0.0)
     for now, hears_majority in ((20.0, True), (21.0, False), (27.0, False)):
         watch.judge(now, 6.0, hears_majority)
     assert (ended, watch.may_feed()) == ([], True)
     watch.judge(27.1, 6.0, False)
     assert (ended, watch.may_feed()) == (["exposed"], False)
-    watch.judge(50.0, 6.0, False)
-    assert set(ended) == {"exposed", "paused"}
+    watch.judge(100.0, 6.0, False)
+    assert set(ended) == {"exposed", "kept"}

@@ -1,5 +1,7 @@
 """`agent hold` on the real loops in virtual time: what runs is kept, and nothing else changes."""
 
+import asyncio
+
 import pytest
 
 from reconciler.decide.records import Operation, OperationKind, OperationPhase, Verdict
@@ -8,9 +10,11 @@ from reconciler.ports.store import Delete, Transaction
 from tests.simulation import scenarios
 from tests.simulation.cluster import SimCluster
 from tests.simulation.facts import Hears, Held, Tick, Up
+from tests.simulation.faults import change
 from tests.simulation.invariants.self_stop_in_time import SelfStopInTime
 from tests.simulation.play import Story, never, play, until
 from tests.simulation.scenarios import all_up, expect, isolate, ownership, rejoin, runs_on
+from tests.simulation.variants import Variant
 
 HOLD_ID = "9" * 26
 
@@ -42,11 +46,19 @@ def pause_for(cluster: SimCluster, for_s: float) -> None:
     cluster.store(cluster.keys.pause(pause_name(CLUSTER)), record.to_bytes())
 
 
+async def accept_no_fence(cluster: SimCluster) -> None:
+    """Let only its owner or a person give group a away."""
+    old = cluster.specs.groups["a"]
+    spec = old.spec.model_copy(update={"proofs": ("released", "confirmed")})
+    change(cluster, groups={**cluster.specs.groups, "a": old.model_copy(update={"spec": spec})})
+    await asyncio.sleep(3.0)
+
+
 async def held_and_cut_off(cluster: SimCluster) -> None:
-    """The agent is away and the server is cut off, its BMC is dead: during a pause what runs
-    there is kept, nobody else gets it; at the end of the hold it stops by itself."""
+    """The agent is away and the server is cut off, its BMC is dead: what accepts no fence is
+    kept, nobody else gets it; at the end of the hold it stops by itself."""
     await all_up(cluster)
-    pause_for(cluster, 600.0)
+    await accept_no_fence(cluster)
     cluster.world.hosts["n1"].bmc = "dead"
     await hold(cluster, "n1", 60.0)
     began = cluster.loop.now
@@ -59,7 +71,6 @@ async def held_and_cut_off(cluster: SimCluster) -> None:
     rejoin(cluster, "n1")
     cluster.world.hosts["n1"].bmc = "ok"
     cluster.unhang_agent("n1")
-    cluster.world.state.commit(Transaction((), (Delete(cluster.keys.pause(pause_name(CLUSTER))),)))
     await until(cluster, lambda: scenarios.converged(cluster), "all runs again")
 
 
@@ -76,18 +87,40 @@ async def held_and_cut_off_without_a_pause(cluster: SimCluster) -> None:
     await until(cluster, lambda: scenarios.converged(cluster), "all runs again")
 
 
-async def held_and_cut_off_until_the_pause_ends(cluster: SimCluster) -> None:
+async def held_and_cut_off_during_a_pause(cluster: SimCluster) -> None:
+    """The pause may end early without the server hearing of it, so the pulse does not wait."""
     await all_up(cluster)
     cluster.world.hosts["n1"].bmc = "dead"
-    pause_for(cluster, 20.0)
+    pause_for(cluster, 600.0)
     await hold(cluster, "n1", 600.0)
     cluster.hang_agent("n1")
     isolate(cluster, "n1")
-    await never(cluster, lambda: not runs_on(cluster, "n1"), "a held service ends", for_s=15.0)
-    await until(cluster, lambda: not cluster.world.hosts["n1"].active, "it stops", within_s=8.0)
+    await until(cluster, lambda: not cluster.world.hosts["n1"].active, "it stops", within_s=10.0)
     rejoin(cluster, "n1")
     cluster.unhang_agent("n1")
+    cluster.world.state.commit(Transaction((), (Delete(cluster.keys.pause(pause_name(CLUSTER))),)))
     await until(cluster, lambda: scenarios.converged(cluster), "all runs again")
+
+
+def is_frozen(cluster: SimCluster) -> bool:
+    active = cluster.world.hosts["n1"].active
+    return bool(active) and all(one.still for one in active.values())
+
+
+async def held_through_a_short_cut(cluster: SimCluster) -> None:
+    """The group is frozen until the agent is back, and goes on without a restart."""
+    await all_up(cluster)
+    cluster.world.hosts["n1"].bmc = "dead"
+    await hold(cluster, "n1", 600.0)
+    cluster.hang_agent("n1")
+    await asyncio.sleep(30.0)
+    isolate(cluster, "n1")
+    await asyncio.sleep(2.0)
+    rejoin(cluster, "n1")
+    await never(cluster, lambda: not is_frozen(cluster), "a is ended or thawed", for_s=20.0)
+    cluster.unhang_agent("n1")
+    await until(cluster, lambda: not is_frozen(cluster), "a is thawed")
+    expect(runs_on(cluster, "n1") and ownership(cluster).epoch == 1, "it was not restarted")
 
 
 async def held_and_cut_off_with_its_agent(cluster: SimCluster) -> None:
@@ -140,7 +173,8 @@ async def nothing_new_for_a_held_server(cluster: SimCluster) -> None:
 
 STORIES: tuple[Story, ...] = (
     held_and_cut_off,
-    held_and_cut_off_until_the_pause_ends,
+    held_and_cut_off_during_a_pause,
+    held_through_a_short_cut,
     held_and_cut_off_without_a_pause,
     held_and_cut_off_with_its_agent,
     held_and_its_session_ends,
@@ -152,6 +186,26 @@ STORIES: tuple[Story, ...] = (
 @pytest.mark.parametrize("story", STORIES, ids=lambda story: story.__name__)
 def test_story(story: Story) -> None:
     outcome = play(1, story)
+    assert outcome.violation is None, "\n".join(outcome.trace[-60:])
+
+
+@pytest.mark.parametrize("away_s", [None, 0.0, 30.0])
+def test_held_behind_a_lying_bmc(away_s: float | None) -> None:
+    """The invariants allow two servers to serve together for a second, with or without a hold."""
+
+    async def story(cluster: SimCluster) -> None:
+        await all_up(cluster)
+        await hold(cluster, "n1", 600.0)
+        if away_s is not None:
+            cluster.hang_agent("n1")
+            await asyncio.sleep(away_s)
+        cluster.world.hosts["n1"].bmc = "lies"
+        isolate(cluster, "n1")
+        await until(cluster, lambda: is_frozen(cluster), "a is frozen on n1", within_s=1.0)
+        await until(cluster, lambda: runs_on(cluster, "n2"), "a on n2", within_s=20.0)
+        await until(cluster, lambda: not cluster.world.hosts["n1"].active, "n1 ends a", 10.0)
+
+    outcome = play(1, story, variant=Variant(deceives=True))
     assert outcome.violation is None, "\n".join(outcome.trace[-60:])
 
 

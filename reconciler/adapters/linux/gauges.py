@@ -14,7 +14,7 @@ from reconciler.adapters.etcd.member_files import member_facts
 from reconciler.adapters.linux.drbd_presence import drbd_version
 from reconciler.adapters.linux.hypervisor import hypervisor
 from reconciler.adapters.linux.storage import storage
-from reconciler.adapters.linux.watchdog import least_time_out
+from reconciler.adapters.linux.watchdog import least_time_out, turns_of
 from reconciler.decide.records.member_facts import MemberFacts
 from reconciler.decide.records.storage_facts import StorageFacts
 from reconciler.ports.host import HostError, Network
@@ -61,6 +61,9 @@ class LinuxGauges:
 
     def watchdog_least_s(self, device: str) -> float:
         return max(self._watchdog_least_s(), least_time_out(device))
+
+    def watchdog_turns(self, device: str) -> int:
+        return turns_of(device)
 
     def store_member(self) -> MemberFacts | None:
         return member_facts(self._pki_directory.parent)

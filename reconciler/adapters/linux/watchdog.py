@@ -76,14 +76,27 @@ def least_time_out(device: str, known: Path = _CLASS) -> float:
 
     This only reads what the driver reports without opening the device, which would arm it.
     """
-    name = Path(device).resolve().name
-    folder = known / ("watchdog0" if name == "watchdog" else name)
+    folder = _folder(device, known)
     try:
         identity = (folder / "identity").read_text().strip()
         least = int((folder / "min_timeout").read_text())
     except (OSError, ValueError):
         return 0.0
     return 2.0 * max(least, _TCO_LEAST_S) if identity in TWO_TURNS else float(least)
+
+
+def turns_of(device: str, known: Path = _CLASS) -> int:
+    """Return how often the device may count down before it resets, without opening it."""
+    try:
+        identity = (_folder(device, known) / "identity").read_text().strip()
+    except (OSError, ValueError):
+        return 1
+    return 2 if identity in TWO_TURNS else 1
+
+
+def _folder(device: str, known: Path) -> Path:
+    name = Path(device).resolve().name
+    return known / ("watchdog0" if name == "watchdog" else name)
 
 
 def _open(path: Path) -> int:

@@ -4,7 +4,7 @@ import math
 from typing import Any
 
 from reconciler.decide.snapshot import Specs
-from specs.cluster import CLOCK_DRIFT
+from specs.cluster import CLOCK_DRIFT, MOST_TURNS
 from specs.scalars import parse_duration
 
 PILL = "poison-pill"
@@ -19,7 +19,10 @@ def levels_in_force(specs: Specs, server: str) -> tuple[dict[str, Any], ...]:
     if found is None or found.spec.fencing is None:
         return ()
     levels, watchdog = found.spec.fencing.levels, found.spec.watchdog
-    longer_s = specs.timing.watchdog_timeout(watchdog.timeout) - watchdog.timeout if watchdog else 0
+    if watchdog is None:
+        return levels
+    # The victim's device is not known here. The pill itself waits only as long as was promised.
+    longer_s = specs.timing.watchdog_timeout(watchdog.timeout, MOST_TURNS) - watchdog.timeout
     if not longer_s:
         return levels
     added_s = longer_s * (1 + CLOCK_DRIFT) / (1 - CLOCK_DRIFT)

@@ -4,17 +4,17 @@ Invariant: a claim holds only if a majority of the store's members finds every r
 unchanged, later than the question. A server that is being fenced claims nothing.
 """
 
-import math
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Ownership
 from reconciler.decide.servers.membership import named_in_slot, proven_off, unreadable
-from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.servers.store_life import doubt, first_epoch
 from reconciler.decide.snapshot import Snapshot, Specs
 from specs.cluster import Timing
+from specs.group import GroupSpec
+from specs.server import ServerSpec
 
 MOST_GROUPS = 100
 SHORTEST_S = 0.3
@@ -41,24 +41,18 @@ def may_freeze(specs: Specs, server: str, group: str) -> bool:
 
 def may_be_taken_alive(specs: Specs, server: str, group: str) -> bool:
     """Return whether others may take the group over while it still runs on this server: without a
-    proof, or on the false report of a fence device."""
+    proof, or on the false report of a fence device. A hold does not keep such a group on a server
+    that is cut off, even during a pause: that can end early without this server hearing of it."""
     known, here = specs.groups.get(group), specs.servers.get(server)
     if known is None or here is None:
         return True
-    has_device = _has_device(here.spec.fencing.levels if here.spec.fencing else ())
-    return "none" in known.spec.proofs or ("fenced" in known.spec.proofs and has_device)
+    return is_exposed(known.spec, here.spec)
 
 
-def exposed_at(snapshot: Snapshot, group: str) -> float:
-    """Return from when others may take the group over alive, on the monotonic clock. A hold keeps
-    it on a server that is cut off only until then. During a pause nobody takes over."""
-    if not may_be_taken_alive(snapshot.specs, snapshot.me, group):
-        return math.inf
-    if (pause := pause_of_group(snapshot, group)) is None:
-        return 0.0
-    # Whole seconds, so that the kill list stays the same.
-    end = math.floor(snapshot.now + pause.until_wall - snapshot.wall)
-    return end if pause.until_wall else math.inf
+def is_exposed(group: GroupSpec, owner: ServerSpec) -> bool:
+    """Return `may_be_taken_alive` for a group and a server that exist."""
+    has_device = _has_device(owner.fencing.levels if owner.fencing else ())
+    return "none" in group.proofs or ("fenced" in group.proofs and has_device)
 
 
 def _has_device(levels: Iterable[Mapping[str, object]]) -> bool:

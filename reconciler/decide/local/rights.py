@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 
 from reconciler.decide.actions import Effect, LocalWant, Reason, ResetSelf, Want, Write
 from reconciler.decide.keys import Keys
-from reconciler.decide.local.confirmation import exposed_at
+from reconciler.decide.local.confirmation import may_be_taken_alive
 from reconciler.decide.local.machine_actions import needed_here, plan_machine
 from reconciler.decide.local.paused import confirm_pauses
 from reconciler.decide.memo import memoized
@@ -274,7 +274,7 @@ def _do_owned(
         cause, to = record.because.or_else("released"), record.migrates_to
         return LocalWant(Want.RELEASE, epoch, cause, migrate_to=to)
     is_held = record.on_store_loss != STOP and snapshot.now < snapshot.peers.stretched_until
-    is_kept = is_held and snapshot.now < exposed_at(snapshot, group)
+    is_kept = is_held and not may_be_taken_alive(snapshot.specs, snapshot.me, group)
     if is_isolated(snapshot) and not is_kept:
         return LocalWant(Want.STOP, epoch, Cause("this server is isolated from the cluster"))
     if record.on_store_loss == STOP and is_unproven(snapshot) and not frozen:

@@ -130,6 +130,7 @@ class ServerFacts(Record):
     storage: StorageFacts | None = None
     store_member: MemberFacts | None = None
     watchdog_least_s: float = 0.0
+    watchdog_turns: int = 1  # how often it may count down before it resets
     nvme_host: str = ""
     hypervisor: str = ""
 

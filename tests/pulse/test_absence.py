@@ -1,0 +1,73 @@
+"""A machine that was paused past its deadline freezes everything as soon as it can know that."""
+
+from collections.abc import Iterator
+from unittest.mock import patch
+
+import pytest
+
+from reconciler.pulse import process
+from reconciler.pulse.absence import Absence
+from reconciler.pulse.freezing import Freezing
+from reconciler.pulse.packet import Heartbeat
+from tests.pulse.network import INTERVAL, Network
+from tests.pulse.test_freezing import LIST, D, World
+
+
+@pytest.fixture(autouse=True)
+def _quiet() -> Iterator[None]:
+    with patch.object(process, "_log"):
+        yield
+
+
+def resumed(after_s: float, *, clock_stops: bool) -> tuple[Network, World]:
+    """Return three servers, one heartbeat after n1 was resumed. It has no fence device."""
+    network, world = Network(3, 0), World()
+    pulse = network.pulses["n1"]
+    pulse._freezing = Freezing(None, world.tell, world)
+    pulse._dead_man.register([{**entry, "freeze": False} for entry in LIST], network.now)
+    network.run(1.0)
+    if clock_stops:  # all that n1 can see is that the others have counted on
+        for name in ("n2", "n3"):
+            network.pulses[name]._sequence += round(after_s / INTERVAL)
+    else:
+        del network.pulses["n1"]
+        network.run(after_s)
+        network.pulses["n1"] = pulse
+    network.run(INTERVAL + (INTERVAL if clock_stops else 0.0))  # it reads them at its own tick
+    return network, world
+
+
+@pytest.mark.parametrize("clock_stops", [True, False])
+def test_groups_stay_frozen_until_the_store_confirms_them(clock_stops: bool) -> None:
+    network, world = resumed(2 * D, clock_stops=clock_stops)
+    assert world.frozen == ["cgroup", "address"]
+    network.run(1.0)
+    assert world.frozen, "being heard again proves nothing"
+    assert network.view("n1").asks
+    network.pulses["n1"]._freezing.confirm(["web"], network.now, network.now)
+    network.run(1.0)
+    assert (world.frozen, world.ended) == ([], [])
+
+
+@pytest.mark.parametrize("clock_stops", [True, False])
+def test_a_stall_within_the_deadline_freezes_nothing(clock_stops: bool) -> None:
+    network, world = resumed(D - 1, clock_stops=clock_stops)
+    network.run(1.0)
+    assert not world.told
+
+
+@pytest.mark.parametrize(
+    ("start", "sequence", "at", "was_paused"),
+    [
+        ("a", 1100, 5.0, False),  # heartbeats were lost
+        ("a", 80000, 3600.0, False),  # a long cut, with a fast clock there
+        ("a", 1500, 5.0, True),  # the network came back some seconds after the machine
+        ("b", 2, 1.0, False),  # a new pulse
+        ("b", 500, 1.0, True),  # one that was started during the pause
+    ],
+)
+def test_what_reveals_a_pause(start: str, sequence: int, at: float, was_paused: bool) -> None:
+    absence = Absence()
+    first, second = (Heartbeat("c", "n2", "n1", "private", "b", one, 0) for one in ("a", start))
+    assert not absence.is_revealed(first, 1000, 0.0, INTERVAL, D)
+    assert absence.is_revealed(second, sequence, at, INTERVAL, D) is was_paused
