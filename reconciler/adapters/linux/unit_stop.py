@@ -20,6 +20,7 @@ from reconciler.runner import cgroup
 KILL_S = 5.0
 ROUNDS = 3
 """A trigger may start a member just before it is stopped itself."""
+_LOOK_S = 0.01
 _NOT_LOADED = 5  # exit code of systemctl
 
 Systemctl = Callable[..., Awaitable[tuple[int, str]]]
@@ -134,7 +135,7 @@ class UnitStop:
             self.killed.update(name for name in names if processes_in(places[name]))
             await systemctl(KILL_S, "kill", "--signal=KILL", "--", *names)
             code, output = await systemctl(KILL_S, "stop", "--", *names)
-        if code not in (0, _NOT_LOADED):
+        if code not in (0, _NOT_LOADED) and not await _are_down(systemctl, names):
             raise failed(f"{claim.unit} cannot be stopped", output)
         for name in names:
             await self._end_leftovers(name, places[name])
@@ -144,6 +145,21 @@ class UnitStop:
         if processes_in(place):
             self.killed.add(unit)
             await _end_all_in(place, unit)
+
+
+async def _are_down(systemctl: Systemctl, names: list[str]) -> bool:
+    """Return whether all units are seen down, whatever became of their stop jobs.
+
+    systemd's timeouts count a stall of the server, so a job can fail for a unit that has stopped.
+    """
+    for name in names:
+        code, output = await systemctl(
+            ANSWER_TIMEOUT_S, "show", "--property=ActiveState,Job", "--", name
+        )
+        shown = read_shown(output)
+        if code or shown.get("Job") or shown.get("ActiveState") not in ("inactive", "failed"):
+            return False
+    return True
 
 
 def processes_in(place: str) -> set[int]:
@@ -156,13 +172,13 @@ def processes_in(place: str) -> set[int]:
 
 async def _end_all_in(place: str, unit: str) -> None:
     """Kill what is left in the cgroup of a unit. Return when nothing is."""
-    end = asyncio.get_running_loop().time() + KILL_S
+    looks = round(KILL_S / _LOOK_S)  # counted, so that a stall does not use up the time
     while pids := processes_in(place):
         if not cgroup.kill(place):
             for pid in pids:
                 with suppress(ProcessLookupError):
                     os.kill(pid, 9)
-        if asyncio.get_running_loop().time() > end:
+        if (looks := looks - 1) < 0:
             named = ", ".join(map(str, sorted(pids)))
             raise HostError(f"processes of {unit} do not end: {named}")
-        await asyncio.sleep(0.01)
+        await asyncio.sleep(_LOOK_S)
