@@ -146,6 +146,20 @@ def test_an_owner_that_could_not_read_it_is_asked_for_no_release(
     assert moves_to(scene) == target
 
 
+@pytest.mark.parametrize(("reports", "target"), [(False, None), (True, "n1")])
+def test_an_owner_without_a_known_network_path_moves_only_on_its_own_report(
+    reports: bool, target: str | None
+) -> None:
+    scene = site().own("n3")
+    for name in ("n1", "n2"):
+        scene.links[name].peers["front"]["n3"] = Contact.LOST
+    if reports:
+        cut(scene, "n3")
+    scene.peers["n3"] = replace(scene.peers["n3"], paths={"disk": PathView(scene.now, 0)})
+    assert alarm(scene)
+    assert moves_to(scene) == target
+
+
 def test_without_heartbeats_on_the_network_only_the_link_counts() -> None:
     assert moves_to(cut(site(heartbeat=False), "n1")) is None
     assert moves_to(pull(site(heartbeat=False), "n1")) == "n2"
@@ -419,3 +433,21 @@ def test_a_verdict_that_is_kept_is_not_changed() -> None:
     case = SimpleNamespace(snapshot=pull(site(), "n1").snapshot(), owner="n1", name="web")
     plan = GroupPlan(keep_verdict=True)
     assert with_cut_addresses(case, plan) is plan
+
+
+@pytest.mark.parametrize("end", ["recovery", "fence"])
+def test_the_alarm_outlasts_the_session_of_the_owner(end: str) -> None:
+    def ends(scene: Scene) -> bool:
+        scene.store(decision := scene.decide())
+        return any(w.reason and w.reason.name == "address_cut_off_ended" for w in decision.writes)
+
+    scene = pull(site(failover={"mode": "manual"}).own("n3").status("n3", 1), "n3")
+    assert not ends(scene)
+    assert not ends(scene.no_session("n3"))
+    assert not ends(scene)
+    assert scene.tables["verdicts"]["web"].record.cut_off
+    if end == "recovery":
+        pull(scene.session("n3"), "n3", to=Contact.STEADY)
+    else:
+        scene.silence("n3").fenced("n3")
+    assert ends(scene)

@@ -112,8 +112,17 @@ def _mirrors_follow(case: GroupCase, group: str, server: str) -> bool:
 def with_cut_addresses(case: GroupCase, plan: GroupPlan) -> GroupPlan:
     """Add to the verdict which of the group's own addresses clients cannot reach."""
     snapshot, owner = case.snapshot, case.owner or ""
-    if not losses(snapshot) or plan.keep_verdict or not runs(snapshot, case.name):
+    if plan.keep_verdict:
         return plan
+    stored = snapshot.verdicts.get(case.name)
+    before = stored.record.cut_off if stored else ""
+    if not (before or losses(snapshot)) or not runs(snapshot, case.name):
+        return plan
+    if before and session_of(snapshot, owner) is None:
+        # Reports about the owner end with its session, which does not show that the loss is over.
+        kept = plan.verdict or verdict_of(case, Phase.ONLINE, ())
+        known = {"cut_off": before, "reasons": tuple(dict.fromkeys((*kept.reasons, before)))}
+        return replace(plan, verdict=kept.model_copy(update=known))
     own = addresses.own_addresses(snapshot, case.name)
     lost = [one for one in own if addresses.reach(snapshot, owner, one).is_cut_off]
     if not lost:
