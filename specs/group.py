@@ -199,7 +199,9 @@ class GroupSpec(Model):
     on_store_loss: Literal["keep", "stop"] = live_field(
         "What happens when the store is lost. keep: the group keeps running while its server "
         "hears a majority of the servers; stop: the group stops before `deadMan` has passed, even "
-        "if other servers are heard.",
+        "if other servers are heard, so a dead switch can restart it. If the group accepts the "
+        "proof `expired`, the watchdog resets a server that has not stopped it by then, whatever "
+        "its stop timeouts are.",
         default="keep",
     )
     when_alone: Literal["freeze", "run"] = live_field(

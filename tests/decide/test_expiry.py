@@ -13,6 +13,7 @@ from reconciler.decide.records import (
     Proof,
 )
 from reconciler.decide.servers.expiry import longest_deadlines, must_hold, wait_s
+from reconciler.decide.servers.promises import needs_self_fencing
 from specs.timing_rules import CLOCK_DRIFT, RESET_S
 from tests.decide.build import KEYS, Scene, boot, written
 
@@ -135,6 +136,25 @@ def test_a_grant_writes_down_what_the_session_promises() -> None:
     bare = takeover(made)
     assert bare is not None
     assert wait_s(bare) is None
+
+
+def test_a_slow_stop_resets_no_server_for_a_group_that_does_not_accept_expired() -> None:
+    made = Scene().group("web", servers=["n1"], onStoreLoss="stop")
+    made.session("n1", watchdog_s=W, dead_man_s=D)
+    new = takeover(made)
+    assert new is not None
+    assert (new.owner, wait_s(new)) == ("n1", None)
+    assert not must_hold(made.store(made.decide()).local("web", Phase.STOPPING).snapshot())
+
+
+@pytest.mark.parametrize(("watchdog_s", "promises"), [(0.0, True), (W, False)])
+def test_a_promise_covers_a_group_that_got_expired_after_its_grant(
+    watchdog_s: float, promises: bool
+) -> None:
+    made = Scene().group("web", onStoreLoss="stop", proofs=PROOFS)
+    made.own("n1", on_store_loss="stop", dead_man_s=D, watchdog_s=watchdog_s)
+    made.pulse.update(watchdog_s=W, dead_man_s=D, self_fencing=False)
+    assert needs_self_fencing(made.snapshot()) is promises
 
 
 def test_longer_deadlines_are_written_down_before_they_are_taken() -> None:

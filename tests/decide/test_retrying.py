@@ -231,6 +231,13 @@ def test_what_cannot_be_stopped_costs_its_server() -> None:
     assert reset.tell_first
 
 
+def test_a_plain_stop_that_fails_costs_no_server_while_it_proves_its_ownership() -> None:
+    scene = stuck().own("n2", epoch=5, releasing=True, wanted=Wanted.OFFLINE)
+    assert not resets(scene)
+    assert not scene.decide().own_writes  # no release: it may still run
+    assert resets(scene.no_session("n2"))
+
+
 def test_a_group_costs_one_server_an_hour() -> None:
     assert not resets(reset_for_web_before(stuck(), ago=600))
     assert resets(reset_for_web_before(stuck(), ago=3700))

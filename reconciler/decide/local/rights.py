@@ -24,6 +24,7 @@ from reconciler.decide.records import (
     Ownership,
     Phase,
     Release,
+    Wanted,
 )
 from reconciler.decide.records.maintenance import pause_words
 from reconciler.decide.servers.agent_hold import plan_own_hold
@@ -178,6 +179,8 @@ def why_no_reset(snapshot: Snapshot, group: str, local: LocalGroup) -> str:
         return ""
     if (pause := pause_on(snapshot, snapshot.me)) is not None:
         return pause_words(pause)
+    if snapshot.ownerships[group].record.wanted is Wanted.OFFLINE:
+        return "the group is not to start anywhere else"
     if local.stuck_untried:
         return "the resources that cannot be stopped have never run"
     if resets_in_an_hour(snapshot, group, local.epoch) >= RESETS_AN_HOUR:

@@ -37,7 +37,7 @@ from reconciler.decide.records import (
     Verdict,
     Wanted,
 )
-from reconciler.decide.servers.expiry import terms
+from reconciler.decide.servers.expiry import granted_terms
 from reconciler.decide.servers.membership import (
     session_of,
 )
@@ -207,7 +207,7 @@ def grant(
         incarnation=session.record.incarnation,
         stopped_resources=stopped_with(record, withheld),
         on_store_loss=case.spec.on_store_loss,
-        **terms(case.spec.on_store_loss, session.record),
+        **granted_terms(snapshot, case.name, case.spec.on_store_loss, session.record),
         proof=proof,
         **cause.fields(),
         operation=operation.id if operation else "",

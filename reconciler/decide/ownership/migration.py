@@ -18,7 +18,7 @@ from reconciler.decide.ownership.grant import proven_resources
 from reconciler.decide.ownership.placement import availability
 from reconciler.decide.ownership.preparation import likely_taker
 from reconciler.decide.records import Candidate, Ownership, Proof, Wanted
-from reconciler.decide.servers.expiry import terms
+from reconciler.decide.servers.expiry import granted_terms
 from reconciler.decide.servers.membership import session_of
 from reconciler.decide.servers.store_life import first_epoch
 from reconciler.decide.snapshot import Snapshot
@@ -70,7 +70,7 @@ def hand_over(snapshot: Snapshot, keys: Keys, group: str) -> Write | None:
         "decided_by": snapshot.me,
         "candidates": (Candidate(server=to, eligible=True, reason="the group was copied there"),),
         "proven": proven_resources(snapshot, record),
-        **terms(record.on_store_loss, session.record),
+        **granted_terms(snapshot, record.group, record.on_store_loss, session.record),
     }
     reason = Reason.of(
         "group_granted",

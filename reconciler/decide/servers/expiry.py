@@ -40,6 +40,17 @@ def terms(policy: str, session: Session) -> dict[str, float]:
     return {"dead_man_s": session.dead_man_s, "watchdog_s": session.watchdog_s}
 
 
+def granted_terms(
+    snapshot: Snapshot, group: str, policy: str, session: Session
+) -> dict[str, float]:
+    """Return the `terms` of a new grant, or zeros if the group does not list the proof `expired`.
+
+    Deadlines make the owner's watchdog reset it for a slow stop, which only that proof needs.
+    """
+    is_listed = snapshot.specs.expiries.get(group) is Expiry.ANY_WATCHDOG
+    return terms(policy if is_listed else "", session)
+
+
 def grown_terms(record: Ownership, session: Session) -> dict[str, float] | None:
     """Return what the record must say before its owner may take a longer deadline; None when it
     says so already. A record's deadlines never get shorter, because the owner may not have heard of

@@ -12,7 +12,7 @@ from reconciler.decide.memo import memoized
 from reconciler.decide.records import Phase, Promise
 from reconciler.decide.servers.membership import own_groups, session_proven, unreadable
 from reconciler.decide.snapshot import Snapshot
-from specs.proof_rules import Expiry
+from specs.proof_rules import Expiry, can_promise
 
 FEATURE = "self_fencing"
 
@@ -36,7 +36,18 @@ def _is_wanted(snapshot: Snapshot) -> bool:
         return False
     is_implied = (snapshot.me, Expiry.HARDWARE_WATCHDOG) in needed
     is_listed = (snapshot.me, Expiry.ANY_WATCHDOG) in needed
-    return is_listed or (is_implied and bool(snapshot.hardware_watchdog))
+    is_hardware = bool(snapshot.hardware_watchdog)
+    return is_listed or (is_implied and is_hardware) or _lacks_deadlines(snapshot)
+
+
+def _lacks_deadlines(snapshot: Snapshot) -> bool:
+    """Return whether a group lists `expired`, but was granted to this server without deadlines."""
+    specs = snapshot.specs
+    return can_promise(specs.cluster.spec, Expiry.ANY_WATCHDOG) and any(
+        specs.expiries.get(name) is Expiry.ANY_WATCHDOG
+        and not snapshot.ownerships[name].record.watchdog_s
+        for name in own_groups(snapshot)
+    )
 
 
 def _is_bound(snapshot: Snapshot) -> bool:
