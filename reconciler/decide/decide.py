@@ -75,7 +75,7 @@ from reconciler.decide.servers.membership import (
     standing,
     unreadable,
 )
-from reconciler.decide.servers.other_store import LOOK_FOR_S, is_bypassed, maybe_replaced
+from reconciler.decide.servers.other_store import LOOK_FOR_S, follow_up, is_bypassed, maybe_replaced
 from reconciler.decide.servers.promises import (
     end_of_promises,
     for_an_older_coordinator,
@@ -123,7 +123,7 @@ def decide_in_steps(snapshot: Snapshot, settled: Settled | None = None) -> Steps
     reports += own_promise(snapshot, keys)
     base = Decision(
         own_writes=local.releases + claims(snapshot, keys) + reports,
-        effects=fencing.effects + local.effects,
+        effects=fencing.effects + local.effects + follow_up(snapshot),
         local=local.wants,
         wake_at=_earliest(snapshot, fencing.wake_at),
     )

@@ -79,3 +79,13 @@ def test_only_a_bypass_after_the_finding_counts() -> None:
     scene = missing().operation(OperationKind.BYPASS_BARRIER, "cluster", phase=OperationPhase.DONE)
     assert granted(foreign(scene, for_s=0.0).decide()) is None
     assert granted(foreign(scene, for_s=60.0).decide()) is not None
+
+
+@pytest.mark.parametrize("coordinator", ["n2", "n3"])
+def test_every_server_follows_up_on_its_finding(coordinator: str) -> None:
+    """Otherwise it would outlive the repair of n3, and block the fence at its next crash."""
+    scene = Scene().lead(coordinator).members_answer("n1", "n2")
+    scene.members = tuple(replace(m, answered_at=scene.now - 60) for m in scene.members)
+    assert AskMembers() not in scene.decide().effects
+    assert AskMembers() in foreign(scene).decide().effects
+    assert AskMembers() not in foreign(scene.members_answer("n1", "n2")).decide().effects

@@ -5,9 +5,11 @@ is all that it can learn. It is no proof, because the other server may just have
 what runs goes on, but nothing is granted and nobody is fenced unasked.
 """
 
+from reconciler.decide.actions import AskMembers, Effect
 from reconciler.decide.memo import memoized
 from reconciler.decide.records import OperationKind, OperationPhase
 from reconciler.decide.servers.membership import reachable_peers, session_of
+from reconciler.decide.servers.store_leader import members_known
 from reconciler.decide.snapshot import Snapshot
 
 LOOK_FOR_S = 3.0
@@ -25,6 +27,13 @@ def maybe_replaced(snapshot: Snapshot) -> str | None:
         if not takes_part and not is_bypassed(snapshot, after=since):
             return f"{name} runs another store, which may have replaced this one"
     return None
+
+
+def follow_up(snapshot: Snapshot) -> tuple[Effect, ...]:
+    """Keep asking after a finding. Only an answer ends it, and a server that does not coordinate
+    would otherwise ask again only when the repaired member has crashed."""
+    found = any(member.foreign_since is not None for member in snapshot.store_members)
+    return (AskMembers(),) if found and not members_known(snapshot) else ()
 
 
 def is_bypassed(snapshot: Snapshot, after: float = float("-inf")) -> bool:
