@@ -272,6 +272,10 @@ class Given:
         self.system_uuid = uuid
         return self
 
+    def physical(self, server: str) -> Self:
+        """Its agent has reported that no hypervisor can pause it."""
+        return self.put("identities", server, Identity(server=server, virtual=False))
+
     def machine(
         self, server: str, uuid: str, *devices: str, boots: Iterable[str] | None = None
     ) -> Self:

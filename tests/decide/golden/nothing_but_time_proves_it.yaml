@@ -2,6 +2,7 @@ case: With the proof `expired` a group follows when the watchdog of its owner mu
   it.
 scene:
 - server: [n2, levels: 0]
+- physical: n2
 - group: [web, {proofs: [released, fenced, expired], onStoreLoss: stop}]
 - own: [n2, {on_store_loss: stop, dead_man_s: 5, watchdog_s: 5}]
 - silence: [n2, since: 60]
