@@ -71,3 +71,24 @@ def test_what_reveals_a_pause(start: str, sequence: int, at: float, was_paused: 
     first, second = (Heartbeat("c", "n2", "n1", "private", "b", one, 0) for one in ("a", start))
     assert not absence.is_revealed(first, 1000, 0.0, INTERVAL, D)
     assert absence.is_revealed(second, sequence, at, INTERVAL, D) is was_paused
+
+
+def reveals(arrivals: list[tuple[int, float]]) -> int:
+    """Return how often these heartbeats, each a sequence number and an arrival, reveal a pause."""
+    absence, beat = Absence(), Heartbeat("c", "n2", "n1", "private", "b", "a", 0)
+    return sum(absence.is_revealed(beat, number, at, INTERVAL, D) for number, at in arrivals)
+
+
+@pytest.mark.parametrize("queued", [200, 110])
+def test_heartbeats_that_the_host_queued_do_not_hide_a_pause(queued: int) -> None:
+    """They arrive at once and without a gap, here for all or half of a pause of 10 s."""
+    burst = [(number, number * 1e-5) for number in range(queued)]
+    assert reveals([*burst, (200, INTERVAL), (201, 2 * INTERVAL)]) == 1
+
+
+def test_a_heartbeat_from_a_disk_that_hung_is_no_pause() -> None:
+    assert not reveals([(0, 0.0), (1, 20.0), (402, 20.1)])
+
+
+def test_extra_heartbeats_do_not_add_up_to_a_pause() -> None:
+    assert not reveals([(number, number * INTERVAL / 3) for number in range(5000)])
