@@ -5,6 +5,7 @@ A device that no server reports is only a warning: reports are up to five minute
 may be offline.
 """
 
+import math
 import posixpath
 from collections.abc import Container, Iterator, Mapping, Sequence
 
@@ -21,7 +22,7 @@ from specs.check import errors_of
 from specs.errors import SpecErrors, SpecProblem
 from specs.resource import Mirror, Resource, Use
 from specs.spec_set import LoadedObject, ObjectRef, SpecSet
-from specs.timing_rules import check_watchdog, timing_sums
+from specs.timing_rules import CLOCK_DRIFT, check_watchdog, self_end
 
 
 def check_devices(
@@ -70,11 +71,16 @@ def _watchdogs(proposal: Proposal, facts: Mapping[str, ServerFacts]) -> Iterator
         fits = timing is None or next(check_watchdog(item, least, timing), None) is None
         if fits and armed >= supported:
             continue
-        text = (
-            f"{watchdog.device} of {name} supports no time-out below {least:g}s and will use that"
-        )
+        device = watchdog.device
+        if turns > 1 and armed >= supported:
+            text = f"{device} of {name} counts down twice, so a reset can take {least:g}s"
+        else:
+            text = f"{device} of {name} supports no time-out below {least:g}s and will use that"
         if timing is not None and not fits:
-            text += f"; lower deadMan or raise sessionTTL until {timing_sums(timing, least)[1]}"
+            # sessionTTL alone would switch the tolerance off.
+            ttl = math.ceil(self_end(timing, least) / (1 - CLOCK_DRIFT))
+            fields = f"sessionTTL: {ttl}s, stallTolerance: {timing.stall_tolerance:g}s"
+            text += f"; that outlasts a session, so set {fields} in spec.timing of the Cluster"
         yield item.problem(("spec", "watchdog", "timeout"), text, "W0613")
 
 

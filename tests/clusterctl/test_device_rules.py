@@ -209,6 +209,12 @@ spec:
     assert code == 0
     assert "data.yaml:6:23  warning: spec.watchdog.timeout: /dev/watchdog of n1" in said
     assert "supports no time-out below 9s" in said
-    assert "(deadMan 10s + watchdog 9s)" in said, "what has to change with it"
+    assert "set sessionTTL: 25s, stallTolerance: 4s" in said, "what has to change with it"
     told.put(KEYS.server_facts("n1"), ServerFacts(server="n1", boot_id="b", watchdog_turns=2))
-    assert "(deadMan 10s + watchdog 10s)" in applied(told, server.replace("1s", "2s"))[1]
+    said = applied(told, server.replace("1s", "2s"))[1]
+    assert "counts down twice, so a reset can take 10s" in said
+    assert "set sessionTTL: 26s, stallTolerance: 4s" in said
+    advised = "timing={sessionTTL: 26s, stallTolerance: 4s}"
+    assert told.run("set", "cluster/demo", advised).code == 0
+    code, said = applied(told, server.replace("1s", "3s"))
+    assert (code, "watchdog.timeout" in said) == (0, False)
