@@ -84,9 +84,9 @@ async def _while_used(lab: Lab, chromium: Chromium, pid: int, runs: int) -> Asyn
     await link_is(page, "live")
     yield {"benchmark": "console-cold", "value": round(1000 * (time.monotonic() - began))}
     cookies = await page.context.storage_state()
-    # As after a login. Without the key, an unmeasured page would come first and fill the cache.
-    first = await page.evaluate("withKey(location.href)")
     for number in range(runs):
+        # As after a login. Without a fresh pass, an unmeasured page would fill the cache first.
+        first = await page.evaluate("withKey(location.href)")
         fresh = await chromium.open(first, storage_state=cookies)  # with an empty cache
         await link_is(fresh, "live")
         html, painted, size = await fresh.evaluate(_FIRST_VIEW)
