@@ -148,8 +148,11 @@ def restore(
 
 @command.command(cls=ClusterCommand)
 @_resource
+@click.option(
+    "--yes-i-mean", "said", metavar="RESOURCE", help="Repeat the name if it still exists."
+)
 @click.pass_obj
-def forget(cli: CliContext, resource: str) -> ExitCode:
+def forget(cli: CliContext, resource: str, said: str | None) -> ExitCode:
     """Remove all versions of a deleted RESOURCE from the store. Files on servers stay.
 
     If its list of versions is damaged, RESOURCE may still exist. The server that runs it, or starts
@@ -162,6 +165,13 @@ def forget(cli: CliContext, resource: str) -> ExitCode:
             try:
                 await archive.refresh()
             except DamagedHead as damage:
+                if said != resource and resource in await _resources(cli, connection):
+                    message = (
+                        f"refused: the files of the server that runs or next starts {resource} "
+                        "would replace those of all others, even if they are outdated; check them"
+                    )
+                    again = f"clusterctl config forget {resource} --yes-i-mean {resource}"
+                    raise Failure(message, ExitCode.REFUSED, again) from None
                 await archive.forget(damage.unchanged)
                 return True
             except ArchiveError:

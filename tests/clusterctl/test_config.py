@@ -57,6 +57,21 @@ def test_a_damaged_history_can_be_forgotten_but_not_a_newer_one(
     assert bool(cluster.records(KEYS.config)) == bool(code)
 
 
+def test_forgetting_the_damaged_history_of_an_existing_resource_is_confirmed(
+    cluster: FakeCluster,
+) -> None:
+    added = json.dumps(resource("config-sync", paths=[{"path": "/etc/shop"}]).to_json())
+    assert cluster.run("apply", "-f", cluster.file("all.yaml", f"{SPECS}---\n{added}\n")).code == 0
+    assert cluster.run("config", "forget", "one", "--yes-i-mean", "one").code == 5  # undamaged
+    cluster.put(KEYS.config_head("one"), cast("Any", SimpleNamespace(to_bytes=lambda: b"{")))
+    for said in ((), ("--yes-i-mean", "two")):
+        refused = cluster.run("config", "forget", "one", *said)
+        assert (refused.code, "--yes-i-mean one" in refused.err) == (5, True)
+    assert cluster.records(KEYS.config)
+    assert cluster.run("config", "forget", "one", "--yes-i-mean", "one").code == 0
+    assert not cluster.records(KEYS.config)
+
+
 def test_the_type_is_refused_while_an_agent_cannot_read_it(cluster: FakeCluster) -> None:
     added = json.dumps(resource("config-sync", paths=[{"path": "/etc/shop"}]).to_json())
     file = cluster.file("all.yaml", f"{SPECS}---\n{added}\n")
