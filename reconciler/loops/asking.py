@@ -32,8 +32,13 @@ async def ask(
         why=why,
         created_wall=state.clock.wall(),
     )
+    compares = [Unchanged(key, 0)]
+    if (life := state.cache.singles["store"]) is not None:
+        # After `store recover`, a survivor answers for another store, where this key is free too.
+        compares.append(Unchanged(state.keys.store_life, life.mod_revision))
     try:
         put = Put(key, operation.to_bytes())
-        await state.store.commit(Transaction((Unchanged(key, 0),), (put,), key))
+        if not (await state.store.commit(Transaction(tuple(compares), (put,), key))).succeeded:
+            state.events.emit("store_write_failed", error=f"{state.keys.store_life} has changed")
     except StoreError as error:
         state.events.emit("store_write_failed", error=str(error))

@@ -12,7 +12,7 @@ from reconciler.loops.machine import MachineActions
 from reconciler.loops.state import AgentState
 from reconciler.ports.machine import ResetRefused
 from reconciler.ports.power import FenceError
-from reconciler.ports.store import Put, Transaction, Unavailable
+from reconciler.ports.store import CommitResult, Put, Transaction, Unavailable
 from tests.decide.build import KEYS, Scene
 from tests.simulation.ports import SimLocalState
 
@@ -73,12 +73,13 @@ class Store:
         self.written: list[Operation] = []
         self.away = False
 
-    async def commit(self, transaction: Transaction) -> None:
+    async def commit(self, transaction: Transaction) -> CommitResult:
         if self.away:
             raise Unavailable("away")
         for operation in transaction.operations:
             assert isinstance(operation, Put)
             self.written.append(Operation.from_bytes(operation.value))
+        return CommitResult(True, len(self.written))
 
 
 class Power:
