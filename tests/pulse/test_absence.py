@@ -1,6 +1,7 @@
 """A machine that was paused past its deadline freezes everything as soon as it can know that."""
 
 from collections.abc import Iterator
+from dataclasses import replace
 from unittest.mock import patch
 
 import pytest
@@ -10,7 +11,7 @@ from reconciler.pulse.absence import Absence
 from reconciler.pulse.freezing import Freezing
 from reconciler.pulse.packet import Heartbeat
 from tests.pulse.network import INTERVAL, Network
-from tests.pulse.test_freezing import LIST, D, World
+from tests.pulse.test_freezing import ADDRESS, CGROUP, LIST, NOW, D, World
 
 
 @pytest.fixture(autouse=True)
@@ -92,3 +93,32 @@ def test_a_heartbeat_from_a_disk_that_hung_is_no_pause() -> None:
 
 def test_extra_heartbeats_do_not_add_up_to_a_pause() -> None:
     assert not reveals([(number, number * INTERVAL / 3) for number in range(5000)])
+
+
+def test_nothing_is_frozen_beside_an_agent_that_cannot_confirm() -> None:
+    network, world = resumed(0.0, clock_stops=True)
+    pulse = network.pulses["n1"]
+    assert pulse._configuration is not None
+    pulse._configure(replace(pulse._configuration, confirm_within=0.0), network.now)
+    network.pulses["n2"]._sequence += round(2 * D / INTERVAL)
+    network.run(1.0)
+    assert not world.told
+
+
+def test_an_answer_to_a_question_from_before_the_pause_thaws_nothing() -> None:
+    world = World()
+    freezing = Freezing(None, world.tell, world)
+    freezing.resume(LIST, 1.0)
+    freezing.resume(LIST, 2.0)
+    freezing.confirm(["web"], 1.9, 2.1)
+    freezing.watch(replace(NOW, now=2.1, linked=True), LIST)
+    assert world.frozen
+
+
+def test_what_a_resumed_group_starts_late_is_frozen_too() -> None:
+    world = World()
+    freezing = Freezing(None, world.tell, world)
+    entries = [{**entry, "freeze": False} for entry in (CGROUP, ADDRESS)]
+    freezing.resume(entries[:1], 1.0)
+    freezing.watch(replace(NOW, now=1.1, linked=True), entries)
+    assert world.frozen == ["cgroup", "address"]
