@@ -206,7 +206,8 @@ class StatusLoop:
             status = runner.status()
             if status.phase is Phase.OFFLINE and not self._owns(group):
                 continue
-            records[keys.group_status(state.me, group)] = status
+            if status.stuck or not self._reset_is_uncounted(group):
+                records[keys.group_status(state.me, group)] = status
         self._texts = {key: self._text(key, record) for key, record in records.items()}
         return {key: text for key, (_, text) in self._texts.items()}
 
@@ -214,6 +215,22 @@ class StatusLoop:
         """Return the record with its JSON. Most records do not change, so their JSON is reused."""
         known = self._texts.get(key)
         return known if known is not None and known[0] is record else (record, record.to_bytes())
+
+    def _reset_is_uncounted(self, group: str) -> bool:
+        """Return whether the stored status may be the only trace of a reset for a failed stop.
+
+        The coordinator counts that reset when it ends the epoch, which can be after the next boot.
+        """
+        state = self._state
+        owned = state.cache.maps["groups"].get(group)
+        if owned is None or not self._owns(group) or owned.record.boot_id == state.boot_id:
+            return False
+        if state.keys.group_status(state.me, group) in self._written:
+            return False  # this boot has replaced it already
+        if not state.cache.status_synced.is_set():
+            return True
+        before = state.cache.group_status.get((state.me, group))
+        return before is not None and bool(before.stuck) and before.epoch == owned.record.epoch
 
     def _owns(self, group: str) -> bool:
         stored = self._state.cache.maps["groups"].get(group)

@@ -1,8 +1,10 @@
 """The stored status converges after writes whose outcome is unknown."""
 
+from unittest.mock import Mock
+
 import pytest
 
-from reconciler.decide.records import MonitorStatus
+from reconciler.decide.records import GroupStatus, MonitorStatus, Ownership, Phase
 from reconciler.loops.status import LATE_WRITE_S, StatusLoop
 from reconciler.ports.store import Delete, Indeterminate, Transaction
 from tests.decide.build import KEYS
@@ -80,3 +82,22 @@ async def test_a_restored_store_gets_the_unchanged_status():
     server.state.cache.store_id = "restored"
     await server.publish("heard")
     assert server.stored() == "heard"
+
+
+async def test_a_new_boot_keeps_the_report_of_a_failed_stop_until_its_epoch_ends():
+    server = Server()
+    state, key = server.state, KEYS.group_status("n1", "db")
+    stopped = GroupStatus(group="db", server="n1", epoch=1, phase=Phase.OFFLINE)
+    loop = StatusLoop(state, lambda: {"db": Mock(status=lambda: stopped)}, {}, "test")
+    state.cache.group_status["n1", "db"] = stopped.model_copy(update={"stuck": "it hangs"})
+
+    def is_written(epoch, boot_id):
+        record = Ownership(group="db", owner="n1", epoch=epoch, boot_id=boot_id)
+        state.cache.maps["groups"]["db"] = Mock(record=record)
+        return key in loop._wanted()
+
+    assert not is_written(2, "earlier"), "the stored status has not been read yet"
+    state.cache.status_synced.set()
+    assert not is_written(1, "earlier")
+    assert is_written(2, "earlier")
+    assert is_written(2, state.boot_id)
