@@ -125,6 +125,20 @@ async def new_script_that_cannot_be_stopped(cluster: SimCluster) -> None:
     await until(cluster, lambda: is_active(cluster, "a-script"), "a corrected one starts")
 
 
+async def plain_stop_that_fails(cluster: SimCluster) -> None:
+    """It costs no server, and a start elsewhere waits until the group is seen stopped."""
+    await all_up(cluster)
+    before = boots(cluster)
+    cluster.world.cannot_stop.add("a-0")
+    cluster.operate(OperationKind.STOP, "group/a")
+    await asyncio.sleep(20.0)
+    cluster.operate(OperationKind.START, "group/a", "n2")
+    await never(cluster, lambda: ownership(cluster).owner != "n1", "a is given away", 20.0)
+    cluster.world.cannot_stop.clear()
+    await until(cluster, lambda: runs_on(cluster, "n2"), "a starts on n2", LONGEST_PAUSE_S)
+    expect(boots(cluster) == before, "no server is reset")
+
+
 async def hangs_wherever_it_runs(cluster: SimCluster) -> None:
     """A group that ran well and cannot be stopped any more, on no server: one is reset for it."""
     await all_up(cluster)
@@ -195,6 +209,7 @@ STORIES = (
     two_typos,
     program_that_nobody_installed,
     new_script_that_cannot_be_stopped,
+    plain_stop_that_fails,
     owners_crash_in_succession,
 )
 LONG_STORIES = (hangs_wherever_it_runs, outage_that_passes, takes_its_server_with_it)
