@@ -7,6 +7,7 @@ import os
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -127,7 +128,7 @@ async def rebuild(layout: "Layout", lost: list[str], wait_s: float) -> "tuple[Pl
         found = await recovery.export_stopped(layout, lost, wait_s)
     else:
         await recovery.check_again(layout, found, lost)
-    todo = restoring.plan(layout, backup.read(path), None, ())
+    todo = replace(restoring.plan(layout, backup.read(path), None, ()), lost=found.lost)
     count = await restoring.restore(todo, wait_s, lambda text: click.echo(text, err=True))
     store = first_server.open_store(layout, todo.facts.cluster, (todo.endpoint,))
     try:

@@ -204,20 +204,13 @@ async def secure(admin: EtcdAdmin, keys: Keys, server: str) -> None:
     await admin.enable_auth()
 
 
-async def admit_agent(admin: Access, keys: Keys, server: str) -> None:
+async def admit_agent(admin: Access, keys: Keys, server: str, *, write: bool = True) -> None:
     """Give the agent of `server` its rights.
 
-    It may read everything, and write run/, config/, events/ and its own status.
+    It may read everything. With `write`, it may write run/, config/, events/ and its own status.
     """
     user = agent_user(server)
-    await admin.set_role(
-        user,
-        (
-            Permission(keys.root, write=False),
-            Permission(keys.run, write=True),
-            Permission(keys.config, write=True),
-            Permission(keys.events, write=True),
-            Permission(f"{keys.status}{server}/", write=True),
-        ),
-    )
+    writable = (keys.run, keys.config, keys.events, f"{keys.status}{server}/") if write else ()
+    rights = (Permission(prefix, write=True) for prefix in writable)
+    await admin.set_role(user, (Permission(keys.root, write=False), *rights))
     await admin.set_user(user, user)

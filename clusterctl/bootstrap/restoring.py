@@ -46,6 +46,8 @@ class Plan:
     facts: Facts
     identity: Identity
     revival: Revival
+    lost: Collection[str] = ()
+    """Servers that were given up. They may only read the new store until they join again."""
 
     @property
     def keys(self) -> Keys:
@@ -295,7 +297,8 @@ async def _admit_agents(todo: Plan) -> None:
     try:
         for key in sorted(todo.backup.values):
             if key.startswith(prefix):
-                await etcd_member.admit_agent(admin, todo.keys, key.removeprefix(prefix))
+                name = key.removeprefix(prefix)
+                await etcd_member.admit_agent(admin, todo.keys, name, write=name not in todo.lost)
     finally:
         await admin.close()
 

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from reconciler.decide.keys import Keys
 from tests.integration.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
 from tests.integration.test_restore_lab import address, stop_etcd, with_etcd_when
 from tests.mirror.pair import usable
@@ -151,7 +152,17 @@ def hear_the_survivor(lab: LabUnderTest) -> None:
     lab.lab("heal")
     for name in LOST:
         eventually(partial(knows_the_new_store, lab, name), f"{name} doubts", WAIT_S)
+    assert [rights(lab, name) for name in ("n1", *LOST)] == [["get", "del"], ["get"], ["get"]]
     assert serving(lab, "n1", "n2", "n3") == (["n1"], ["n1"])
+
+
+def rights(lab: LabUnderTest, name: str) -> list[str]:
+    """Return what the agent's certificate of a server may do with the survivor's records."""
+    pki, survivor = "/etc/clusterctl/pki", lab.plan.node("n1").addresses["private"]
+    etcdctl = ["etcdctl", f"--endpoints=https://{survivor}:2379", "--command-timeout=30s"]
+    etcdctl += [f"--cacert={pki}/ca.crt", f"--cert={pki}/agent.crt", f"--key={pki}/agent.key"]
+    key = f"{Keys('demo').run}absent"
+    return [verb for verb in ("get", "del") if lab.run(name, *etcdctl, verb, key)[0] == 0]
 
 
 def knows_the_new_store(lab: LabUnderTest, name: str) -> bool:
