@@ -3,7 +3,7 @@
 import signal
 import sys
 
-from clusterctl.exit_codes import ExitCode
+from clusterctl.client.exit_codes import ExitCode
 from clusterctl.quick_status.client import ask
 
 

@@ -1,6 +1,7 @@
 """Runs `clusterctl`: finds commands by file, and ends every failure with one sentence.
 
-A command is `clusterctl/commands/<name>.py` with a `command`. It is imported only when it is used.
+A command is `clusterctl/cli/commands/<name>.py` with a `command`. It is imported only when it is
+used.
 """
 
 import contextlib
@@ -16,11 +17,11 @@ from typing import Any
 
 import click
 
-from clusterctl.connection import CliContext
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure, explained
-from clusterctl.global_options import global_options
-from clusterctl.language.terminal import in_chosen_language
+from clusterctl.cli.global_options import global_options
+from clusterctl.cli.terminal import in_chosen_language
+from clusterctl.client.connection import CliContext
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure, explained
 
 _SIGPIPE_STATUS = 141  # what a shell reports for a program that lost its reader
 _OBJECTS_BETWEEN_COLLECTIONS = 100_000  # imports make many objects and no garbage
@@ -116,12 +117,12 @@ class LazyCommands(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if not any(cmd_name in names for names in COMMANDS.values()) or not _installed(cmd_name):
             return None
-        module = importlib.import_module(f"clusterctl.commands.{cmd_name}")
+        module = importlib.import_module(f"clusterctl.cli.commands.{cmd_name}")
         command = module.command
         if not isinstance(command, click.Command):
             raise TypeError(f"{module.__name__}.command is not a command")
         if ctx.resilient_parsing:  # a shell asks for completions
-            from clusterctl.completion import complete_names
+            from clusterctl.cli.completion import complete_names
 
             complete_names(command)
         return command
@@ -145,7 +146,7 @@ class LazyCommands(click.Group):
 
 
 def _installed(name: str) -> bool:
-    return importlib.util.find_spec(f"clusterctl.commands.{name}") is not None
+    return importlib.util.find_spec(f"clusterctl.cli.commands.{name}") is not None
 
 
 @click.command(
@@ -190,7 +191,7 @@ def _invoke(argv: list[str], context: CliContext) -> int:
     except click.exceptions.Exit as done:
         result = done.exit_code
     except click.UsageError as error:
-        from clusterctl.corrections import corrected
+        from clusterctl.cli.corrections import corrected
 
         if meant := corrected(error, argv, context):
             raise Failure(error.format_message(), ExitCode.USAGE, meant) from error

@@ -11,8 +11,8 @@ from functools import cache
 from pathlib import Path
 from typing import Any, NoReturn, cast
 
-from clusterctl.connection import Connection, open_etcd
-from clusterctl.settings import Settings, Tls
+from clusterctl.client.connection import Connection, open_etcd
+from clusterctl.client.settings import Settings, Tls
 from reconciler import json_lines
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.config import AgentConfig

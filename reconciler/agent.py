@@ -88,7 +88,7 @@ from reconciler.vocabulary import vocabulary_id
 from specs.building import build_models
 from specs.document import Model
 from specs.errors import SpecErrors
-from specs.load import SpecSet
+from specs.loading.load import SpecSet
 from specs.monitor import Monitor
 from specs.program import DEFAULT_PATH
 from specs.resource import Resource

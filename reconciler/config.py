@@ -11,9 +11,9 @@ from pydantic import Field
 from specs.declaration import server_field
 from specs.document import Model
 from specs.errors import SpecErrors, SpecProblem
-from specs.load import load_one
+from specs.loading.load import load_one
+from specs.loading.sources import Source
 from specs.scalars import Name, Port
-from specs.sources import Source
 
 DEFAULT_CONFIG = Path("/etc/clusterctl/agent.yaml")
 SIZE_LIMIT = 64 * 1024

@@ -412,8 +412,8 @@ class _Family(Generic[_Base]):
 
 
 class Registry:
-    """All types that are installed; implements `specs.load.TypeCatalogue`. Whatever returns a type
-    may import it, and raises `TypeDefinitionError` if its file breaks a rule."""
+    """All types that are installed; implements `specs.loading.load.TypeCatalogue`. Whatever returns
+    a type may import it, and raises `TypeDefinitionError` if its file breaks a rule."""
 
     def __init__(
         self,

@@ -15,7 +15,7 @@ from pydantic import BaseModel
 from reconciler.plugin import Registry
 from specs.catalogue import TypeFamily, model_for
 from specs.document import Document, Metadata
-from specs.fields import fields_of, models_at, models_in
+from specs.loading.fields import fields_of, models_at, models_in
 from specs.monitor import MonitorSpec
 from specs.resource import ResourceSpec
 from specs.schema import explain, topics

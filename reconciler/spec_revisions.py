@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Record
-from specs.load import Source, SpecSet, TypeCatalogue, load
+from specs.loading.load import Source, SpecSet, TypeCatalogue, load
 
 _CHUNK_BYTES = 64 * 1024  # small chunks: a small apply rewrites one of them
 

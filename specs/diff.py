@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from typing import Any, Literal
 
 from specs.document import Document
-from specs.fields import impact_of, path_text
-from specs.proof_rules import expiry_of
+from specs.loading.fields import impact_of, path_text
+from specs.loading.yaml_text import Path
+from specs.rules.proof_rules import expiry_of
 from specs.scalars import IMPACTS, Impact
 from specs.spec_set import ObjectRef, SpecSet
-from specs.yaml_text import Path
 
 ChangeKind = Literal["added", "removed", "changed"]
 

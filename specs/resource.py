@@ -11,10 +11,10 @@ from pydantic import Field, SerializeAsAny
 
 from specs.declaration import group_field, live_field, resource_field
 from specs.document import Document, Model
+from specs.loading.yaml_text import Path
 from specs.scalars import Duration, Name
 from specs.server_group import NameList
 from specs.volume_layout import Extent
-from specs.yaml_text import Path
 
 STANDBY_SUFFIX = "-standby"
 """Added to a name for the object derived for the following side of a hybrid disk."""

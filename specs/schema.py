@@ -22,8 +22,8 @@ from pydantic_core import PydanticUndefined
 from specs.catalogue import TypeCatalogue, TypeFamily, canonical_name, model_for
 from specs.document import Document
 from specs.errors import SpecProblem, UnknownTopic, nearest, suggestion
-from specs.fields import extra_of, fields_of, models_at, models_in
-from specs.load import document_of
+from specs.loading.fields import extra_of, fields_of, models_at, models_in
+from specs.loading.load import document_of
 from specs.scalars import TEXT_OF
 from specs.spec_set import KINDS
 

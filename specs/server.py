@@ -7,8 +7,8 @@ from pydantic import AfterValidator, Field
 
 from specs.declaration import live_field, server_field
 from specs.document import Document, Model
+from specs.loading.yaml_text import Path
 from specs.scalars import Address, Duration, Name
-from specs.yaml_text import Path
 
 
 class FencingSpec(Model):

@@ -11,15 +11,15 @@ from typing import Literal, Self, TypeVar, cast
 from specs.cluster import Cluster
 from specs.document import Document
 from specs.errors import Severity, SpecProblem, nearest, suggestion
-from specs.fields import path_text
 from specs.group import Group
 from specs.listener import Listener
+from specs.loading.fields import path_text
+from specs.loading.yaml_text import Path, Positions
 from specs.monitor import Monitor
 from specs.notifier import Notifier
 from specs.resource import Resource
 from specs.server import Server
 from specs.server_group import ServerGroup
-from specs.yaml_text import Path, Positions
 
 KINDS: dict[str, type[Document]] = {
     model.KIND: model

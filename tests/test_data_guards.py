@@ -11,11 +11,11 @@ import pytest
 
 from clusterctl.bootstrap import restoring
 from clusterctl.bootstrap.layout import BootstrapError, Layout
-from clusterctl.failure import Failure
+from clusterctl.client.failure import Failure
+from clusterctl.client.saved_file import save_file
+from clusterctl.forecast.replay import Recording
 from clusterctl.lab import down, plan
 from clusterctl.recipes import iscsi, mariadb, postgres, vm
-from clusterctl.replay import Recording
-from clusterctl.saved_file import save_file
 from reconciler.adapters.linux import file_system_check
 from reconciler.adapters.linux.volumes import LinuxVolumes
 from reconciler.fences import poison_pill

@@ -12,8 +12,8 @@ from reconciler.decide.records import Ownership
 from reconciler.decide.servers import expiry
 from reconciler.events import CATALOGUE
 from specs.cluster import PROFILES, Timing
-from specs.load import Source, load
-from specs.timing_rules import timing_sums
+from specs.loading.load import Source, load
+from specs.rules.timing_rules import timing_sums
 from tests.resources.places import REGISTRY
 
 ROOT = Path(__file__).parents[1]

@@ -4,8 +4,8 @@ from collections.abc import Callable
 from functools import wraps
 from typing import ParamSpec, TypeVar
 
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
 
 P = ParamSpec("P")
 R = TypeVar("R")

@@ -14,9 +14,9 @@ from pathlib import Path
 from clusterctl.bootstrap import certificates, etcd_member, renewal
 from clusterctl.bootstrap.facts import Facts, by_network, read_facts, require_local
 from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
-from clusterctl.connection import open_etcd
-from clusterctl.protection import protect_new_cluster
-from clusterctl.settings import Settings, Tls
+from clusterctl.bootstrap.protection import protect_new_cluster
+from clusterctl.client.connection import open_etcd
+from clusterctl.client.settings import Settings, Tls
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd.admin import EtcdAdmin
 from reconciler.config import AgentConfig, dump_config, load_config

@@ -8,21 +8,21 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from clusterctl.actions.operations import who
 from clusterctl.bootstrap import departed
 from clusterctl.bootstrap.certificates import agent_user
-from clusterctl.cluster_state import read_run, read_stored_specs
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
-from clusterctl.objects import Ref
-from clusterctl.operations import who
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.client.objects import Ref
+from clusterctl.views.cluster_state import read_run, read_stored_specs
 from clusterctl.views.stored import StoredRecords
 from reconciler.adapters.etcd.admin import EtcdAdmin
 from reconciler.ports.store import Delete, MemberHealth, Transaction
 
 if TYPE_CHECKING:
-    from clusterctl.connection import Connection
-    from clusterctl.settings import Tls
-    from specs.load import TypeCatalogue
+    from clusterctl.client.connection import Connection
+    from clusterctl.client.settings import Tls
+    from specs.loading.load import TypeCatalogue
 
 STOP = "systemctl disable --now clusterctl-drain clusterctl-agent"
 

@@ -21,10 +21,10 @@ from clusterctl.bootstrap.facts import read_facts
 from clusterctl.bootstrap.first_server import open_store
 from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
 from clusterctl.bootstrap.store_copy import opened_copy
-from clusterctl.cluster_state import parse_kinds
-from clusterctl.connection import discover_types
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
+from clusterctl.client.connection import discover_types
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.views.cluster_state import parse_kinds
 from reconciler.adapters.peers.spawn import try_connect
 from reconciler.adapters.peers.view import parse_view
 from reconciler.config import AgentConfig, load_config

@@ -11,8 +11,8 @@ from dataclasses import replace
 from functools import cache
 from typing import Any, Self
 
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
 from clusterctl.forecast.model_store import LONG_AGO, ModelStore
 from clusterctl.forecast.scenario import FENCE, START, STOP, Faults, Subject
 from clusterctl.forecast.wiring import Wiring

@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 from typing import Any
 
+from clusterctl.forecast.preview import LEFT_OUT
 from clusterctl.forecast.scenario import Subject
-from clusterctl.views.preview import LEFT_OUT
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.keys import Keys
 from reconciler.decide.mirrors import tail

@@ -11,19 +11,19 @@ from typing import Any, TypeVar
 
 import click
 
-from clusterctl.admission.proposals import propose
-from clusterctl.cluster_state import read_cluster_state
-from clusterctl.connection import CliContext, connected
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.planning.rules.proposals import propose
 from clusterctl.render.events import read_events
+from clusterctl.views.cluster_state import read_cluster_state
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.records import EventRecord
 from reconciler.decide.snapshot import Specs
 from reconciler.spec_revisions import StoredSet
 from specs.errors import suggestion
-from specs.load import SpecSet, load, read_sources
+from specs.loading.load import SpecSet, load, read_sources
 
 F = TypeVar("F", bound=Callable[..., Any])
 

@@ -5,7 +5,7 @@ A light is asked for a limited time and renewed, so none stays on because its se
 
 import asyncio
 
-from clusterctl.connection import Connection
+from clusterctl.client.connection import Connection
 from clusterctl.notices.channels import SendError
 from clusterctl.notices.delivery import after_success
 from clusterctl.notices.outbox import Outbox

@@ -8,7 +8,7 @@ from contextlib import suppress
 
 from pydantic import ValidationError
 
-from clusterctl.connection import Connection
+from clusterctl.client.connection import Connection
 from clusterctl.notices import deferred
 from clusterctl.notices.channels import LoginRefused, PartlySent, SendError, send
 from clusterctl.notices.delivery import Waiting, after_failure, after_success, digest, patience

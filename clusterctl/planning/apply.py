@@ -6,14 +6,14 @@ while the old one still has the address or the disk.
 
 import asyncio
 
-from clusterctl.changes import guard_removals, short
-from clusterctl.cluster_state import read_run
-from clusterctl.connection import Connection
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure, explained
-from clusterctl.operations import DEFAULT_WAIT_S, finished, request
+from clusterctl.actions.operations import DEFAULT_WAIT_S, finished, request
+from clusterctl.client.connection import Connection
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure, explained
+from clusterctl.planning.changes import guard_removals, short
 from clusterctl.planning.plan import Plan
 from clusterctl.render.table import clean
+from clusterctl.views.cluster_state import read_run
 from reconciler.decide.records import OperationKind, OperationPhase
 from reconciler.ports.store import Indeterminate, StoreError
 from reconciler.repository import Conflict, RepositoryError

@@ -4,17 +4,17 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from difflib import unified_diff
 
-from clusterctl.changes import override_command
-from clusterctl.connection import Connection
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
-from clusterctl.objects import Ref, no_such, refs_of
+from clusterctl.client.connection import Connection
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.client.objects import Ref, no_such, refs_of
+from clusterctl.planning.changes import override_command
 from clusterctl.planning.plan import Plan, Request, make_plan
 from clusterctl.render.table import clean
 from clusterctl.views.stored import StoredRecords
 from reconciler.repository import Conflict, StoredObject, StoredSet, source_of
-from specs.assignments import Assignment, assign
-from specs.load import LoadedObject, SpecSet, TypeCatalogue
+from specs.editing.assignments import Assignment, assign
+from specs.loading.load import LoadedObject, SpecSet, TypeCatalogue
 
 
 class EditConflict(Failure):

@@ -8,7 +8,7 @@ from typing import Self
 from pydantic import BaseModel, Field
 
 from reconciler.spec_revisions import StoredObject
-from specs.load import LoadedObject, Source
+from specs.loading.load import LoadedObject, Source
 
 MOST_COMPARED_LINES = 3000
 """The cost of a comparison grows with the square of this."""

@@ -10,10 +10,10 @@ from contextlib import suppress
 from dataclasses import dataclass
 from statistics import median
 
-from clusterctl.connection import Connection
+from clusterctl.client.connection import Connection
+from clusterctl.forecast.preview import Impact
 from clusterctl.planning.plan import Plan
 from clusterctl.render.events import read_events
-from clusterctl.views.preview import Impact
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import EventRecord
 from reconciler.loops.start_order import levels

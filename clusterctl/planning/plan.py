@@ -5,28 +5,28 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from clusterctl.admission.proposals import propose, removal, replacement
-from clusterctl.admission.rule import Entrance, Hold
-from clusterctl.admission.stays_down import STAYS_DOWN
-from clusterctl.admission.verdict import Admission, admit
-from clusterctl.apply_effects import what_stays_down
-from clusterctl.changes import (
+from clusterctl.client.connection import Connection
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.forecast.preview import Impact
+from clusterctl.planning.apply_effects import what_stays_down
+from clusterctl.planning.changes import (
     Proposal,
     missing_in,
     refuse_running_group,
     short,
     stops_needed,
 )
-from clusterctl.cluster_state import read_run, read_stored_specs
-from clusterctl.connection import Connection
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
+from clusterctl.planning.rules.proposals import propose, removal, replacement
+from clusterctl.planning.rules.rule import Entrance, Hold
+from clusterctl.planning.rules.stays_down import STAYS_DOWN
+from clusterctl.planning.rules.verdict import Admission, admit
 from clusterctl.render.table import clean
-from clusterctl.views.preview import Impact
+from clusterctl.views.cluster_state import read_run, read_stored_specs
 from clusterctl.views.stored import StoredRecords
 from reconciler.repository import HeadInfo, StoredSet
 from specs.errors import SpecProblem
-from specs.load import ObjectRef, SpecSet, TypeCatalogue
+from specs.loading.load import ObjectRef, SpecSet, TypeCatalogue
 
 _BYSTANDERS = ("Notifier", "Listener")
 

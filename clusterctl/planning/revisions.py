@@ -2,10 +2,10 @@
 
 from dataclasses import replace
 
-from clusterctl.connection import Connection
+from clusterctl.client.connection import Connection
 from reconciler.spec_revisions import Revision, StoredSet, join_manifest, load_stored
 from specs.diff import ChangeKind, ObjectChange, diff
-from specs.load import TypeCatalogue
+from specs.loading.load import TypeCatalogue
 
 
 def changes_between(

@@ -11,14 +11,14 @@ from typing import Literal
 
 from pydantic import ValidationError
 
-from clusterctl.connection import Connection
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
+from clusterctl.client.connection import Connection
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.client.saved_file import save_file
 from clusterctl.planning.plan import Plan, Request, interruptions, make_plan, require_agreed, stale
-from clusterctl.saved_file import save_file
 from reconciler.spec_revisions import StoredObject, StoredSet, digest_of, load_stored
 from specs.document import Model
-from specs.load import TypeCatalogue
+from specs.loading.load import TypeCatalogue
 
 MAX_PLAN_BYTES = 64 * 2**20
 

@@ -23,7 +23,7 @@ from reconciler import json_lines
 from reconciler.decide.records import Record
 from specs.building import build_models
 
-_PRELOADED = ("clusterctl.commands.status", "reconciler.adapters.etcd", "reconciler.repository")
+_PRELOADED = ("clusterctl.cli.commands.status", "reconciler.adapters.etcd", "reconciler.repository")
 _LONGEST_REQUEST = 16 * 1024
 _REAP_EVERY_S = 10.0
 

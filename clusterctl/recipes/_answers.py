@@ -8,8 +8,8 @@ from functools import cache
 import click
 
 from clusterctl import recipes
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
 from clusterctl.recipes._checked import check_recipe
 from clusterctl.recipes._facts import Facts
 from clusterctl.recipes._recipe import Basics, RecipeCommand

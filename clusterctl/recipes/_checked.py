@@ -5,18 +5,18 @@ import json
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
 from clusterctl.recipes._recipe import Basics
-from specs.check import check, errors_of
 from specs.document import API_VERSION
 from specs.errors import SpecErrors
-from specs.load import load
-from specs.sources import Source
-from specs.written_rules import check_written
+from specs.loading.load import load
+from specs.loading.sources import Source
+from specs.rules.check import check, errors_of
+from specs.rules.written_rules import check_written
 
 if TYPE_CHECKING:
-    from specs.load import TypeCatalogue
+    from specs.loading.load import TypeCatalogue
 
 _ANY_NETWORK = "10.0.0.0/16"
 _ANY_SERVERS = ("n1", "n2", "n3")

@@ -8,19 +8,19 @@ from typing import Any
 
 import click
 
-from clusterctl.cluster_state import ClusterState, read_cluster_state
-from clusterctl.connection import CliContext, connected
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
-from clusterctl.readiness_rules import PATIENCE_S, Answers, ask_servers
-from clusterctl.settings import Settings
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.client.settings import Settings
+from clusterctl.planning.rules.readiness_rules import PATIENCE_S, Answers, ask_servers
+from clusterctl.views.cluster_state import ClusterState, read_cluster_state
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import MirrorRecord
 from reconciler.ports.store import StoreError
 from reconciler.spec_revisions import RepositoryError
 from specs.document import API_VERSION
 from specs.errors import SpecErrors
-from specs.load import Source, TypeCatalogue, load
+from specs.loading.load import Source, TypeCatalogue, load
 from specs.resource import Resource
 from specs.spec_set import SpecSet
 

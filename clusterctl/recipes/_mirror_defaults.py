@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from clusterctl.engine_rules import engine_of
+from clusterctl.planning.rules.engine_rules import engine_of
 from clusterctl.recipes._facts import Facts
 from clusterctl.recipes._recipe import Basics
 

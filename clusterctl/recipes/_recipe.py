@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Any, cast
 
 import click
 
-from clusterctl.connection import CliContext
-from clusterctl.exit_codes import ExitCode
-from clusterctl.global_options import ClusterCommand, output_option
+from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.client.connection import CliContext
+from clusterctl.client.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from clusterctl.recipes._facts import Facts

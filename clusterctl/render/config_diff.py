@@ -4,7 +4,7 @@ import difflib
 import stat
 from collections.abc import Iterator, Mapping
 
-from clusterctl.language.terminal import verbatim
+from clusterctl.cli.terminal import verbatim
 from clusterctl.render.table import clean
 from reconciler.config_sync.manifest import Entry, Manifest, differences, is_within
 

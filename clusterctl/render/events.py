@@ -5,8 +5,8 @@ from datetime import UTC, datetime
 
 from pydantic import ValidationError
 
-from clusterctl.connection import Connection
-from clusterctl.language.terminal import verbatim
+from clusterctl.cli.terminal import verbatim
+from clusterctl.client.connection import Connection
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean
 from reconciler.decide.records import EventRecord

@@ -4,15 +4,15 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from clusterctl.admission.rule import Hold
-from clusterctl.admission.stays_down import STAYS_DOWN
-from clusterctl.changes import change_lines, changes_json, short
+from clusterctl.forecast.preview import Impact
+from clusterctl.planning.changes import change_lines, changes_json, short
 from clusterctl.planning.outage import Estimate
 from clusterctl.planning.plan import Plan, Request
 from clusterctl.planning.progress import Outcome
+from clusterctl.planning.rules.rule import Hold
+from clusterctl.planning.rules.stays_down import STAYS_DOWN
 from clusterctl.render.style import Style, Tone
 from clusterctl.render.table import clean
-from clusterctl.views.preview import Impact
 from specs.diff import ObjectChange
 
 _TONES = {"+": Tone.OK, "-": Tone.FAILED, "~": Tone.WARNING}

@@ -2,8 +2,8 @@
 
 from collections.abc import Collection, Iterable, Sequence
 
+from clusterctl.cli.terminal import phrases, verbatim
 from clusterctl.language import translated
-from clusterctl.language.terminal import phrases, verbatim
 from clusterctl.render.columns import padded, width
 
 GAP = "  "

@@ -3,10 +3,10 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from clusterctl.health import WORDS, Health
-from clusterctl.language.terminal import phrases
+from clusterctl.cli.terminal import phrases
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, table
+from clusterctl.views.health import WORDS, Health
 from reconciler.decide.records.logs import ServerUsage
 
 Row = dict[str, Any]

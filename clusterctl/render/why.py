@@ -2,8 +2,8 @@
 
 from datetime import UTC, datetime
 
+from clusterctl.cli.terminal import phrases, verbatim
 from clusterctl.language import _, translated
-from clusterctl.language.terminal import phrases, verbatim
 from clusterctl.render.columns import padded, width
 from clusterctl.render.style import Style
 from clusterctl.render.table import clean, table

@@ -12,12 +12,12 @@ from typing import Any
 from ruamel.yaml import YAML
 from ruamel.yaml.error import YAMLError
 
-from clusterctl.cluster_state import ClusterState, read_cluster_state
-from clusterctl.connection import CliContext, Connection, connected
-from clusterctl.health import cluster_health
-from clusterctl.logs import LogLine, fetch_logs
+from clusterctl.client.connection import CliContext, Connection, connected
+from clusterctl.client.logs import LogLine, fetch_logs
 from clusterctl.render.events import read_events
+from clusterctl.views.cluster_state import ClusterState, read_cluster_state
 from clusterctl.views.group import iso
+from clusterctl.views.health import cluster_health
 from reconciler import __version__
 from reconciler.adapters.linux.diagnostics import answers
 from reconciler.config import DEFAULT_CONFIG, load_config

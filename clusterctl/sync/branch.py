@@ -12,7 +12,7 @@ from urllib.parse import urlsplit
 from clusterctl.sync.git import SUBMODULE, GitError, commit_of, descends, git, without_credentials
 from clusterctl.sync.origin import Reading, SpecReader, Stalled
 from reconciler.decide.records.sync import Commit, SyncState
-from specs.load import TypeCatalogue
+from specs.loading.load import TypeCatalogue
 
 _FETCHED = "refs/fetched"
 _HASHES = {40: "sha1", 64: "sha256"}

@@ -10,18 +10,18 @@ from contextlib import suppress
 
 from pydantic import Field, ValidationError
 
-from clusterctl.cluster_state import close
-from clusterctl.connection import Connection
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
+from clusterctl.client.connection import Connection
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
 from clusterctl.planning.edits import Edit
 from clusterctl.sync.committing import NotCommitted, Repository
 from clusterctl.sync.git import GitError
+from clusterctl.views.cluster_state import close
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Record
 from reconciler.ports.store import KeyValue, Put, StoreError, Transaction, Unchanged
 from specs.errors import SpecError
-from specs.load import TypeCatalogue
+from specs.loading.load import TypeCatalogue
 
 PATIENCE_S = 45.0
 _ASK_EVERY_S = 0.1

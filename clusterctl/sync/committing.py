@@ -11,12 +11,12 @@ import tempfile
 from dataclasses import dataclass
 from pathlib import Path
 
-from clusterctl.changes import short
+from clusterctl.planning.changes import short
 from clusterctl.planning.edits import Content, Edit, Edits, ended
 from clusterctl.sync.git import GitError, git
 from clusterctl.sync.origin import SpecReader, script_path
-from specs.load import ObjectRef, SpecSet, TypeCatalogue, load
-from specs.yaml_text import split
+from specs.loading.load import ObjectRef, SpecSet, TypeCatalogue, load
+from specs.loading.yaml_text import split
 
 
 class NotCommitted(Exception):

@@ -6,13 +6,13 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from clusterctl.changes import on_newest
-from clusterctl.cluster_state import read_stored_specs
-from clusterctl.connection import Connection
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
-from clusterctl.objects import Ref
-from clusterctl.operations import require, who
+from clusterctl.actions.operations import require, who
+from clusterctl.client.connection import Connection
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.client.objects import Ref
+from clusterctl.planning.changes import on_newest
+from clusterctl.views.cluster_state import read_stored_specs
 from clusterctl.views.stored import StoredRecords, read_records
 from clusterctl.views.sync import START
 from reconciler.decide.records import Record

@@ -14,7 +14,7 @@ from clusterctl.sync.origin import Reading, SpecReader, Stalled
 from clusterctl.sync.writers import being_written
 from reconciler.decide.records.sync import Commit, SyncState
 from reconciler.ports.clock import Clock
-from specs.load import TypeCatalogue
+from specs.loading.load import TypeCatalogue
 
 SETTLE_TRIES = 10
 REMOVAL_SETTLES = 5

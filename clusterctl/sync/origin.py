@@ -10,8 +10,8 @@ from typing import Protocol
 
 from reconciler.decide.records.sync import Commit, SyncState
 from specs.errors import SpecError, SpecProblem
-from specs.load import Source, SpecSet, TypeCatalogue, load, read_sources
-from specs.sources import read_beside
+from specs.loading.load import Source, SpecSet, TypeCatalogue, load, read_sources
+from specs.loading.sources import read_beside
 
 
 class Stalled(Exception):

@@ -3,16 +3,16 @@
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from clusterctl.admission.proposals import propose
-from clusterctl.admission.rule import Entrance
-from clusterctl.changes import Proposal, change_lines
-from clusterctl.objects import Ref
+from clusterctl.client.objects import Ref
+from clusterctl.planning.changes import Proposal, change_lines
 from clusterctl.planning.plan import Plan as ApplyPlan
+from clusterctl.planning.rules.proposals import propose
+from clusterctl.planning.rules.rule import Entrance
 from clusterctl.sync.origin import Reading, script_path
 from reconciler.decide.records.sync import Baseline, Difference, SyncControl, Syncer, SyncStatus
 from reconciler.spec_revisions import StoredSet, digest_of
 from specs.diff import diff
-from specs.load import ObjectRef, SpecSet, TypeCatalogue
+from specs.loading.load import ObjectRef, SpecSet, TypeCatalogue
 
 MOST_DIFFERENCES = 200
 _MOST_LINES = 12

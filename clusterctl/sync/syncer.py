@@ -13,21 +13,21 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import Any
 
-from clusterctl.admission.rule import Entrance
-from clusterctl.changes import Proposal, on_newest
-from clusterctl.cluster_state import close, read_stored_specs
-from clusterctl.connection import Connection
-from clusterctl.failure import Failure, explained
-from clusterctl.objects import Ref
-from clusterctl.operations import who
+from clusterctl.actions.operations import who
+from clusterctl.client.connection import Connection
+from clusterctl.client.failure import Failure, explained
+from clusterctl.client.objects import Ref
 from clusterctl.planning.apply import stop_first
+from clusterctl.planning.changes import Proposal, on_newest
 from clusterctl.planning.plan import Plan as ApplyPlan
 from clusterctl.planning.plan import Request, admitted_plan
+from clusterctl.planning.rules.rule import Entrance
 from clusterctl.sync.commit_requests import answer_requests
 from clusterctl.sync.committing import Repository
 from clusterctl.sync.control import SyncRecords, commit, put, read_sync, synced_specs
 from clusterctl.sync.origin import Origin, Reading, Stalled
 from clusterctl.sync.plan import Plan, Policy, Situation, make_plan, may_lead, with_stops
+from clusterctl.views.cluster_state import close, read_stored_specs
 from clusterctl.views.sync import CONFIRM, STALLED, state_lines
 from reconciler.decide.records import EventRecord
 from reconciler.decide.records.sync import Baseline, Syncer, SyncState, SyncStatus
@@ -35,7 +35,7 @@ from reconciler.decide.ulid import RANDOM_BYTES, ulid
 from reconciler.ports.store import Denied, LeaseLost, Put, StoreError, Transaction, Unchanged
 from reconciler.spec_revisions import HeadInfo, RepositoryError
 from specs.errors import SpecError
-from specs.load import TypeCatalogue
+from specs.loading.load import TypeCatalogue
 
 LEASE_S = 15.0
 RETRY_S = 2.0

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from clusterctl.changes import change_lines, missing_in, short
+from clusterctl.planning.changes import change_lines, missing_in, short
 from clusterctl.views.group import GroupView, group_view, iso
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Phase

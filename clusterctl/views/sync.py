@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from clusterctl.objects import Ref
+from clusterctl.client.objects import Ref
 from clusterctl.views.group import iso
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records.sync import Commit, Exemption, SyncControl, SyncState, SyncStatus

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from clusterctl.cluster_state import ClusterState
+from clusterctl.views.cluster_state import ClusterState
 from reconciler.loops.start_order import levels
 from specs.spec_set import SpecSet
 

@@ -9,11 +9,11 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse
 from starlette.routing import Route
 
-from clusterctl.api.body import read_body
-from clusterctl.connection import Connection
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
+from clusterctl.client.connection import Connection
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
 from clusterctl.sidecar import AgentLink
+from clusterctl.web.api.body import read_body
 from reconciler.ports.store import StoreError
 from reconciler.secret_source import SecretUnavailable, read_secret
 from reconciler.spec_revisions import RepositoryError
@@ -64,7 +64,7 @@ class EventsEndpoint:
         raise HTTPException(401, "wrong or missing token", {"WWW-Authenticate": "Bearer"})
 
     async def _post(self, body: bytes, who: str) -> JSONResponse:
-        from clusterctl.posting import parse_post, post, post_json
+        from clusterctl.actions.posting import parse_post, post, post_json
         from reconciler.plugin import installed
 
         try:

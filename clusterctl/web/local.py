@@ -1,4 +1,4 @@
-"""Serves the console on 127.0.0.1 for `clusterctl console`; see `clusterctl.local_console`."""
+"""Serves the console on 127.0.0.1 for `clusterctl console`; see `clusterctl.cli.local_console`."""
 
 import asyncio
 import json
@@ -10,12 +10,12 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from clusterctl.access.roles import Role
-from clusterctl.connection import Connection, open_etcd
-from clusterctl.settings import Settings, Tls
-from clusterctl.unix_peer import is_own_user
+from clusterctl.client.connection import Connection, open_etcd
+from clusterctl.client.settings import Settings, Tls
+from clusterctl.web.access.roles import Role
 from clusterctl.web.on_demand import ApiOnDemand
 from clusterctl.web.ports import REQUEST_S, listen, serve
+from clusterctl.web.unix_peer import is_own_user
 from reconciler import json_lines
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.decide.keys import Keys

@@ -7,9 +7,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from clusterctl.cluster_state import ClusterState, read_run
-from clusterctl.connection import Connection
+from clusterctl.client.connection import Connection
 from clusterctl.sidecar import AgentLink
+from clusterctl.views.cluster_state import ClusterState, read_run
 from clusterctl.web.series import Scrape
 from reconciler.ports.store import MemberHealth, StoreError
 from reconciler.sidecar_messages import Gauges

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING
 
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from clusterctl.connection import Connection, discover_types
+from clusterctl.client.connection import Connection, discover_types
 from specs.listener import ListenerSpec
 
 if TYPE_CHECKING:
-    from clusterctl.api.site import Site
+    from clusterctl.web.api.site import Site
 
 
 class ApiOnDemand:
@@ -47,15 +47,15 @@ class ApiOnDemand:
         async with self._loading:
             if self.site is None:
                 # In a thread, so that load balancers get their answers meanwhile.
-                await asyncio.to_thread(import_module, "clusterctl.api.app")
-                from clusterctl.api.site import Site
+                await asyncio.to_thread(import_module, "clusterctl.web.api.app")
+                from clusterctl.web.api.site import Site
 
                 self.site = Site(self._connect(), discover_types(), self._server)
         return self.site
 
     async def load(self, name: str, spec: ListenerSpec) -> ASGIApp:
         site = await self.loaded_site()
-        from clusterctl.api.app import application
+        from clusterctl.web.api.app import application
 
         async with self._loading:
             return await asyncio.to_thread(application, site, name, spec)

@@ -10,7 +10,7 @@ from starlette.types import ASGIApp
 from uvicorn.protocols.http.h11_impl import H11Protocol
 from uvicorn.server import ServerState
 
-from clusterctl.unix_peer import is_own_user
+from clusterctl.web.unix_peer import is_own_user
 
 REQUEST_S = 10.0
 """Time for the TLS handshake, and for the head of each request."""

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 
 from prometheus_client import Metric, generate_latest
 
-from clusterctl.cluster_state import ClusterState
-from clusterctl.health import Health, cluster_health
+from clusterctl.views.cluster_state import ClusterState
+from clusterctl.views.health import Health, cluster_health
 from reconciler.decide.records import MonitorState, Phase, Wanted
 from reconciler.events import CATALOGUE, Severity, severity_of
 from reconciler.ports.store import QUOTA_BYTES, MemberHealth

@@ -17,7 +17,7 @@ from starlette.responses import Response
 from starlette.routing import Match, Route
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from clusterctl.connection import Connection
+from clusterctl.client.connection import Connection
 from clusterctl.sidecar import (
     AgentLink,
     admin_files,

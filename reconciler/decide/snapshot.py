@@ -52,9 +52,9 @@ from specs.group import Group
 from specs.listener import Listener
 from specs.monitor import Monitor
 from specs.notifier import Notifier
-from specs.proof_rules import Expiry, can_promise, expiry_of, needs_promise
 from specs.relations import Relations, relations_of
 from specs.resource import Attachment, Resource
+from specs.rules.proof_rules import Expiry, can_promise, expiry_of, needs_promise
 from specs.server import Server
 from specs.server_group import ServerGroup
 

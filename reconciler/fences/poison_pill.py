@@ -23,8 +23,8 @@ from reconciler.pulse.disk_layout import (
     write_note,
 )
 from specs.declaration import live_field
+from specs.rules.timing_rules import CLOCK_DRIFT, RESET_S
 from specs.scalars import Duration, Name
-from specs.timing_rules import CLOCK_DRIFT, RESET_S
 
 _CALL_S = 5.0
 _LISTEN_S = 0.5

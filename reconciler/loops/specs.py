@@ -10,7 +10,7 @@ from reconciler.ports.clock import Clock
 from reconciler.ports.events import Events
 from reconciler.ports.store import Store, StoreError
 from specs.errors import SpecErrors
-from specs.load import SpecSet
+from specs.loading.load import SpecSet
 
 RETRY_S = 0.5
 

@@ -17,9 +17,9 @@ from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.strays import Stray
 from reconciler.resources._strays import find_address, remove_address
 from specs.declaration import live_field, resource_field
+from specs.loading.yaml_text import Path
 from specs.resource import Attachment
 from specs.scalars import Duration, parse_address, parse_interface_address
-from specs.yaml_text import Path
 
 _T = TypeVar("_T")
 

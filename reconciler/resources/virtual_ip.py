@@ -19,8 +19,8 @@ from reconciler.ports.strays import Stray
 from reconciler.resources._checks import OwnPath, lacking, refuse_newer
 from reconciler.resources._strays import find_address, remove_address
 from specs.declaration import live_field, resource_field
+from specs.loading.yaml_text import Path
 from specs.scalars import Duration, parse_address
-from specs.yaml_text import Path
 
 SOCKETS = {"bird": "/run/bird/bird.ctl", "frr": "/run/frr"}
 FIRST_PAUSE_S, LONGEST_PAUSE_S = 0.005, 0.2

@@ -7,9 +7,9 @@ from typing import Any
 import httpx2
 import pytest
 
-from clusterctl.access.accounts import NewToken
-from clusterctl.access.roles import Role
-from clusterctl.api.site import Site
+from clusterctl.web.access.accounts import NewToken
+from clusterctl.web.access.roles import Role
+from clusterctl.web.api.site import Site
 from reconciler.adapters.memory.faults import FINE, Fate, NoFaults
 from reconciler.decide.records import Session
 from reconciler.decide.records.maintenance import FEATURE

@@ -2,7 +2,7 @@
 
 import pytest
 
-from clusterctl.access.accounts import NewUser
+from clusterctl.web.access.accounts import NewUser
 from tests.api.conftest import World
 from tests.api.given import PASSWORD, served
 from tests.console.chromium import Chromium, findings, screenshot

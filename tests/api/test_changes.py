@@ -3,7 +3,7 @@
 import asyncio
 import re
 
-from clusterctl.access.audit import read_audit
+from clusterctl.web.access.audit import read_audit
 from reconciler.adapters.memory.faults import FINE, Fate
 from tests.api.conftest import FENCE, MOVE, V1, World
 from tests.api.given import PASSWORD

@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from clusterctl.commands import fence
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
+from clusterctl.cli.commands import fence
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
 from tests.api.conftest import V1, World
 from tests.api.test_changes import KEY, changes, slow_writes
 

@@ -10,10 +10,10 @@ from typing import Any
 import httpx2
 import pytest
 
-from clusterctl.access.accounts import NewToken, NewUser
-from clusterctl.api import visit
 from clusterctl.bootstrap import certificates
 from clusterctl.web import ports, server
+from clusterctl.web.access.accounts import NewToken, NewUser
+from clusterctl.web.api import visit
 from reconciler.adapters.etcd import TlsFiles
 from tests.api.conftest import V1, World
 from tests.api.given import PASSWORD, app_of, served

@@ -5,8 +5,8 @@ import re
 
 import pytest
 
-from clusterctl.access.accounts import NewUser
-from clusterctl.api.gate import PUBLIC
+from clusterctl.web.access.accounts import NewUser
+from clusterctl.web.api.gate import PUBLIC
 from reconciler.decide.records import (
     Cause,
     Failure,

@@ -13,8 +13,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from clusterctl.demo.story import Client, Lab
-from clusterctl.failure import Failure
+from clusterctl.client.failure import Failure
+from clusterctl.lab.demo.story import Client, Lab
 from clusterctl.lab.plan import LabError
 from tests.benchmarks import (
     commands,

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from clusterctl.demo.story import Lab
+from clusterctl.lab.demo.story import Lab
 from clusterctl.quick_status.client import SOCKET
 
 

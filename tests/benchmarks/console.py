@@ -14,10 +14,10 @@ from typing import Any
 
 import httpx2
 
-from clusterctl.demo.console import login_link, open_console
-from clusterctl.demo.story import Lab, events_since
+from clusterctl.client.settings import Choice, resolve
+from clusterctl.lab.demo.console import login_link, open_console
+from clusterctl.lab.demo.story import Lab, events_since
 from clusterctl.lab.plan import load
-from clusterctl.settings import Choice, resolve
 from tests.benchmarks import machine, place
 from tests.console.chromium import Chromium, link_is, running_chromium
 

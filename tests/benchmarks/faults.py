@@ -10,8 +10,8 @@ import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any
 
-from clusterctl.demo.story import ADDRESS, Client, Lab, Outage
 from clusterctl.lab import faults, inside, plan
+from clusterctl.lab.demo.story import ADDRESS, Client, Lab, Outage
 from reconciler.decide.records import EventRecord
 from tests.benchmarks import machine, place
 from tests.benchmarks.observer import Observer

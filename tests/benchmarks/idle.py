@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from clusterctl.demo.story import Lab
+from clusterctl.lab.demo.story import Lab
 from tests.benchmarks import machine, place, scale
 
 GROUPS, OWNER = 10, "n1"

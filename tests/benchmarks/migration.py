@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from datetime import datetime
 from typing import Any
 
-from clusterctl.demo.story import Lab
+from clusterctl.lab.demo.story import Lab
 from tests.benchmarks import machine, place
 from tests.guests import libvirt_lab
 from tests.guests.tiny import boots, put_into_lab

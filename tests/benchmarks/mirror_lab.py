@@ -15,7 +15,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from clusterctl.demo.story import Lab, events_since
+from clusterctl.lab.demo.story import Lab, events_since
 from tests.benchmarks import machine, place, writes
 
 SPECS = """

@@ -8,7 +8,7 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-from clusterctl.demo.story import Lab
+from clusterctl.lab.demo.story import Lab
 from tests.benchmarks import machine, place, scale
 from tests.integration.groups import document
 

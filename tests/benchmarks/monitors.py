@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-from clusterctl.demo.story import Lab
+from clusterctl.lab.demo.story import Lab
 from tests.benchmarks import idle, machine, place
 from tests.monitors.watch import document
 

@@ -12,8 +12,8 @@ import time
 from datetime import datetime
 from pathlib import Path
 
-from clusterctl.connection import CliContext, connected
-from clusterctl.settings import Choice
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.client.settings import Choice
 from reconciler.ports.store import Put, Transaction
 from tests.integration.lab_under_test import LabUnderTest, eventually
 from tests.notices.given import document, event

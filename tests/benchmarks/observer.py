@@ -8,10 +8,10 @@ import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 
-from clusterctl.cluster_state import close, read_run
-from clusterctl.connection import CliContext, Connection, connected
-from clusterctl.demo.story import STEP_S, Lab
-from clusterctl.settings import Choice
+from clusterctl.client.connection import CliContext, Connection, connected
+from clusterctl.client.settings import Choice
+from clusterctl.lab.demo.story import STEP_S, Lab
+from clusterctl.views.cluster_state import close, read_run
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import EventRecord
 from reconciler.decide.ulid import RANDOM_BYTES, ulid

@@ -9,8 +9,8 @@ import time
 from typing import Any
 from xml.etree.ElementTree import Element, SubElement, tostring
 
-from clusterctl.demo.story import ADDRESS, PORT, STEP_S, Lab
 from clusterctl.lab import plan
+from clusterctl.lab.demo.story import ADDRESS, PORT, STEP_S, Lab
 from tests.benchmarks import place
 
 PROGRAMS = ("pacemakerd", "corosync", "cibadmin", "fence_ipmilan")

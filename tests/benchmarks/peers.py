@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import Any
 
-from clusterctl.demo.story import ADDRESS, PORT, Client, Lab
 from clusterctl.lab import plan, power
+from clusterctl.lab.demo.story import ADDRESS, PORT, Client, Lab
 from tests.benchmarks import idle, pacemaker, place
 
 CONFIGURATION = f"""global_defs {{

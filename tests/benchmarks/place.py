@@ -12,9 +12,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from clusterctl.demo.story import ADDRESS, PORT, Lab
+from clusterctl.client.settings import Choice, resolve
 from clusterctl.lab import inside, plan
-from clusterctl.settings import Choice, resolve
+from clusterctl.lab.demo.story import ADDRESS, PORT, Lab
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd import EtcdStore, TlsFiles
 

@@ -7,8 +7,8 @@ import time
 from itertools import pairwise
 from typing import Any
 
-from clusterctl.demo.story import Lab
 from clusterctl.lab import plan
+from clusterctl.lab.demo.story import Lab
 from tests.benchmarks import machine, place
 from tests.benchmarks.observer import observing
 

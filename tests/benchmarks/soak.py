@@ -17,7 +17,7 @@ from itertools import cycle
 from pathlib import Path
 from typing import Any
 
-from clusterctl.demo.story import Lab
+from clusterctl.lab.demo.story import Lab
 from reconciler.decide.records import EventRecord
 from tests.benchmarks import machine, place, stalls
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from clusterctl.demo.story import Outage
+from clusterctl.lab.demo.story import Outage
 from reconciler.decide.records import EventRecord
 from tests.benchmarks import faults, growth, kept, many_peers, page, report, soak, stalls
 from tests.benchmarks.__main__ import ALL, main

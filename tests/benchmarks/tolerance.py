@@ -5,8 +5,8 @@ import time
 from collections.abc import Iterator
 from typing import Any
 
-from clusterctl.demo.story import Lab
 from clusterctl.lab import plan, power
+from clusterctl.lab.demo.story import Lab
 from tests.acceptance.observer import pids_of
 from tests.acceptance.site_columns import interrupt
 from tests.benchmarks import machine, place

@@ -13,8 +13,8 @@ import pytest
 from pydantic import Field
 
 from clusterctl.app import run
-from clusterctl.connection import CliContext
-from clusterctl.settings import Choice, Settings
+from clusterctl.client.connection import CliContext
+from clusterctl.client.settings import Choice, Settings
 from reconciler.adapters.memory import MemoryStore
 from reconciler.adapters.memory.state import MemoryState
 from reconciler.decide.actions import Advice

@@ -9,15 +9,15 @@ from pathlib import Path
 import pytest
 
 from clusterctl.app import COMMANDS, run
-from clusterctl.connection import CliContext
-from clusterctl.settings import Choice, resolve
+from clusterctl.client.connection import CliContext
+from clusterctl.client.settings import Choice, resolve
 from reconciler.ports.store import Denied, Indeterminate, NoLeader, Unavailable
 from tests.clusterctl.conftest import FakeCluster, SteadyClock
 
 
 def test_all_commands_are_in_the_help_and_their_files_exist() -> None:
     listed = {name for names in COMMANDS.values() for name in names}
-    import clusterctl.commands as package
+    import clusterctl.cli.commands as package
 
     there = {path.stem for path in Path(package.__path__[0]).glob("[a-z]*.py")}
     assert there <= listed

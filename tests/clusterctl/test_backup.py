@@ -8,10 +8,10 @@ import pytest
 
 from clusterctl.bootstrap import backup
 from clusterctl.bootstrap.layout import BootstrapError
-from clusterctl.connection import Connection
-from clusterctl.failure import Failure
-from clusterctl.settings import Settings
-from clusterctl.store_restore import Servers, next_life, require_doubt
+from clusterctl.bootstrap.store_restore import Servers, next_life, require_doubt
+from clusterctl.client.connection import Connection
+from clusterctl.client.failure import Failure
+from clusterctl.client.settings import Settings
 from clusterctl.views.stored import StoredRecords
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.memory import MemoryState, MemoryStore

@@ -10,7 +10,7 @@ from ruamel.yaml import YAML
 
 from clusterctl import recipes
 from clusterctl.app import run
-from clusterctl.connection import CliContext, discover_types
+from clusterctl.client.connection import CliContext, discover_types
 
 AT = ("--address", "10.0.0.9/24")
 TWO = ("--server", "n1", "--server", "n2")
@@ -45,7 +45,7 @@ _types = functools.cache(discover_types)
 
 @pytest.fixture(autouse=True)
 def no_cluster(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("clusterctl.settings.DEFAULT_CONTEXT", tmp_path / "none")
+    monkeypatch.setattr("clusterctl.client.settings.DEFAULT_CONTEXT", tmp_path / "none")
     for name in ("ENDPOINTS", "CLUSTER", "CONTEXT"):
         monkeypatch.delenv(f"CLUSTERCTL_{name}", raising=False)
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from clusterctl.readiness_rules import Survey
+from clusterctl.planning.rules.readiness_rules import Survey
 from reconciler.decide.records.readiness import Lack
 from specs.resource import Resource
 from tests.clusterctl.conftest import FakeCluster
@@ -31,7 +31,7 @@ def servers_have(cluster: FakeCluster, busy: Sequence[str] = (), **releases: Seq
         said = {s: {r.metadata.name: lacks(s, r.spec) for r in asked} for s in releases}
         return Survey(resources, said, ())
 
-    cluster.monkeypatch.setattr("clusterctl.readiness_rules._ask", ask)
+    cluster.monkeypatch.setattr("clusterctl.planning.rules.readiness_rules._ask", ask)
 
 
 def created(cluster: FakeCluster, name: str, *words: str) -> tuple[dict[str, Any], str]:

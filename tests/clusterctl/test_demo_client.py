@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from clusterctl.demo.data import RowClient
-from clusterctl.demo.story import Client, Lab
-from clusterctl.failure import Failure
+from clusterctl.client.failure import Failure
+from clusterctl.lab.demo.data import RowClient
+from clusterctl.lab.demo.story import Client, Lab
 from tests.benchmarks import faults
 
 OUTAGE = '{"event": "outage", "ms": 400.5, "began": 1, "ended": 2, '

@@ -8,7 +8,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from clusterctl.commands.edit import Draft
+from clusterctl.cli.commands.edit import Draft
 from reconciler.decide.records import ServerStatus
 from reconciler.decide.records.sync import SyncStatus
 from tests.clusterctl.conftest import KEYS, SPECS, FakeCluster
@@ -72,7 +72,7 @@ def test_an_edit_is_applied_or_kept(cluster: FakeCluster) -> None:
 
 
 def test_a_mistake_leads_back_into_the_editor(cluster: FakeCluster) -> None:
-    cluster.applied().monkeypatch.setattr("clusterctl.commands.edit.on_terminal", lambda: True)
+    cluster.applied().monkeypatch.setattr("clusterctl.cli.commands.edit.on_terminal", lambda: True)
     cluster.monkeypatch.setenv("VISUAL", "sed -i -e s/n9/n3/ -e s/n2/n9/")
     result = cluster.run("edit", "web", stdin=b"\n")
     assert (result.code, "no Server 'n9'" in result.err) == (0, True)
@@ -156,7 +156,7 @@ def test_a_shell_completes_live_names(cluster: FakeCluster) -> None:
         return result.out.replace("plain,", "").split()
 
     cluster.applied().monkeypatch.setenv("_CLUSTERCTL_COMPLETE", "bash_complete")
-    cluster.monkeypatch.setattr("clusterctl.completion.PATIENCE_S", 30.0)
+    cluster.monkeypatch.setattr("clusterctl.cli.completion.PATIENCE_S", 30.0)
     assert completed("move ") == ["web"]
     assert completed("move web --to ") == ["n1", "n2", "n3"]
     assert (completed("why gr"), completed("get gr")) == (["group/web"], ["groups"])

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from clusterctl.app import run
-from clusterctl.examples import EXAMPLES, point_to_examples
+from clusterctl.lab.examples import EXAMPLES, point_to_examples
 
 
 def test_an_example_that_is_not_here_is_pointed_to(

@@ -6,8 +6,8 @@ import pytest
 
 from clusterctl.bootstrap import leaving
 from clusterctl.bootstrap.leaving import members_left, refuse_last_ca_key, refuse_needed
-from clusterctl.exit_codes import ExitCode
-from clusterctl.failure import Failure
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import (
     FenceOutcome,

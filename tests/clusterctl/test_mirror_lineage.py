@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from clusterctl import readiness_rules
-from clusterctl.engine_rules import engine_of
+from clusterctl.planning.rules import readiness_rules
+from clusterctl.planning.rules.engine_rules import engine_of
 from reconciler.adapters.linux.existing_data import inspect
 from reconciler.decide.records import MirrorRecord, Session
 from reconciler.decide.records.mirror_status import MirrorStatus

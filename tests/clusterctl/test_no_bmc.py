@@ -5,16 +5,23 @@ from pathlib import Path
 
 import pytest
 
-from clusterctl.fence_rules import advice_without_fence
-from clusterctl.forecast.stand_ins import StandIns
+from clusterctl.lab.forecast.stand_ins import StandIns
+from clusterctl.planning.rules.fence_rules import advice_without_fence
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.records import Identity, Promise, Session
 from reconciler.decide.servers.promises import FEATURE
 from reconciler.plugin import Registry
-from specs.check import check, errors_of
-from specs.load import Source, load
-from specs.proof_rules import BY_TIME, PAUSABLE, WATCHDOG, Expiry, advice_without_bmc, expiry_of
+from specs.loading.load import Source, load
+from specs.rules.check import check, errors_of
+from specs.rules.proof_rules import (
+    BY_TIME,
+    PAUSABLE,
+    WATCHDOG,
+    Expiry,
+    advice_without_bmc,
+    expiry_of,
+)
 from specs.spec_set import SpecSet
 from tests.clusterctl.conftest import FakeCluster
 from tests.diagnostics.site import site, spec

@@ -5,9 +5,9 @@ from collections.abc import AsyncGenerator
 
 import pytest
 
-from clusterctl.cluster_state import ClusterState, parse_kinds
-from clusterctl.commands.wait import Watched
-from clusterctl.objects import Ref
+from clusterctl.cli.commands.wait import Watched
+from clusterctl.client.objects import Ref
+from clusterctl.views.cluster_state import ClusterState, parse_kinds
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.actions import Advice
 from reconciler.decide.records import (
@@ -266,7 +266,7 @@ def test_wait_waits_for_creation_too(cluster: FakeCluster) -> None:
 
 @pytest.fixture(autouse=True)
 def _impatient(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("clusterctl.commands.wait.LASTING_S", 0.05)
+    monkeypatch.setattr("clusterctl.cli.commands.wait.LASTING_S", 0.05)
 
 
 async def test_a_state_that_needs_a_person_for_a_moment_only_is_no_end() -> None:

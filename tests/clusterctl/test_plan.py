@@ -21,7 +21,7 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.records.maintenance import Pause
 from reconciler.ports.store import NoLeader
-from specs.text_edit import data_of
+from specs.editing.text_edit import data_of
 from tests.clusterctl.conftest import KEYS, SPECS, WALL, FakeCluster, SteadyClock
 from tests.clusterctl.test_apply import NEW
 from tests.clusterctl.test_apply_effects import failed
@@ -49,7 +49,7 @@ def on_n2(cluster: FakeCluster) -> None:
 
 
 def at_a_terminal(cluster: FakeCluster) -> None:
-    cluster.monkeypatch.setattr("clusterctl.apply_dialog.on_terminal", lambda: True)
+    cluster.monkeypatch.setattr("clusterctl.cli.apply_dialog.on_terminal", lambda: True)
 
 
 def after_the_apply(cluster: FakeCluster, act: Callable[[], None]) -> None:

@@ -4,15 +4,15 @@ import socket
 from types import SimpleNamespace
 from typing import Any
 
-from clusterctl.port_checks import Need, judge, needs
+from clusterctl.planning.doctor.port_checks import Need, judge, needs
 from reconciler.adapters.linux.port_test import port_state
 from reconciler.decide.records.member_facts import MemberFacts
 from reconciler.decide.records.port_tests import FEATURE, PortAnswer, PortState, PortTest
 from reconciler.decide.snapshot import Stored
 from reconciler.loops.port_tests import address_to_test
 from reconciler.plugin import Registry
-from specs.load import load
-from specs.sources import Source
+from specs.loading.load import load
+from specs.loading.sources import Source
 from tests.decide.build import NOW, Scene
 
 OBJECTS = [

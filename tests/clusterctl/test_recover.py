@@ -14,8 +14,8 @@ from clusterctl.bootstrap import certificates, first_server, recovery, restoring
 from clusterctl.bootstrap.facts import Facts
 from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.bootstrap.recovery import Peer, judge
-from clusterctl.failure import Failure
-from clusterctl.store_recover import rebuild
+from clusterctl.cli.store_recover import rebuild
+from clusterctl.client.failure import Failure
 from reconciler.ports.store import Denied, Unavailable
 from tests.integration.lab_under_test import in_process
 from tests.integration.test_bootstrap_enrolment import FACTS

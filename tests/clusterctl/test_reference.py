@@ -2,14 +2,14 @@
 
 from pathlib import Path
 
-from clusterctl.exit_codes import ExitCode
-from clusterctl.reference import reference
+from clusterctl.cli.reference import reference
+from clusterctl.client.exit_codes import ExitCode
 
 PAGE = Path(__file__).parents[2] / "docs" / "cli.md"
 
 
 def test_the_page_is_up_to_date() -> None:
-    assert PAGE.read_text() == reference(), "python -m clusterctl.reference > docs/cli.md"
+    assert PAGE.read_text() == reference(), "python -m clusterctl.cli.reference > docs/cli.md"
 
 
 def test_every_exit_code_is_explained() -> None:

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from clusterctl.bootstrap.facts import Facts
-from clusterctl.stall_advice import findings
+from clusterctl.planning.doctor.stall_advice import findings
 from reconciler.adapters.linux.hypervisor import hypervisor
 from reconciler.decide.records import EventRecord, ServerFacts
 from specs.cluster import TimingSpec
@@ -77,7 +77,7 @@ def test_a_profile_of_init_is_not_lost_silently(
     facts = Facts(
         cluster="demo", networks={}, profile="virtual", etcd_heartbeat_ms=1, etcd_election_ms=10
     )
-    monkeypatch.setattr("clusterctl.admission.init_profile.read_facts", lambda _: facts)
+    monkeypatch.setattr("clusterctl.planning.rules.init_profile.read_facts", lambda _: facts)
     said = cluster.run("apply", "-f", cluster.file("specs.yaml", SPECS))
     assert (said.code, "write timing: {profile: virtual}" in said.err) == (0, True)
     assert "--profile" not in cluster.run("set", "cluster/demo", "timing.profile=wan").err

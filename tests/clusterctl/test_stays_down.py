@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from clusterctl.readiness_rules import Survey
+from clusterctl.planning.rules.readiness_rules import Survey
 from reconciler.decide.records import Cordon, Ownership, Wanted
 from reconciler.decide.records.readiness import Lack
 from tests.clusterctl.conftest import KEYS, SPECS, FakeCluster
@@ -22,7 +22,7 @@ def answers(cluster: FakeCluster, **lacks: tuple[Lack, ...]) -> None:
         found = {server: dict.fromkeys(names, said) for server, said in lacks.items()}
         return Survey(resources, found, sorted({"n1", "n2"} - set(lacks)))
 
-    cluster.monkeypatch.setattr("clusterctl.readiness_rules._ask", ask)
+    cluster.monkeypatch.setattr("clusterctl.planning.rules.readiness_rules._ask", ask)
 
 
 @pytest.fixture(autouse=True)
@@ -88,7 +88,7 @@ def test_sync_holds_through_silence_until_the_program_is_installed(cluster: Fake
 
 
 def test_a_terminal_asks(cluster: FakeCluster) -> None:
-    cluster.monkeypatch.setattr("clusterctl.apply_dialog.on_terminal", lambda: True)
+    cluster.monkeypatch.setattr("clusterctl.cli.apply_dialog.on_terminal", lambda: True)
     apply = ("apply", "--no-wait", cluster.file("new.yaml", NEW))
     assert [cluster.run(*apply, stdin=answer).code for answer in (b"\n", b"y\n")] == [5, 0]
 

@@ -6,10 +6,17 @@ from typing import Any
 
 import pytest
 
-import clusterctl.volume_unlock as unlocking
-from clusterctl import initramfs
-from clusterctl.failure import Failure
-from clusterctl.volume_gate import BEGIN, END, LVM_CONFIG, UDEV_RULES, NotGated, lvm_config
+import clusterctl.actions.volume_unlock as unlocking
+from clusterctl.bootstrap import initramfs
+from clusterctl.bootstrap.volume_gate import (
+    BEGIN,
+    END,
+    LVM_CONFIG,
+    UDEV_RULES,
+    NotGated,
+    lvm_config,
+)
+from clusterctl.client.failure import Failure
 from reconciler.decide.records import EventRecord, Ownership, Wanted
 from reconciler.decide.records.unlocks import VolumeUnlock
 from reconciler.plugin import Registry
@@ -123,7 +130,7 @@ def test_a_filter_of_somebody_else_is_not_overruled(gated: FakeCluster) -> None:
 
 @pytest.mark.parametrize("device", ['/dev/x"y', "/dev/a b", "/dev/x\ny", "/dev/x|y"])
 def test_no_name_becomes_a_rule(device: str) -> None:
-    from clusterctl.volume_gate import udev_rules
+    from clusterctl.bootstrap.volume_gate import udev_rules
 
     for make in (udev_rules, lambda names: lvm_config(names, "")):
         with pytest.raises(NotGated):

@@ -43,7 +43,7 @@ def test_what_an_older_version_stored_hinders_neither_a_change_nor_a_rollback(
 ) -> None:
     old = cluster.file("old.yaml", SPECS.replace(GOOD, "address: 10.77.2.100/8}"))
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("clusterctl.admission.table.check_written", lambda *_: ())
+        patch.setattr("clusterctl.planning.rules.table.check_written", lambda *_: ())
         assert cluster.run("apply", "-f", old).code == 0
     server = SPECS.split("---\n")[-1]
     other = cluster.file("other.yaml", server.replace("http.server", "http.server, '81'"))

@@ -14,8 +14,8 @@ import pytest
 
 from clusterctl.bootstrap import cluster_key, restoring
 from clusterctl.bootstrap.layout import Layout
-from clusterctl.failure import Failure
-from clusterctl.protection import _encrypt_all, protect_new_cluster
+from clusterctl.bootstrap.protection import _encrypt_all, protect_new_cluster
+from clusterctl.client.failure import Failure
 from reconciler.config_sync import archive as archives
 from reconciler.config_sync.archive import DamagedHead, Overtaken, Publisher
 from reconciler.config_sync.encryption import (

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from clusterctl.connection import open_etcd
-from clusterctl.settings import Choice, resolve
+from clusterctl.client.connection import open_etcd
+from clusterctl.client.settings import Choice, resolve
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.decide.keys import Keys
 from reconciler.ports.store import Delete, Transaction

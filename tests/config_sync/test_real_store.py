@@ -12,8 +12,8 @@ import pytest
 from clusterctl.bootstrap.backup import collect
 from clusterctl.bootstrap.etcd_member import admit_agent, secure
 from clusterctl.bootstrap.leaving import open_admin
-from clusterctl.cluster_state import follow
-from clusterctl.connection import Connection
+from clusterctl.client.connection import Connection
+from clusterctl.views.cluster_state import follow
 from reconciler.config_sync.archive import ConfigArchive
 from reconciler.config_sync.encryption import id_of, key_id_in
 from reconciler.ports.store import Denied, Indeterminate, Put, Transaction

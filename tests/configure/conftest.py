@@ -9,14 +9,14 @@ from typing import Any
 
 import pytest
 
-from clusterctl.access.roles import Role
-from clusterctl.api.site import Site
 from clusterctl.planning.apply import apply_plan
 from clusterctl.planning.plan import Request, make_plan
+from clusterctl.web.access.roles import Role
+from clusterctl.web.api.site import Site
 from reconciler.decide.records import Session
 from reconciler.decide.records.maintenance import FEATURE
 from reconciler.plugin import Registry
-from specs.load import Source, load
+from specs.loading.load import Source, load
 from tests.api.given import client_of, site_of
 from tests.clusterctl.conftest import KEYS, FakeCluster, TestPdu, cluster
 from tests.console.conftest import chromium
@@ -96,7 +96,7 @@ def site(cluster: FakeCluster) -> Site:
             _online[key] = session.to_bytes()
     for key, value in _online.items():
         cluster.put(key, value)
-    cluster.monkeypatch.setattr("clusterctl.api.live.GATHER_S", 0.0)
+    cluster.monkeypatch.setattr("clusterctl.web.api.live.GATHER_S", 0.0)
     return site_of(cluster.state, all_types())
 
 

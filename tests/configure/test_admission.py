@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from clusterctl.admission.rule import Hold, Rule
-from clusterctl.admission.table import CLUSTER_RULES, SPEC_RULES
-from clusterctl.api.site import Site
-from clusterctl.readiness_rules import Survey
+from clusterctl.planning.rules.readiness_rules import Survey
+from clusterctl.planning.rules.rule import Hold, Rule
+from clusterctl.planning.rules.table import CLUSTER_RULES, SPEC_RULES
+from clusterctl.web.api.site import Site
 from reconciler.decide.records import MirrorRecord, Session
 from reconciler.decide.records.agent_metadata import AgentAnswer
 from reconciler.decide.records.readiness import Lack, LackCode
@@ -128,7 +128,7 @@ class Entrances:
         self.cluster.file("specs/bad.yaml", self.bad.good)
         sync = ("sync", str(self.cluster.directory / "specs"), "--settle", "0", "--once")
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("clusterctl.admission.verdict.CLUSTER_RULES", ())
+            patch.setattr("clusterctl.planning.rules.verdict.CLUSTER_RULES", ())
             self.run(*sync, "--yes")
         self.before = self.revision
         return sync
@@ -139,8 +139,8 @@ class Entrances:
     def saved_plan(self) -> str:
         path = str(self.cluster.directory / "plan")
         with pytest.MonkeyPatch.context() as patch:
-            patch.setattr("clusterctl.admission.verdict.SPEC_RULES", ())
-            patch.setattr("clusterctl.admission.verdict.CLUSTER_RULES", ())
+            patch.setattr("clusterctl.planning.rules.verdict.SPEC_RULES", ())
+            patch.setattr("clusterctl.planning.rules.verdict.CLUSTER_RULES", ())
             self.run("plan", self._file(), "--save", path)
         return self._change("apply", "--plan", path)
 
@@ -210,8 +210,8 @@ def _servers(site: Site, cluster: FakeCluster) -> None:
     async def metadata(_: Any, agents: Any, __: Any) -> Any:
         return {"n1": AgentAnswer(missing=dict.fromkeys(agents, "it is not installed"))}
 
-    cluster.monkeypatch.setattr("clusterctl.readiness_rules._ask", readiness)
-    cluster.monkeypatch.setattr("clusterctl.agent_rules.ask_for_metadata", metadata)
+    cluster.monkeypatch.setattr("clusterctl.planning.rules.readiness_rules._ask", readiness)
+    cluster.monkeypatch.setattr("clusterctl.planning.rules.agent_rules.ask_for_metadata", metadata)
     for server in ("n1", "n2"):
         report(cluster, server)
         tell(cluster, server, GOOD, fstab=("/srv/b",))
@@ -248,7 +248,7 @@ def test_a_held_change_can_be_confirmed(
 def test_delete_runs_the_table(cluster: FakeCluster) -> None:
     hold = Rule("test", lambda _: [Hold("test", "group/web", "it matters")])
     assert cluster.run("apply", cluster.file("more.yaml", LISTENER)).code == 0
-    cluster.monkeypatch.setattr("clusterctl.admission.verdict.CLUSTER_RULES", (hold,))
+    cluster.monkeypatch.setattr("clusterctl.planning.rules.verdict.CLUSTER_RULES", (hold,))
     assert "refused: it matters" in cluster.run("delete", "listener/more").err
     assert cluster.run("delete", "listener/more", "--yes").code == 0
 

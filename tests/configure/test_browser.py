@@ -5,9 +5,9 @@ from typing import Any
 
 import pytest
 
-from clusterctl.access.accounts import NewUser
-from clusterctl.access.roles import Role
-from clusterctl.api.site import Site
+from clusterctl.web.access.accounts import NewUser
+from clusterctl.web.access.roles import Role
+from clusterctl.web.api.site import Site
 from tests.api.given import PASSWORD, accounts_of, login_url, served
 from tests.clusterctl.conftest import KEYS, FakeCluster
 from tests.configure.conftest import WEB, apply, revision, text_of

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from clusterctl.api.site import Site
 from clusterctl.planning.edits import Content, Edit
 from clusterctl.sync.committing import NotCommitted, Repository
 from clusterctl.sync.folder import Folder
 from clusterctl.sync.git import GitError
 from clusterctl.sync.plan import Policy
 from clusterctl.sync.syncer import SyncLoop
+from clusterctl.web.api.site import Site
 from tests.clusterctl.conftest import SPECS, FakeCluster
 from tests.configure.conftest import REVIEW, WEB, Opener, all_types, revision
 from tests.configure.test_pages import RETRIES, SAVE, SCRIPT

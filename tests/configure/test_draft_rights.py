@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from clusterctl.access.accounts import NewToken, NewUser, UserChange
-from clusterctl.access.roles import Caller, Method, Role
-from clusterctl.api.site import Site
-from clusterctl.console.configure.draft import change_draft, read_draft
+from clusterctl.web.access.accounts import NewToken, NewUser, UserChange
+from clusterctl.web.access.roles import Caller, Method, Role
+from clusterctl.web.api.site import Site
+from clusterctl.web.console.configure.draft import change_draft, read_draft
 from tests.api.given import accounts_of
 
 ANN = Caller("ann", Role.EDITOR, (), Method.PAM)

@@ -6,16 +6,16 @@ from typing import Any
 
 import pytest
 
-from clusterctl.console.configure.form import Shape, blank, filled, form_of, topic_of
-from clusterctl.console.configure.writing import value_at
-from clusterctl.console.wizard.monitors import suggestions
-from clusterctl.console.wizard.servers import shared_networks
 from clusterctl.planning.edits import Content, Edit
+from clusterctl.web.console.configure.form import Shape, blank, filled, form_of, topic_of
+from clusterctl.web.console.configure.writing import value_at
+from clusterctl.web.console.wizard.monitors import suggestions
+from clusterctl.web.console.wizard.servers import shared_networks
 from reconciler.diagnostics import choices
-from specs.check import check
-from specs.load import Source, load, read_sources
+from specs.editing.text_edit import data_of
+from specs.loading.load import Source, load, read_sources
+from specs.rules.check import check
 from specs.schema import explain, topics
-from specs.text_edit import data_of
 from tests.configure.conftest import Opener, all_types
 
 GROUP = """\

@@ -2,10 +2,10 @@
 
 import pytest
 
-from clusterctl.access.accounts import Accounts, UserChange
-from clusterctl.access.audit import Auditor
-from clusterctl.access.roles import Caller, Method, Role
-from clusterctl.api.site import Site
+from clusterctl.web.access.accounts import Accounts, UserChange
+from clusterctl.web.access.audit import Auditor
+from clusterctl.web.access.roles import Caller, Method, Role
+from clusterctl.web.api.site import Site
 from tests.configure.conftest import REVIEW, WEB, Opener, apply, text_of
 from tests.configure.test_pages import RETRIES, SAVE
 from tests.sync.conftest import group

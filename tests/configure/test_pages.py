@@ -7,10 +7,10 @@ from typing import Any
 
 import pytest
 
-from clusterctl.access.roles import Role
-from clusterctl.api.site import Site
+from clusterctl.web.access.roles import Role
+from clusterctl.web.api.site import Site
 from reconciler.decide.records import Cordon
-from specs.load import load, read_sources
+from specs.loading.load import load, read_sources
 from tests.api.given import PASSWORD
 from tests.clusterctl.conftest import KEYS, SPECS, FakeCluster
 from tests.clusterctl.test_device_rules import tell
@@ -194,7 +194,7 @@ async def test_the_wizard_takes_drbd_only_on_request(
 
 @pytest.mark.long
 async def test_servers_offer_values(person: Opener, cluster: FakeCluster, beside: Any) -> None:
-    cluster.monkeypatch.setattr("clusterctl.console.configure.choices.PATIENCE_S", 50.0)
+    cluster.monkeypatch.setattr("clusterctl.web.console.configure.choices.PATIENCE_S", 50.0)
     for name in ("n2", "n3"):
         cluster.remove(KEYS.session(name))
     beside(agent(cluster, "n1"))

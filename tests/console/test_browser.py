@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from clusterctl.api import visit
 from clusterctl.language import _, use_language
+from clusterctl.web.api import visit
 from tests.api.given import login_url, served, site_of
 from tests.clusterctl.conftest import WALL, FakeCluster, SteadyClock
 from tests.console.chromium import PHONE, Chromium, findings, link_is, screenshot

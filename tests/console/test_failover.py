@@ -2,8 +2,8 @@
 
 from dataclasses import astuple
 
-from clusterctl.console.pages.failover import drawing_of
 from clusterctl.views.failover import changes_of_owner, failover_of
+from clusterctl.web.console.pages.failover import drawing_of
 from reconciler.decide.records import EventRecord
 from tests.console.shop import CRASH, GRANT, event
 

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 from pydantic import ValidationError
 
-from clusterctl.access.accounts import NewToken
-from clusterctl.api.site import Site
-from clusterctl.console import other_clusters
-from clusterctl.console.other_clusters import OtherCluster, Report
+from clusterctl.web.access.accounts import NewToken
+from clusterctl.web.api.site import Site
+from clusterctl.web.console import other_clusters
+from clusterctl.web.console.other_clusters import OtherCluster, Report
 from clusterctl.web.ports import listen
 from reconciler.adapters.memory.state import MemoryState
 from specs.fleet import FleetCluster

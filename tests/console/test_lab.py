@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from clusterctl.demo.console import login_link
-from clusterctl.demo.story import Lab
+from clusterctl.lab.demo.console import login_link
+from clusterctl.lab.demo.story import Lab
 from tests.console.chromium import PHONE, Chromium, findings, link_is, screenshot
 from tests.integration.lab_under_test import LabUnderTest, missing
 

@@ -7,9 +7,9 @@ from html import unescape
 import httpx2
 import pytest
 
-from clusterctl.access.roles import Role
-from clusterctl.console.frame.render import local_path
-from clusterctl.console.frame.templates import operation_of
+from clusterctl.web.access.roles import Role
+from clusterctl.web.console.frame.render import local_path
+from clusterctl.web.console.frame.templates import operation_of
 from reconciler.decide.records import FenceRecord
 from tests.api.given import PASSWORD, client_of, site_of
 from tests.clusterctl.conftest import KEYS, FakeCluster

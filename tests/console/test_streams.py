@@ -9,9 +9,9 @@ from typing import Any
 import httpx2
 import pytest
 
-from clusterctl.access.roles import Role
-from clusterctl.api.site import Site
-from clusterctl.console.frame import allowance, live
+from clusterctl.web.access.roles import Role
+from clusterctl.web.api.site import Site
+from clusterctl.web.console.frame import allowance, live
 from tests.api.given import app_of, client_of, site_of
 from tests.clusterctl.conftest import KEYS, FakeCluster
 from tests.console.shop import OPERATION, report

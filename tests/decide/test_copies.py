@@ -2,8 +2,8 @@
 
 from dataclasses import replace
 
+from clusterctl.forecast.preview import preview
 from clusterctl.views.group import group_view
-from clusterctl.views.preview import preview
 from clusterctl.views.stored import StoredRecords
 from clusterctl.views.why import explain_group
 from reconciler.decide.keys import Keys

@@ -14,7 +14,7 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.servers.expiry import longest_deadlines, must_hold, wait_s
 from reconciler.decide.servers.promises import needs_self_fencing
-from specs.timing_rules import CLOCK_DRIFT, RESET_S
+from specs.rules.timing_rules import CLOCK_DRIFT, RESET_S
 from tests.decide.build import KEYS, Scene, boot, written
 
 PROOFS = ["released", "fenced", "expired", "confirmed"]

@@ -3,7 +3,7 @@
 from dataclasses import replace
 from typing import Any
 
-from clusterctl.views.preview import Impact, preview
+from clusterctl.forecast.preview import Impact, preview
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import (
     Coordinator,

@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from reconciler.decide.records import Identity, Phase, Proof
-from specs.proof_rules import PAUSABLE
+from specs.rules.proof_rules import PAUSABLE
 from tests.decide.build import KEYS, Scene, boot, written
 from tests.decide.test_expiry import PROOFS, WAIT, dead, scene
 from tests.decide.test_promises import lost, owner, promised, proof

@@ -2,7 +2,7 @@
 
 from types import SimpleNamespace
 
-from clusterctl.commands import logs
+from clusterctl.cli.commands import logs
 from reconciler.decide.records.logs import LogBatch
 from reconciler.diagnostics.log_file import LogFile
 from tests.clusterctl.conftest import FakeCluster, cluster

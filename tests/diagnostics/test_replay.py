@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from clusterctl.logs import LogLine
-from clusterctl.replay import choose
+from clusterctl.client.logs import LogLine
+from clusterctl.forecast.replay import choose
 from reconciler.decide.decide import decide
 from reconciler.decide.recording import dump_actions, load_inputs
 from reconciler.diagnostics import decisions

@@ -8,11 +8,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from clusterctl.cluster_state import read_cluster_state
-from clusterctl.commands.top import _Screen
-from clusterctl.connection import CliContext, Connection
-from clusterctl.logs import Answers
-from clusterctl.settings import Settings
+from clusterctl.cli.commands.top import _Screen
+from clusterctl.client.connection import CliContext, Connection
+from clusterctl.client.logs import Answers
+from clusterctl.client.settings import Settings
+from clusterctl.views.cluster_state import read_cluster_state
 from reconciler.adapters.linux.diagnostics import answers
 from reconciler.adapters.memory import MemoryStore
 from reconciler.config import AgentConfig
@@ -40,7 +40,7 @@ async def agent(cluster: FakeCluster, name: str) -> None:
 @pytest.fixture
 def served(cluster: FakeCluster) -> FakeCluster:
     cluster.online().remove(KEYS.session("n3"))
-    cluster.monkeypatch.setattr("clusterctl.logs.PATIENCE_S", 50.0)
+    cluster.monkeypatch.setattr("clusterctl.client.logs.PATIENCE_S", 50.0)
     cluster.background += [partial(agent, cluster, name) for name in ("n1", "n2")]
     return cluster
 
@@ -64,7 +64,7 @@ def test_logs_of_a_group_come_from_all_servers_in_order(served: FakeCluster) -> 
     assert "did you mean 'web'" in served.run("logs", "wbe").err
     assert "did you mean 'web-server'" in served.run("logs", "web-serve").err
     assert served.run("logs", "server/n1", "--server", "n2").code == 2
-    served.monkeypatch.setattr("clusterctl.commands.logs.MOST_LINES", 2)
+    served.monkeypatch.setattr("clusterctl.cli.commands.logs.MOST_LINES", 2)
     assert "only the last 2 lines" in served.run("logs", "web", "-n", "2").err
 
 
@@ -120,8 +120,8 @@ def test_the_live_top_asks_a_server_that_joins(cluster: FakeCluster) -> None:
         "Server", "n4", f"{{{addresses}, fencing: {{levels: [{{type: test-pdu, outlet: 4}}]}}}}"
     )
     assert cluster.run("apply", "-f", cluster.file("n4.yaml", n4)).code == 0
-    cluster.monkeypatch.setattr("clusterctl.commands.top._terminal", nullcontext)
-    cluster.monkeypatch.setattr("clusterctl.commands.top.REFRESH_S", 0.05)
+    cluster.monkeypatch.setattr("clusterctl.cli.commands.top._terminal", nullcontext)
+    cluster.monkeypatch.setattr("clusterctl.cli.commands.top.REFRESH_S", 0.05)
     cluster.monkeypatch.setattr("reconciler.loops.logs.AT_ONCE", 0)  # an answer without a reader
     screen = _Screen(connection, before, Answers(connection, LogQuery()), "cpu", CliContext().style)
 

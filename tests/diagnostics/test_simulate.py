@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
-from clusterctl.forecast.rehearsal import states_left_out
 from clusterctl.forecast.scenario import Subject
-from clusterctl.forecast.stand_ins import StandIns
 from clusterctl.lab import plan
+from clusterctl.lab.forecast.rehearsal import states_left_out
+from clusterctl.lab.forecast.stand_ins import StandIns
 from clusterctl.views.stored import StoredRecords
 from reconciler.adapters.memory import MemoryStore
 from reconciler.decide.effective_specs import specs_of
@@ -16,7 +16,7 @@ from reconciler.decide.records import Cordon, EventRecord, ServerStatus
 from reconciler.decide.records.maintenance import Pause
 from reconciler.plugin import Registry
 from reconciler.ports.store import MemberHealth
-from specs.load import Source, load
+from specs.loading.load import Source, load
 from tests.clusterctl.conftest import KEYS, WALL, FakeCluster, cluster
 from tests.diagnostics.site import PING, server, site, spec
 from tests.specs.test_hybrid_disks import disk

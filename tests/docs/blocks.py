@@ -16,7 +16,7 @@ from pathlib import Path
 import click
 
 from clusterctl.app import cli
-from clusterctl.connection import CliContext
+from clusterctl.client.connection import CliContext
 
 ROOT = Path(__file__).parents[2]
 PAGES = (

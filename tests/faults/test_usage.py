@@ -13,7 +13,7 @@ from tests.integration.lab_under_test import SOURCE, LabUnderTest, eventually, i
 NOBODY = 65534
 AS_NOBODY = f"""
 import os, sys
-import clusterctl.commands.lab, clusterctl.commands.demo, clusterctl.lab.up
+import clusterctl.cli.commands.lab, clusterctl.cli.commands.demo, clusterctl.lab.up
 from clusterctl import app
 os.setgid({NOBODY}); os.setuid({NOBODY})
 sys.argv[0] = "clusterctl"

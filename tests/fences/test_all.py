@@ -17,11 +17,11 @@ from reconciler.fences import all as all_of
 from reconciler.fences.all import All, AllDevices
 from reconciler.plugin import Registry
 from reconciler.ports.power import FenceError, PowerOffReport, PowerState, SelfTest, Wanted, always
-from specs.check import check
 from specs.errors import SpecErrors
-from specs.load import load
+from specs.loading.load import load
+from specs.loading.sources import Source
+from specs.rules.check import check
 from specs.schema import explain
-from specs.sources import Source
 from tests.fences import ipmi_bmc
 from tests.fences.test_agent import Fake
 

@@ -28,7 +28,7 @@ from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import RecordLost, RecordUnavailable
 from reconciler.ports.probes import ProbeUnavailable
 from specs.errors import SpecErrors
-from specs.load import Source, load
+from specs.loading.load import Source, load
 from tests.resources.places import REGISTRY, RealClock
 
 RUN = Path("/run/clusterctl")

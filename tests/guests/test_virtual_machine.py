@@ -16,7 +16,7 @@ from reconciler.binding import BoundDriver
 from reconciler.plugin import Site
 from reconciler.ports.driver import ResourceError, ResourceState
 from reconciler.ports.probes import Sample
-from specs.load import Source, load
+from specs.loading.load import Source, load
 from tests.guests.guest import TOOLS, blank_disk, why_not
 from tests.guests.marks import guest_test
 from tests.guests.tiny import make_initramfs, make_qemu

@@ -27,8 +27,8 @@ from clusterctl.bootstrap import (
 from clusterctl.bootstrap.admission import Enrolment
 from clusterctl.bootstrap.key_plan import KeyPlan, Stage
 from clusterctl.bootstrap.layout import BootstrapError, Layout, read_file, write_file
-from clusterctl.failure import Failure
-from clusterctl.protection import protect_new_cluster
+from clusterctl.bootstrap.protection import protect_new_cluster
+from clusterctl.client.failure import Failure
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd.admin import EtcdMember
 from reconciler.adapters.memory import MemoryState, MemoryStore

@@ -20,8 +20,8 @@ from clusterctl.bootstrap import (
 )
 from clusterctl.bootstrap.facts import Facts
 from clusterctl.bootstrap.layout import BootstrapError, Layout
-from clusterctl.commands.cluster import _token, _TokenRequest
-from clusterctl.failure import Failure
+from clusterctl.cli.commands.cluster import _token, _TokenRequest
+from clusterctl.client.failure import Failure
 from reconciler.adapters.etcd.admin import EtcdAdmin
 from reconciler.ports.store import Indeterminate
 from tests.integration.etcd_cluster import OWN_RELEASE, _free_ports

@@ -12,15 +12,18 @@ UNSEEN = "tests/language/unseen.txt"
 
 # In these files every string that reads like a sentence is a text. docs/languages.md follows this.
 SENTENCES = re.compile(
-    r"clusterctl/(?!lab/|demo/|notices/|report/|recipes/|console/|api/|web/|language/"
-    r"|quick_status/|reference|commands/(demo|lab)\.)"
+    r"clusterctl/(?!lab/(?!forecast/|examples)|notices/|report/|recipes/|web/(?!access/)|language/"
+    r"|quick_status/|actions/action_plan|cli/(reference|terminal|translated_help)"
+    r"|cli/commands/(demo|lab)\.)"
     r"|specs/|reconciler/(decide/|events/catalogue/|loops/|repository|spec_revisions"
     r"|resources/|monitors/|fences/|probe/|runner/|binding)"
 )
 # In these, only help, descriptions, refusals and what `_` marks.
-DECLARATIONS = re.compile(r"clusterctl/(?!lab/|demo/|notices/)|reconciler/plugin")
+DECLARATIONS = re.compile(r"clusterctl/(?!lab/(?!forecast/|examples)|notices/)|reconciler/plugin")
 # The values of these modules' enums are shown as words.
-STATES = re.compile(r"clusterctl/(views/|doctor|forecast/)|reconciler/decide/records/")
+STATES = re.compile(
+    r"clusterctl/(views/|planning/doctor/|(lab/)?forecast/)|reconciler/decide/records/"
+)
 
 # Calls whose strings people always read, and calls whose strings they never do.
 _SHOWN = re.compile(r"Failure|ValueError|UsageError|BadParameter|\w*(Refus\w+|_field|_command)")

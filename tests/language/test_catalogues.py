@@ -21,7 +21,7 @@ def command(n):
 
 
 def test_texts_are_found_in_modules_and_pages() -> None:
-    found = [text.english for text in texts_of("clusterctl/commands/x.py", SOURCE)]
+    found = [text.english for text in texts_of("clusterctl/cli/commands/x.py", SOURCE)]
     assert found == ["Count the disks.", "found {0} disk", "found {0} disks", "Save {name}"]
     page = """<p title="{{ _('Open') }}">{{ _("It's "\n "{n}", n=1) }}"""
     assert [text.english for text in texts_of("x.html", page)] == ["Open", "It's {n}"]

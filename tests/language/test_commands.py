@@ -10,9 +10,9 @@ import click
 import pytest
 
 from clusterctl.app import cli
-from clusterctl.global_options import ClusterCommand
+from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.cli.terminal import VARIABLE, chosen_language, in_chosen_language
 from clusterctl.language import translated, use_language
-from clusterctl.language.terminal import VARIABLE, chosen_language, in_chosen_language
 from clusterctl.quick_status import service
 from clusterctl.quick_status.client import TERMINAL_VARIABLES
 from clusterctl.render.columns import width

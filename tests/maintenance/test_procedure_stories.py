@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from clusterctl.maintenance.procedures import resumed
+from clusterctl.actions.maintenance.procedures import resumed
 from clusterctl.views.stored import read_records
 from reconciler.decide.records import OperationKind
 from reconciler.decide.records.maintenance import (

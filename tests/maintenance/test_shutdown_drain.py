@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from clusterctl.maintenance import shutdown_drain
+from clusterctl.actions.maintenance import shutdown_drain
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Cordon, GroupStatus, Ownership, Phase, Session
 from reconciler.ports.store import Unavailable

@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from clusterctl.maintenance import procedures
+from clusterctl.actions.maintenance import procedures
 from reconciler.decide.records.maintenance import CLUSTER, Procedure, ProcedureState
 
 

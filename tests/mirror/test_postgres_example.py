@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from clusterctl.demo import data
+from clusterctl.lab.demo import data
 from tests.integration.lab_under_test import clusterctl, needs_lab
 from tests.mirror.pair import usable
 

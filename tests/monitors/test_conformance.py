@@ -15,7 +15,7 @@ from reconciler.plugin import MonitorType, Site
 from reconciler.ports.host import HostError
 from reconciler.ports.probes import ProbeUnavailable, Sample
 from reconciler.probe.service import PROBES
-from specs.load import Source, load
+from specs.loading.load import Source, load
 from specs.monitor import Monitor, MonitorSpec
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import REGISTRY

@@ -13,9 +13,9 @@ from reconciler.plugin import Site
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import EngineView
 from reconciler.ports.probes import ProbeUnavailable, Sample
-from specs.check import check
-from specs.load import Source, load
+from specs.loading.load import Source, load
 from specs.resource import Resource
+from specs.rules.check import check
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import REGISTRY, resource_from
 

@@ -8,8 +8,8 @@ import pytest
 from reconciler.monitors._results import REACTIONS
 from reconciler.probe.result import Result
 from specs.errors import SpecErrors
-from specs.load import Source, load
-from specs.monitor_rules import check_monitors
+from specs.loading.load import Source, load
+from specs.rules.monitor_rules import check_monitors
 from tests.monitors.watch import Spec, document, spec_of
 from tests.resources.places import REGISTRY
 

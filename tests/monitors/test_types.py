@@ -12,9 +12,9 @@ from reconciler.monitors.process import Process
 from reconciler.plugin import Site
 from reconciler.ports.host import Workload
 from reconciler.ports.probes import ProbeUnavailable, Sample
-from specs.check import check, errors_of
-from specs.load import Source, load
-from specs.sources import read_sources
+from specs.loading.load import Source, load
+from specs.loading.sources import read_sources
+from specs.rules.check import check, errors_of
 from tests.monitors.test_conformance import Asked
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import REGISTRY, permit, resource_from

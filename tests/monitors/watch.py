@@ -15,7 +15,7 @@ from reconciler.decide.records import MonitorStatus
 from reconciler.plugin import MonitorType, Site
 from reconciler.ports.probes import Sample
 from reconciler.probe import service
-from specs.load import Source, load
+from specs.loading.load import Source, load
 from specs.resource import Resource
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import REGISTRY

@@ -8,10 +8,10 @@ from contextlib import asynccontextmanager, closing, suppress
 from pathlib import Path
 from typing import Any
 
-from clusterctl.connection import Connection
+from clusterctl.client.connection import Connection
+from clusterctl.client.settings import Settings
 from clusterctl.notices.notice import Notice
 from clusterctl.notices.routing import item_of
-from clusterctl.settings import Settings
 from clusterctl.sidecar import AgentLink
 from reconciler.adapters.memory import MemoryStore
 from reconciler.adapters.memory.state import MemoryState

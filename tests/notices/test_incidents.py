@@ -7,12 +7,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from clusterctl.cluster_state import read_cluster_state
-from clusterctl.health import cluster_health
 from clusterctl.notices.delivery import Waiting
 from clusterctl.notices.incidents import MAX_HOLD_S, ready_at
 from clusterctl.notices.notice import Notice
 from clusterctl.notices.routing import is_selected, item_of
+from clusterctl.views.cluster_state import read_cluster_state
+from clusterctl.views.health import cluster_health
 from clusterctl.views.monitor import monitor_view
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.hearing import PathView

@@ -14,7 +14,7 @@ from reconciler.ports.driver import Permit
 from reconciler.ports.host import Host
 from reconciler.ports.mirrors import NoRecords
 from reconciler.ports.probes import Probes, Sample
-from specs.load import Source, load
+from specs.loading.load import Source, load
 from specs.resource import Resource
 
 REGISTRY = Registry.discover()

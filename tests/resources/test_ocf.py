@@ -19,9 +19,9 @@ from reconciler.resources._ocf_answers import heard_of
 from reconciler.resources._ocf_validation import refuses
 from reconciler.resources.ocf import Ocf
 from reconciler.secret_source import SecretSource
-from specs.check import check
 from specs.errors import SpecErrors
-from specs.load import Source, load
+from specs.loading.load import Source, load
+from specs.rules.check import check
 from tests.resources.memory_host import DUMMY, MemoryHost
 from tests.resources.places import REGISTRY, driver_of, permit, permit_for, resource_from
 

@@ -3,11 +3,11 @@
 import shutil
 from pathlib import Path
 
-from clusterctl.changes import change_lines
-from specs.check import check, errors_of
+from clusterctl.planning.changes import change_lines
 from specs.diff import diff
-from specs.load import SpecSet, load
-from specs.sources import read_sources
+from specs.loading.load import SpecSet, load
+from specs.loading.sources import read_sources
+from specs.rules.check import check, errors_of
 from tests.resources.places import REGISTRY
 
 EXAMPLE = Path(__file__).parents[2] / "examples/04-script"

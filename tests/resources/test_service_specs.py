@@ -5,9 +5,9 @@ import json
 import pytest
 
 from reconciler.loops.readiness import mount_points
-from specs.directory_rules import check_directories
 from specs.errors import SpecErrors
-from specs.load import Source, load
+from specs.loading.load import Source, load
+from specs.rules.directory_rules import check_directories
 from tests.integration.lab_under_test import SOURCE
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import REGISTRY, driver_of

@@ -12,11 +12,11 @@ from reconciler.ports.driver import ResourceError, ResourceState
 from reconciler.ports.host import HostError
 from reconciler.resources import _live_migration, _qemu_machine
 from reconciler.resources._live_migration import Migration, receive
-from specs.check import check
 from specs.document import Metadata
 from specs.errors import SpecErrors
-from specs.load import Source, load
+from specs.loading.load import Source, load
 from specs.resource import Resource
+from specs.rules.check import check
 from tests.resources.memory_host import MemoryHost
 from tests.resources.places import REGISTRY, driver_of, permit, resource_from
 

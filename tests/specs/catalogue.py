@@ -45,7 +45,7 @@ class Ipmi(Model):
 
 
 class Catalogue:
-    """specs.load.TypeCatalogue over the types above."""
+    """specs.loading.load.TypeCatalogue over the types above."""
 
     resources: dict[str, type[ResourceSpec]] = {  # noqa: RUF012
         "floating-ip": FloatingIp,

@@ -2,9 +2,9 @@
 
 import pytest
 
-from specs.check import check
 from specs.errors import SpecErrors, SpecProblem
-from specs.load import Source, SpecSet, load
+from specs.loading.load import Source, SpecSet, load
+from specs.rules.check import check
 from tests.specs.catalogue import Catalogue
 
 CLUSTER = """\

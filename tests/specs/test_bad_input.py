@@ -7,7 +7,7 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from specs.errors import CODES, SpecErrors
-from specs.load import Source, load
+from specs.loading.load import Source, load
 from tests.specs.catalogue import Catalogue
 from tests.specs.sets import ADDRESS, CLUSTER, GROUP, PROGRAM, SOUND, joined, only, refused, server
 

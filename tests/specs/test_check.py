@@ -4,9 +4,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from specs.check import check, errors_of
 from specs.errors import CODES, Severity
-from specs.load import load
+from specs.loading.load import load
+from specs.rules.check import check, errors_of
 from tests.specs.catalogue import Catalogue
 from tests.specs.sets import (
     ADDRESS,

@@ -7,7 +7,7 @@ from pydantic import Field
 
 from specs.declaration import field, group_field, live_field
 from specs.document import Model
-from specs.fields import extra_of, impact_of
+from specs.loading.fields import extra_of, impact_of
 from specs.resource import ResourceSpec
 from specs.scalars import ByteSize, Duration, impact
 from specs.schema import explain, json_schema

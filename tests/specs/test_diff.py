@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from specs.diff import FieldChange, diff
-from specs.load import ObjectRef
+from specs.loading.load import ObjectRef
 from tests.specs.sets import CLUSTER, GROUP, SOUND, loaded, replaced
 
 

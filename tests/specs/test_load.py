@@ -11,7 +11,7 @@ from specs.cluster import ClusterSpec
 from specs.diff import diff
 from specs.document import Model
 from specs.errors import SpecErrors
-from specs.load import ObjectRef, Source, load, load_one
+from specs.loading.load import ObjectRef, Source, load, load_one
 from tests.specs.catalogue import Catalogue, FloatingIp
 from tests.specs.sets import ADDRESS, CLUSTER, GROUP, PROGRAM, SOUND, loaded, only, refused, server
 

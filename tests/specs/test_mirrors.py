@@ -2,9 +2,9 @@
 
 import pytest
 
-from specs.check import check
 from specs.errors import SpecProblem
-from specs.load import Source, load
+from specs.loading.load import Source, load
+from specs.rules.check import check
 from tests.resources.places import REGISTRY
 from tests.specs.sets import CLUSTER, GROUP, joined, server
 

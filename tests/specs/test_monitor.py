@@ -2,10 +2,10 @@
 
 import pytest
 
-from specs.check import check, errors_of
 from specs.errors import Severity, SpecProblem
-from specs.load import Source, load
+from specs.loading.load import Source, load
 from specs.monitor import MonitorSpec
+from specs.rules.check import check, errors_of
 from tests.specs.catalogue import Catalogue
 from tests.specs.sets import SOUND, joined, only
 

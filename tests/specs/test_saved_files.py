@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from specs.check import errors_of
+from specs.editing.text_edit import data_of
 from specs.errors import SpecErrors, SpecProblem
-from specs.load import ObjectRef, Source, SpecSet, load, read_sources
-from specs.text_edit import data_of
+from specs.loading.load import ObjectRef, Source, SpecSet, load, read_sources
+from specs.rules.check import errors_of
 from tests.specs.catalogue import Catalogue
 from tests.specs.sets import GROUP, SOUND, checked, joined, only, refused, replaced
 

@@ -6,7 +6,7 @@ import pytest
 from pydantic import BaseModel
 
 from specs.errors import UnknownTopic
-from specs.fields import extra_of, fields_of, models_in
+from specs.loading.fields import extra_of, fields_of, models_in
 from specs.scalars import IMPACTS
 from specs.schema import explain, json_schema, topics
 from specs.spec_set import KINDS

@@ -7,9 +7,9 @@ import pytest
 
 from specs.document import Model
 from specs.errors import SpecErrors
-from specs.load import Source, load_one, read_sources
+from specs.loading.load import Source, load_one, read_sources
+from specs.loading.sources import read_beside
 from specs.script import MAX_SCRIPT_BYTES, QuietScript, Script, interpreter
-from specs.sources import read_beside
 
 SCRIPT = "#!/bin/sh\necho 'größer'\n"
 

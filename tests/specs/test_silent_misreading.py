@@ -6,10 +6,10 @@ from collections.abc import Mapping
 import pytest
 
 from reconciler.plugin import Registry
-from specs.check import check
 from specs.errors import SpecErrors
-from specs.load import Source, load
-from specs.yaml_text import Text, parse
+from specs.loading.load import Source, load
+from specs.loading.yaml_text import Text, parse
+from specs.rules.check import check
 from tests.specs.catalogue import Catalogue
 from tests.specs.sets import GROUP, joined, only, refused
 

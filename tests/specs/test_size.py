@@ -2,10 +2,10 @@
 
 import pytest
 
-from specs.check import check
 from specs.diff import diff
-from specs.load import Source, load
-from specs.size_rules import LIMITS
+from specs.loading.load import Source, load
+from specs.rules.check import check
+from specs.rules.size_rules import LIMITS
 from tests.specs.catalogue import Catalogue
 from tests.specs.sets import ADDRESS, CLUSTER, GROUP, PROGRAM, joined, server
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from specs.errors import SpecErrors
-from specs.load import read_sources
-from specs.sources import MAX_FILE_BYTES
+from specs.loading.load import read_sources
+from specs.loading.sources import MAX_FILE_BYTES
 
 
 def test_directories_are_read_in_order_and_other_files_left_alone(tmp_path: Path) -> None:

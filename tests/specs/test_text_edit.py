@@ -4,8 +4,8 @@ import random
 
 import pytest
 
-from specs.assignments import Assignment
-from specs.text_edit import EditError, data_of, with_value
+from specs.editing.assignments import Assignment
+from specs.editing.text_edit import EditError, data_of, with_value
 
 TEXT = """\
 # head

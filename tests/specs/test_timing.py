@@ -4,10 +4,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from specs.check import errors_of
 from specs.cluster import PROFILES, TimingSpec
 from specs.errors import SpecErrors
-from specs.timing_rules import timing_sums
+from specs.rules.check import errors_of
+from specs.rules.timing_rules import timing_sums
 from tests.specs.sets import SOUND, checked, only, replaced
 
 

@@ -2,12 +2,12 @@
 
 import pytest
 
-from specs.check import check
 from specs.diff import diff
 from specs.errors import SpecProblem
-from specs.load import Source, load
+from specs.loading.load import Source, load
+from specs.rules.check import check
+from specs.rules.volume_rules import check_moves
 from specs.spec_set import SpecSet
-from specs.volume_rules import check_moves
 from tests.resources.places import REGISTRY
 from tests.specs.sets import CLUSTER, GROUP, joined, server
 

@@ -5,7 +5,7 @@ from typing import Any, cast
 
 import pytest
 
-from clusterctl import cluster_state
+from clusterctl.views import cluster_state
 from reconciler.adapters.etcd import watch as etcd_watch
 from reconciler.adapters.etcd import wire as etcd_wire
 from reconciler.adapters.etcd.endpoints import Endpoints, Watermark

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from clusterctl.connection import Connection
-from clusterctl.settings import Settings
+from clusterctl.client.connection import Connection
+from clusterctl.client.settings import Settings
 from clusterctl.sync.folder import Folder
 from clusterctl.sync.plan import Policy
 from clusterctl.sync.syncer import SyncLoop

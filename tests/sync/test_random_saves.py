@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from clusterctl.sync.folder import Folder
-from specs.load import Source, load
+from specs.loading.load import Source, load
 from tests.clusterctl.conftest import SPECS, SteadyClock
 from tests.sync.conftest import Site, commit, group, needs_git
 

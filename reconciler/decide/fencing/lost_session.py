@@ -8,7 +8,7 @@ from reconciler.decide.memo import memoized
 from reconciler.decide.servers.expiry import STOP
 from reconciler.decide.servers.membership import Standing, is_deaf, session_of, standing
 from reconciler.decide.snapshot import Snapshot
-from specs.timing_rules import STORE_CALL_S
+from specs.rules.timing_rules import STORE_CALL_S
 
 
 @memoized

@@ -26,8 +26,8 @@ from reconciler.decide.servers.membership import (
 from reconciler.decide.servers.promises import promise_of, servers_digest
 from reconciler.decide.snapshot import Snapshot
 from specs.cluster import SESSION_TTL_S
-from specs.proof_rules import PAUSABLE, Expiry, can_promise, survives_a_pause
-from specs.timing_rules import CLOCK_DRIFT, RESET_S
+from specs.rules.proof_rules import PAUSABLE, Expiry, can_promise, survives_a_pause
+from specs.rules.timing_rules import CLOCK_DRIFT, RESET_S
 
 STOP = "stop"
 

@@ -12,7 +12,7 @@ from reconciler.decide.memo import memoized
 from reconciler.decide.records import Phase, Promise
 from reconciler.decide.servers.membership import own_groups, session_proven, unreadable
 from reconciler.decide.snapshot import Snapshot
-from specs.proof_rules import Expiry, can_promise
+from specs.rules.proof_rules import Expiry, can_promise
 
 FEATURE = "self_fencing"
 

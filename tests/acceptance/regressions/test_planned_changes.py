@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from clusterctl.cluster_state import read_run
-from clusterctl.connection import CliContext, connected
-from clusterctl.settings import Choice
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.client.settings import Choice
+from clusterctl.views.cluster_state import read_run
 from reconciler.vocabulary import vocabulary_id
 from tests.integration.lab_under_test import LabUnderTest, eventually, needs_lab
 from tests.maintenance.typed import PATIENCE_S, ctl, events, owners, until_well

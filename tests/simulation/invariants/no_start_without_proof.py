@@ -5,7 +5,7 @@ machine only one that left since then counts: all else may have been overtaken m
 """
 
 from specs.cluster import DEAD_MAN_S
-from specs.timing_rules import CLOCK_DRIFT
+from specs.rules.timing_rules import CLOCK_DRIFT
 from tests.simulation.facts import Fact, Frozen, Powered, Pulse, Renewed, Up
 from tests.simulation.invariants.base import Handler, Invariant
 

@@ -6,7 +6,7 @@ a pulse that is gone or a process that cannot be killed outlives it for longer t
 """
 
 from reconciler.decide.records import Ownership
-from specs.timing_rules import CLOCK_DRIFT, RESET_S
+from specs.rules.timing_rules import CLOCK_DRIFT, RESET_S
 from tests.simulation.facts import (
     Down,
     Fact,

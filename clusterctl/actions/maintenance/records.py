@@ -1,0 +1,116 @@
+"""Reads, changes and watches the records of maintenance."""
+
+import asyncio
+import secrets
+from collections.abc import Callable, Sequence
+from contextlib import aclosing, suppress
+from dataclasses import replace
+from typing import TypeVar
+
+import click
+from pydantic import ValidationError
+
+from clusterctl.client.connection import CliContext, Connection, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.client.objects import KINDS
+from clusterctl.forecast.preview import coordinators_view
+from clusterctl.views.cluster_state import (
+    ClusterState,
+    follow,
+    parse_kinds,
+    read_cluster_state,
+    read_run,
+)
+from clusterctl.views.maintenance import older_agents
+from clusterctl.views.stored import StoredRecords
+from reconciler.decide.effective_specs import specs_of
+from reconciler.decide.records import Record
+from reconciler.decide.snapshot import Snapshot, Specs, StoreMember
+from reconciler.ports.store import Put, Transaction, Unchanged
+from reconciler.repository import StoredSet
+
+_R = TypeVar("_R", bound=Record)
+TRIES = 20
+AGENTS = "on each server: systemctl status clusterctl-agent"
+
+
+def require_new_agents(records: StoredRecords, what: str) -> None:
+    """Raise `Failure` (5) if an agent in session would pass over the request."""
+    if older := older_agents(records):
+        text = f"refused: the agent on {', '.join(older)} is too old for {what}; upgrade it first"
+        raise Failure(text, ExitCode.REFUSED, "clusterctl agent status")
+
+
+def check_agents(cli: CliContext, what: str) -> None:
+    """Do `require_new_agents` for a command that has no connection yet."""
+
+    async def work() -> None:
+        async with connected(cli) as connection:
+            require_new_agents(await read_run(connection), what)
+
+    asyncio.run(work())
+
+
+async def change(
+    connection: Connection,
+    key: str,
+    model: type[_R],
+    changed: Callable[[_R | None], _R],
+    more: Sequence[Put] = (),
+) -> _R:
+    """Store what `changed` makes of the present record, together with `more`, and return it.
+
+    A record that cannot be read counts as none, so that a person can get rid of it.
+    """
+    timeout_s = connection.settings.timeout_s
+    for _ in range(TRIES):
+        found, old = await connection.store.get(key, timeout_s=timeout_s), None
+        with suppress(ValidationError):
+            old = model.from_bytes(found.value) if found else None
+        new = changed(old).model_copy(update={"nonce": secrets.token_hex(8)})
+        compares = (Unchanged(key, found.mod_revision if found else 0),)
+        transaction = Transaction(compares, (Put(key, new.to_bytes()), *more), guard=key)
+        if (await connection.store.commit(transaction, timeout_s=timeout_s)).succeeded:
+            return new
+    raise Failure(f"conflict: others keep changing {key}", ExitCode.CONFLICT, "try again")
+
+
+def tell_outage(_reason: str) -> None:
+    """Say less than other commands do: during maintenance, members of the store come and go."""
+    click.echo("  reconnecting to the store", err=True)
+
+
+async def until(
+    connection: Connection, holds: Callable[[ClusterState], bool], timeout_s: float
+) -> ClusterState:
+    """Return the cluster as soon as the condition holds, or as it is when the time is over."""
+    with suppress(TimeoutError):
+        async with (
+            aclosing(follow(connection, on_silence=tell_outage)) as states,
+            asyncio.timeout(timeout_s),
+        ):
+            async for cluster in states:
+                if holds(cluster):
+                    return cluster
+    return await read_cluster_state(connection)
+
+
+def effective(cli: CliContext, stored: StoredSet) -> Specs:
+    """Return the specs as the agents use them."""
+    specs = specs_of(parse_kinds(stored, KINDS, cli.types()), stored.revision)
+    if specs is None:
+        raise Failure("no specs have been applied yet", ExitCode.REFUSED, "clusterctl apply --help")
+    return specs
+
+
+async def snapshot_of(connection: Connection, specs: Specs, records: StoredRecords) -> Snapshot:
+    """Return about what the coordinator sees. Raises `Failure` (5) if no agent is there."""
+    snapshot = coordinators_view(records, specs, connection.clock.wall())
+    if snapshot is None:
+        raise Failure("refused: no agent is running", ExitCode.REFUSED, AGENTS)
+    members = tuple(
+        StoreMember(member.server, snapshot.now if member.reachable else None)
+        for member in await connection.store.members()
+    )
+    return replace(snapshot, store_members=members)

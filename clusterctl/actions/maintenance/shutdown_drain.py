@@ -1,0 +1,75 @@
+"""Holds up the shutdown of a server until its groups have stopped.
+
+When this returns, systemd ends the agent. If the server still owns a group then, it is fenced in
+the middle of that group's stop. So the wait follows the groups, whose stops have timeouts of their
+own, and not the drain operation, which also ends when an agent merely restarts.
+"""
+
+from contextlib import suppress
+from dataclasses import replace
+
+from clusterctl.actions.operations import OperationOptions, carry_out, request, require
+from clusterctl.client.connection import CliContext, Connection, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.objects import Ref
+from clusterctl.views.cluster_state import read_run
+from clusterctl.views.stored import StoredRecords
+from reconciler.decide.records import OperationKind, Phase
+from reconciler.ports.store import StoreError
+
+POLL_S = 0.5
+RESULT_S = 10.0
+
+
+async def drain_for_shutdown(
+    cli: CliContext, server: str, boot_id: str, options: OperationOptions
+) -> ExitCode:
+    """Request the drain, wait for it, and print its result."""
+    async with connected(cli) as connection:
+        ref = Ref("Server", server)
+        await require(connection, ref)
+        kind = OperationKind.DRAIN
+        operation = await request(connection, kind, ref.short, why=options.why, boot_id=boot_id)
+        await wait_for_groups(connection, server, options.timeout_s)
+        rest = replace(options, timeout_s=min(options.timeout_s, RESULT_S))
+        return await carry_out(connection, cli, operation, rest)
+
+
+async def wait_for_groups(connection: Connection, server: str, idle_s: float) -> None:
+    """Return when the server is not needed any more, or no group was stopping for `idle_s`."""
+    clock = connection.clock
+    deadline = clock.now() + idle_s
+    while clock.now() < deadline:
+        with suppress(StoreError):  # an election is no reason to give up
+            records = await read_run(connection)
+            stopping = _stopping_servers(records)
+            if not _is_needed(records, server, stopping):
+                return
+            if stopping:  # on any server: a group here may have to stop after one there
+                deadline = clock.now() + idle_s
+        await clock.sleep(POLL_S)
+
+
+def _is_needed(records: StoredRecords, server: str, stopping: set[str]) -> bool:
+    """A server without groups still votes in the store for others that shut down with it."""
+    leaving = {name for name, cordon in records.cordons.items() if cordon.ending_boot}
+    owns = any(not _is_released(records, group) for group in records.groups_on.get(server, ()))
+    return owns or bool(records.pending_operations(f"server/{server}") or stopping & leaving)
+
+
+def _is_released(records: StoredRecords, group: str) -> bool:
+    release = records.releases.get(group)
+    return release is not None and release.epoch == records.groups[group].epoch
+
+
+def _stopping_servers(records: StoredRecords) -> set[str]:
+    """Return the servers whose agents are stopping or migrating a group, so far without failure."""
+    found = set()
+    for group, owned in records.groups.items():
+        status = records.group_status.get((owned.owner or "", group))
+        if status is None or status.server not in records.sessions or status.stuck:
+            continue
+        is_asked = owned.releasing and status.phase is not Phase.OFFLINE
+        if is_asked or status.phase is Phase.STOPPING:
+            found.add(status.server)
+    return found

@@ -1,0 +1,97 @@
+"""Generates the udev rules and the LVM filter that keep a server off the cluster's disks at boot.
+
+The system then neither scans, assembles, activates nor mounts a disk of the cluster on its own. The
+names in /dev/disk remain, and an explicit `mount` works: the agent uses both. This module is pure;
+the `volume` command writes the files.
+"""
+
+import re
+from collections.abc import Iterable, Iterator
+
+from specs.resource import Use
+
+UDEV_RULES = "etc/udev/rules.d/63-clusterctl-gate.rules"
+"""Sorted after 60, where the content of a disk is detected, and before 64, where the system acts on
+it."""
+
+LVM_CONFIG = "etc/lvm/lvmlocal.conf"
+BEGIN, END = "# begin: clusterctl volume gate", "# end: clusterctl volume gate"
+_BLOCK = re.compile(rf"^{re.escape(BEGIN)}\n.*?^{re.escape(END)}\n", re.MULTILINE | re.DOTALL)
+_FILTER = re.compile(r"^\s*(?:devices/)?global_filter\s*=", re.MULTILINE)
+_SAFE = re.compile(r"^/dev/[A-Za-z0-9@%+:=._/-]+$")
+
+
+class NotGated(ValueError):
+    """The files cannot express what is needed; the message says why."""
+
+
+def devices_of(resources: Iterable[object]) -> list[str]:
+    """Return the block devices that the resources name in `uses()`, sorted."""
+    found = set()
+    for spec in resources:
+        uses: Iterable[Use] = getattr(spec, "uses", tuple)()
+        found |= {use.name for use in uses if use.name.startswith("/dev/")}
+    return sorted(found)
+
+
+def udev_rules(devices: Iterable[str]) -> str:
+    """Return the udev rules, or "" without a device.
+
+    Raises `NotGated` for a device name that a udev rule cannot contain.
+    """
+    lines = [line for device in devices for line in _matches(device)]
+    if not lines:
+        return ""
+    return "\n".join(
+        [
+            "# Written by `clusterctl volume gate`: only the cluster's agent uses these disks.",
+            'SUBSYSTEM!="block", GOTO="clusterctl_gate_end"',
+            *lines,
+            'GOTO="clusterctl_gate_end"',
+            'LABEL="clusterctl_gate"',
+            'ENV{ID_FS_TYPE}="", ENV{ID_FS_USAGE}=""',
+            'ENV{UDISKS_IGNORE}="1", ENV{SYSTEMD_READY}="0"',
+            'LABEL="clusterctl_gate_end"',
+            "",
+        ]
+    )
+
+
+def _matches(device: str) -> Iterator[str]:
+    """Yield the rules for a device.
+
+    A name directly in /dev may be a kernel name or a link, so it gets a rule for each.
+    """
+    if not _SAFE.match(device):
+        raise NotGated(f"{device!r} cannot be used in a udev rule")
+    name = device.removeprefix("/dev/")
+    for key in ("SYMLINK",) if "/" in name else ("KERNEL", "SYMLINK"):
+        yield f'{key}=="{name}", GOTO="clusterctl_gate"'
+
+
+def lvm_config(devices: Iterable[str], found: str) -> str:
+    """Return the current file `found` with our block in it, or without it if there is no device.
+
+    Raises `NotGated` if the file has a filter of its own, because LVM allows only one.
+    """
+    rest = _BLOCK.sub("", found)
+    rejected = [_rejection(device) for device in devices]
+    if not rejected:
+        return rest
+    if _FILTER.search(_without_comments(rest)):
+        raise NotGated(
+            f"it has its own global_filter: add {', '.join(rejected)} at the beginning of that list"
+        )
+    if rest and not rest.endswith("\n"):
+        rest += "\n"
+    return f"{rest}{BEGIN}\ndevices/global_filter = [ {', '.join(rejected)} ]\n{END}\n"
+
+
+def _rejection(device: str) -> str:
+    if not _SAFE.match(device):
+        raise NotGated(f"{device!r} cannot be used in an LVM filter")
+    return f'"r|^{re.escape(device)}$|"'
+
+
+def _without_comments(text: str) -> str:
+    return "\n".join(line.partition("#")[0] for line in text.splitlines())

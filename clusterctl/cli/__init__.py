@@ -1,0 +1,1 @@
+"""The command line: it parses arguments, calls the layers below, and prints their results."""

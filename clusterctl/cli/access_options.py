@@ -1,0 +1,62 @@
+"""Holds what the commands `user`, `token` and `console` share."""
+
+import asyncio
+import json
+import socket
+from collections.abc import Awaitable, Callable
+from typing import Any, TypeVar
+
+import click
+from pydantic import ValidationError
+
+from clusterctl.actions.operations import who
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.render.table import clean, table
+from clusterctl.web.access.accounts import Accounts, invalid
+from clusterctl.web.access.audit import Auditor
+from clusterctl.web.access.roles import Caller, Method, Role
+from clusterctl.web.access.vault import Vault
+
+_T = TypeVar("_T")
+
+group_option = click.option(
+    "--group", "groups", multiple=True, metavar="GROUP", help="Limit the role to these groups."
+)
+
+
+def role_option(default: Role | None) -> Callable[[Any], Any]:
+    return click.option(
+        "--role",
+        type=click.Choice([role.value for role in Role]),
+        default=default and default.value,
+        show_default=True,
+        help="Each role includes those before it.",
+    )
+
+
+def with_accounts(cli: CliContext, work: Callable[[Accounts], Awaitable[_T]]) -> _T:
+    """Do the work in the name of whoever runs the command."""
+
+    async def connect_and_work() -> _T:
+        me = Caller(who(), Role.ADMIN, (), Method.COMMAND)
+        async with connected(cli) as connection:
+            auditor = Auditor(Vault(connection), me, "local", socket.gethostname())
+            return await work(Accounts(auditor))
+
+    try:
+        return asyncio.run(connect_and_work())
+    except ValidationError as error:
+        raise invalid(error) from None
+
+
+def print_accounts(cli: CliContext, area: str, output: str) -> None:
+    found = with_accounts(cli, lambda accounts: accounts.all(area))
+    if output == "json":
+        click.echo(json.dumps([one.to_json() for one in found], indent=2))
+        return
+    headers = ("NAME", "ROLE", "GROUPS", "LOGIN" if area == "users" else "EXPIRES", "CREATED BY")
+    rows = (
+        (a.name, a.role, ",".join(a.groups) or "*", a.expires or a.login, clean(a.created_by))
+        for a in found
+    )
+    click.echo("\n".join(table(headers, rows)))

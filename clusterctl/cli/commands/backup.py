@@ -1,0 +1,166 @@
+"""`backup`: saves the specs and their history to a file, and starts a new store from one."""
+
+import asyncio
+import json
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from clusterctl.bootstrap.explained import explained
+from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.views.backup import omitted_text, revival_json, revival_lines
+
+if TYPE_CHECKING:
+    from clusterctl.bootstrap.backup import Backup
+
+FILE = click.Path(path_type=Path, dir_okay=False)
+NEXT = "clusterctl store restored"
+
+
+@click.group()
+def command() -> None:
+    """Save the store's specs to a file, and start a new store from one."""
+
+
+@command.command(cls=ClusterCommand)
+@click.argument("file", type=FILE)
+@click.option(
+    "--with-secrets", is_flag=True, help="Include the cluster's keys and the password hashes."
+)
+@output_option("text", "json")
+@click.pass_obj
+@explained
+def save(cli: CliContext, file: Path, with_secrets: bool, output: str) -> ExitCode:
+    """Write specs, accounts, the audit, pauses, drains and sync state into FILE (mode 0600).
+
+    A backup with secrets lets its reader become a server of the cluster: keep it like a password.
+    """
+    saved = asyncio.run(_save(cli, file, with_secrets=with_secrets))
+    manifest = saved.manifest
+    text = f"{file}: {manifest.keys} keys of cluster {manifest.cluster}, {_holds(manifest)}"
+    _report(output, saved, [text, omitted_text(saved.omitted)])
+    return ExitCode.DONE
+
+
+async def _save(cli: CliContext, file: Path, *, with_secrets: bool) -> "Backup":
+    from clusterctl.bootstrap import backup
+    from clusterctl.bootstrap.layout import Layout
+
+    layout = Layout()
+    files = backup.secret_files(layout) if with_secrets else {}
+    async with connected(cli) as connection:
+        return await backup.save(
+            connection.store, connection.keys, layout, file, files, passwords=with_secrets
+        )
+
+
+@command.command(cls=ClusterCommand)
+@click.argument("file", type=FILE)
+@output_option("text", "json")
+@explained
+def show(file: Path, output: str) -> ExitCode:
+    """Check FILE and show what it contains."""
+    from clusterctl.bootstrap import backup, restoring
+
+    found = backup.read(file)
+    manifest, revival = found.manifest, restoring.revival_of(found)
+    text = f"cluster {manifest.cluster}, {manifest.created}, {_holds(manifest)}; checksums hold"
+    lines = [text, *revival_lines(revival), omitted_text(found.omitted)]
+    _report(output, found, lines, revival_json(revival))
+    return ExitCode.DONE
+
+
+def _holds(manifest: Any) -> str:
+    specs = manifest.specs_revision
+    secret = "with" if manifest.has_secrets else "without"
+    return f"{f'specs revision {specs}' if specs else 'no specs'}, {secret} secrets"
+
+
+def _report(
+    output: str, backup: "Backup", lines: list[str], more: dict[str, Any] | None = None
+) -> None:
+    manifest = backup.manifest
+    data = manifest.model_dump(exclude={"files"}) | {"secrets": manifest.has_secrets}
+    data |= {"omitted": backup.omitted, **(more or {})}
+    click.echo(json.dumps(data) if output == "json" else "\n".join(lines))
+
+
+@command.command(cls=ClusterCommand)
+@click.argument("file", type=FILE)
+@click.option("--server", default=None, help="Name of this server (default: as it was).")
+@click.option(
+    "--address",
+    "addresses",
+    multiple=True,
+    help="Address of this server; the store's network first (default: as they were).",
+)
+@click.option(
+    "--without",
+    multiple=True,
+    metavar="KIND/NAME",
+    help="Leave out what was revoked or ended since, such as token/ci or drain/n2.",
+)
+@click.option("--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for etcd.")
+@output_option("text", "json")
+@explained
+def restore(
+    file: Path,
+    server: str | None,
+    addresses: tuple[str, ...],
+    without: tuple[str, ...],
+    wait_s: float,
+    output: str,
+) -> ExitCode:
+    """Start a new store on this server from FILE, after the old one was lost.
+
+    The other servers must join the new store. No group is started before `clusterctl store
+    restored`. If this command was interrupted, repeat it.
+    """
+    from clusterctl.bootstrap.departed import rotate_command
+
+    todo, count = asyncio.run(_restore(file, server, addresses, without, wait_s, output))
+    name, created = todo.identity.server, todo.backup.manifest.created
+    # Always: the record of a later departure was lost with the store.
+    rotate = rotate_command(todo.backup.manifest.cluster)
+    data = {"server": name, "keys": count, "endpoint": todo.endpoint, "next": NEXT}
+    data |= {"omitted": todo.backup.omitted, "ifServersLeft": rotate, **revival_json(todo.revival)}
+    lines = [
+        f"{count} keys are in a new store on {name}; no agent acts on it yet",
+        *revival_lines(todo.revival),
+        omitted_text(todo.backup.omitted),
+    ]
+    lines.append(
+        f"warning: a server that left or was replaced after {created} knows keys that are in use "
+        f"again, such as that of synchronised files; if there is one, finish with: {rotate}"
+    )
+    if todo.revival.accounts:
+        lines.append(f"warning: users and tokens that were removed after {created} are valid again")
+    lines.append(
+        "next: on each other server `clusterctl cluster join - --discard-store …` with a token of "
+        f"this one; then here `{NEXT}`"
+    )
+    click.echo(json.dumps(data) if output == "json" else "\n".join(lines))
+    return ExitCode.DONE
+
+
+async def _restore(
+    file: Path,
+    server: str | None,
+    addresses: tuple[str, ...],
+    without: tuple[str, ...],
+    wait_s: float,
+    output: str,
+) -> tuple[Any, int]:
+    from clusterctl.bootstrap import backup, restoring
+    from clusterctl.bootstrap.layout import Layout
+
+    def tell(text: str) -> None:
+        if output == "text":
+            click.echo(text, err=True)
+
+    todo = restoring.plan(Layout(), backup.read(file), server, addresses, without)
+    await restoring.refuse_living_store(todo)
+    return todo, await restoring.restore(todo, wait_s, tell)

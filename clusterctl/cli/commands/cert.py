@@ -1,0 +1,181 @@
+"""`cert`: shows how long the cluster's certificates are valid, and renews them."""
+
+import asyncio
+import json
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import click
+
+from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.render.table import table
+
+RENEW = "clusterctl cert renew"
+
+
+@click.group()
+def command() -> None:
+    """Show how long the certificates are valid, and renew those of this server."""
+
+
+@command.command(cls=ClusterCommand)
+@output_option("text", "json")
+@click.pass_obj
+def status(cli: CliContext, output: str) -> ExitCode:
+    """Show the certificates of this server, and those that the other servers report.
+
+    WARN means less than 30 days. Exit 1 if one has expired. Without the store, only this server is
+    shown.
+    """
+    from clusterctl.bootstrap.layout import BootstrapError, Layout
+
+    now = datetime.now(UTC)
+    try:
+        rows = _own(Layout(), now)
+    except BootstrapError as error:
+        raise Failure(str(error), ExitCode.FAILED) from error
+    others, problem = asyncio.run(_others(cli, rows[0]["server"], now))
+    rows += others
+    if output == "json":
+        click.echo(json.dumps({"certificates": rows, "others": problem or "read"}))
+    else:
+        heads = ["SERVER", "CERTIFICATE", "SUBJECT", "UNTIL", "DAYS", "STATE"]
+        cells = [
+            [r["server"], r["name"], r["subject"], r["until"], f"{r['daysLeft']:.0f}", r["state"]]
+            for r in rows
+        ]
+        click.echo("\n".join(table(heads, cells)))
+        if problem:
+            click.echo(f"the other servers are not shown: {problem}", err=True)
+    bad = [r for r in rows if r["state"] == "expired"]
+    if bad:
+        where = ", ".join(sorted({r["server"] for r in bad}))
+        raise Failure(f"expired on {where}", ExitCode.DIFFERENT, f"there: {RENEW}")
+    return ExitCode.DONE
+
+
+def _row(server: str, name: str, subject: str, until: datetime, state: str, left: float) -> Any:
+    return {
+        "server": server,
+        "name": name,
+        "subject": subject,
+        "until": until.isoformat(timespec="seconds"),
+        "daysLeft": round(left, 1),
+        "state": state,
+    }
+
+
+def _own(layout: Any, now: datetime) -> list[dict[str, Any]]:
+    from clusterctl.bootstrap import renewal
+
+    server = _server(layout)
+    return [
+        _row(server, v.name, v.subject, v.until, v.word(now), v.days_left(now))
+        for v in renewal.inspect(layout)
+    ]
+
+
+def _server(layout: Any) -> str:
+    from reconciler.config import load_config
+
+    return load_config(layout.agent_config).server if layout.agent_config.exists() else "-"
+
+
+async def _others(cli: CliContext, own: str, now: datetime) -> tuple[list[dict[str, Any]], str]:
+    """Return (rows that the other servers' agents published, why they could not be read)."""
+    from clusterctl.bootstrap.renewal import WARN_DAYS
+    from clusterctl.client.failure import explained
+    from clusterctl.views.cluster_state import read_run
+    from reconciler.ports.store import StoreError
+
+    try:
+        async with connected(cli) as connection:
+            facts = (await read_run(connection)).server_facts
+    except (StoreError, Failure) as error:
+        failure = explained(error)
+        return [], failure.message if failure else str(error)
+    rows = []
+    for server, found in sorted(facts.items()):
+        for name, until in sorted(found.certificates.items()):
+            left = (until - now.timestamp()) / 86400
+            word = "expired" if left <= 0 else "WARN" if left < WARN_DAYS else "ok"
+            if server != own:
+                rows.append(_row(server, name, "", datetime.fromtimestamp(until, UTC), word, left))
+    return rows, ""
+
+
+@command.command(cls=ClusterCommand)
+@click.option(
+    "--timeout", "timeout_s", type=SECONDS, default="60s", help="How long to wait for an answer."
+)
+@output_option("text", "json")
+def renew(timeout_s: float, output: str) -> ExitCode:
+    """Renew this server's certificates, even if they have expired.
+
+    A server without the CA key asks one that has it, so begin with the voting servers. Nothing is
+    restarted. `clusterctl cluster rotate-ca` replaces the CA itself.
+    """
+    from clusterctl.bootstrap.layout import BootstrapError, Layout
+
+    layout = Layout()
+    try:
+        names = asyncio.run(asyncio.wait_for(_renew(layout), timeout_s))
+    except TimeoutError:
+        text = f"no enrolment service answered within {timeout_s:.0f} s"
+        raise Failure(text, ExitCode.TIMEOUT, f"{RENEW} on a voting server, then here") from None
+    except BootstrapError as error:
+        raise Failure(str(error), ExitCode.FAILED) from error
+    rows = [row for row in _own(layout, datetime.now(UTC)) if row["name"] in names]
+    if output == "json":
+        click.echo(json.dumps({"renewed": rows}))
+    else:
+        for row in rows:
+            click.echo(f"{row['name']}: until {row['until']}")
+    return ExitCode.DONE
+
+
+async def _renew(layout: Any) -> list[str]:
+    from clusterctl.bootstrap import certificates, renewal, upkeep
+
+    config = _config(layout)
+    async with upkeep.locked(layout):
+        if certificates.can_sign(layout):
+            return renewal.renew_here(layout, config.server)
+        return await renewal.renew_through_service(layout, config.server, config.endpoints, tries=5)
+
+
+def _config(layout: Any) -> Any:
+    from clusterctl.bootstrap.layout import BootstrapError
+    from reconciler.config import load_config
+
+    if not layout.agent_config.exists():
+        raise BootstrapError(f"{layout.agent_config} is not there: this is no server")
+    return load_config(layout.agent_config)
+
+
+@command.command("restore-ca", cls=ClusterCommand)
+@click.argument("file", type=click.Path(path_type=Path))
+def restore_ca(file: Path) -> None:
+    """Take the CA key from FILE, a backup with secrets, if no server has it any more.
+
+    The store and the groups are not touched.
+    """
+    from clusterctl.bootstrap import backup, renewal, units
+    from clusterctl.bootstrap.layout import BootstrapError, Layout
+
+    layout = Layout()
+    try:
+        _config(layout)
+        key = backup.read(file).files.get("secrets/pki/ca.key")
+        if key is None:
+            raise BootstrapError(f"{file} was saved without --with-secrets, so it has no CA key")
+        renewal.restore_ca_key(layout, key)
+        if units.are_installed():
+            units.start([units.ENROLMENT])
+    except BootstrapError as error:
+        raise Failure(str(error), ExitCode.FAILED) from error
+    click.echo("this server has the CA key\nnext: on the other servers: clusterctl cluster refresh")

@@ -1,0 +1,28 @@
+"""`clear`: forgets the failures of a group, or the final actions of a server."""
+
+import click
+
+from clusterctl.actions.operations import OperationOptions, operate, operation_options
+from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.client.connection import CliContext
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.objects import Ref, parse_ref
+from reconciler.decide.records import OperationKind
+
+
+@click.command(cls=ClusterCommand)
+@click.argument("target")
+@operation_options
+@click.pass_obj
+def command(cli: CliContext, target: str, options: OperationOptions) -> ExitCode:
+    """Forget the failures of a group (group/NAME) or the final actions of a server (server/NAME).
+
+    The group may then start again where it failed. The final actions of a server, such as reboots,
+    count towards its reboot limit.
+
+    A start that `status` shows as held for a possible stray instance goes ahead.
+    """
+    ref = parse_ref(target) if "/" in target else Ref("Group", target)
+    if ref.kind not in ("Group", "Server"):
+        raise click.UsageError(f"only groups and servers have something to clear, not {target}")
+    return operate(cli, OperationKind.CLEAR, ref, options)

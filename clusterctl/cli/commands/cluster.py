@@ -1,0 +1,507 @@
+"""`cluster`: creates a cluster, lets servers join and leave it, and shuts it down."""
+
+import asyncio
+import json
+import sys
+from collections.abc import Coroutine
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+import click
+
+from clusterctl.bootstrap.explained import explained
+from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.maintenance_options import (
+    dry_run_option,
+    reason_option,
+    step_timeout_option,
+    wait_option,
+)
+from clusterctl.cli.store_ports import store_ports_option
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+
+R = TypeVar("R")
+
+START = (
+    "started by a supervisor on this server: python -m clusterctl.bootstrap.launcher etcd "
+    "--config-file /etc/clusterctl/etcd.yaml; reconciler; python -m clusterctl.bootstrap.enrolment"
+)
+TOKEN_LIMIT = 16 * 1024
+
+
+@click.group()
+def command() -> None:
+    """Create a cluster, let servers join and leave it, or shut it down."""
+
+
+@command.command(cls=ClusterCommand)
+@click.argument("name")
+@click.option("--server", required=True, help="Name of this server.")
+@click.option(
+    "--address",
+    "addresses",
+    required=True,
+    multiple=True,
+    help="Address of this server; once per network.",
+)
+@click.option("--private", required=True, help="Network that carries the store, as a CIDR.")
+@click.option("--public", default=None, help="Network of the clients, as a CIDR.")
+@click.option(
+    "--profile",
+    type=click.Choice(["default", "fast-lan", "no-realtime", "virtual", "wan"]),
+    default="default",
+    show_default=True,
+    help="Timing profile of the store; name the same one in the Cluster.",
+)
+@store_ports_option
+@click.option("--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for etcd.")
+@output_option("text", "json")
+@explained
+def init(
+    name: str,
+    server: str,
+    addresses: tuple[str, ...],
+    private: str,
+    public: str | None,
+    profile: str,
+    store_ports: tuple[int, int],
+    wait_s: float,
+    output: str,
+) -> None:
+    """Create a cluster on this server. If this command was interrupted, repeat it.
+
+    It writes /etc/clusterctl, starts the installed units, and sets up users and TLS of etcd.
+    Without installed units, a supervisor of yours has to start etcd while this command waits.
+    """
+    from clusterctl.bootstrap import first_server, units
+    from clusterctl.bootstrap.facts import Facts
+    from clusterctl.bootstrap.layout import Layout
+    from specs.cluster import PROFILES
+
+    _checked_name(name, "NAME")
+    _checked_name(server, "--server")
+    networks = {"private": _checked_cidr(private, "--private")}
+    if public is not None:
+        networks["public"] = _checked_cidr(public, "--public")
+    timing = PROFILES[profile]
+    facts = Facts(
+        cluster=name,
+        networks=networks,
+        profile=profile,
+        etcd_heartbeat_ms=timing.etcd_heartbeat_ms,
+        etcd_election_ms=timing.etcd_election_ms,
+        client_port=store_ports[0],
+        peer_port=store_ports[1],
+    )
+    layout = Layout()
+    installed = units.are_installed()
+    if installed:
+        units.refuse_foreign_etcd()
+    changed = not layout.cluster_facts.exists()
+    identity = first_server.write_first_server(layout, facts, server, addresses)
+    if installed:
+        units.start([units.ETCD])
+    if output == "text":
+        _say_waiting(layout.configuration, installed)
+    _run(first_server.secure_first_server(layout, facts, identity, wait_s))
+    _run(first_server.protect(layout, facts, identity))
+    if installed:
+        units.start([units.AGENT, units.ENROLMENT, units.DRAIN])
+    _report(
+        output,
+        {
+            "cluster": name,
+            "server": server,
+            "addresses": list(identity.addresses),
+            "changed": changed,
+        },
+        f"cluster {name} begins on {server}\n"
+        "next: clusterctl cluster token, then on each other server: clusterctl cluster join -",
+    )
+
+
+@command.command(cls=ClusterCommand)
+@click.option(
+    "--ttl",
+    "ttl_s",
+    type=SECONDS,
+    default="1h",
+    show_default=True,
+    help="How long the token is valid.",
+)
+@click.option("--server", default=None, help="Let only the server of this name use the token.")
+@click.option(
+    "--replace", is_flag=True, help="Let the new server replace a lost one of the same name."
+)
+@click.option(
+    "--admin/--no-admin", default=True, help="Whether clusterctl may administer from that server."
+)
+@output_option("text", "json")
+@explained
+def token(ttl_s: float, server: str | None, replace: bool, admin: bool, output: str) -> None:
+    """Print a one-time token that lets one server join. It is a secret: use a secure channel."""
+    from clusterctl.bootstrap.layout import Layout
+
+    if not 60 <= ttl_s <= 7 * 86400:
+        raise Failure("--ttl must be between 1 minute and 7 days", ExitCode.USAGE)
+    made = _run(_token(Layout(), _TokenRequest(ttl_s, server, replace, admin)))
+    if replace and output == "text":
+        from clusterctl.bootstrap import departed, tokens
+
+        rotate = departed.rotate_command(tokens.decode(made).cluster)
+        click.echo(departed.still_valid(server or "SERVER"), err=True)
+        click.echo(f"after the join: {rotate}", err=True)
+    _report(output, {"token": made, "validFor": ttl_s}, made)
+
+
+@dataclass(frozen=True, slots=True)
+class _TokenRequest:
+    ttl_s: float
+    server: str | None
+    replace: bool
+    admin: bool
+
+
+async def _token(layout: Any, request: _TokenRequest) -> str:
+    from clusterctl.bootstrap import certificates, etcd_member, tokens
+    from clusterctl.bootstrap.facts import read_facts
+    from clusterctl.bootstrap.first_server import open_store
+    from clusterctl.bootstrap.layout import ENROLMENT_PORT
+    from reconciler.config import load_config
+    from reconciler.decide.keys import Keys
+
+    facts = read_facts(layout.cluster_facts)
+    authority = certificates.stored_authority(layout)
+    config = load_config(layout.agent_config)
+    host = config.endpoints[0].removeprefix("https://").rsplit(":", 1)[0].strip("[]")
+    store = open_store(layout, facts.cluster, config.endpoints, patient=True)
+    try:
+        made = await tokens.create(
+            store,
+            Keys(facts.cluster),
+            endpoints=(f"https://{etcd_member.host(host)}:{ENROLMENT_PORT}",),
+            ca_sha256=certificates.fingerprint(authority.pem),
+            lifetime_s=request.ttl_s,
+            server=request.server,
+            admin=request.admin,
+            replace=request.replace,
+        )
+    finally:
+        await store.close()
+    return made.encode()
+
+
+@command.command(cls=ClusterCommand)
+@click.argument("token", default="-")
+@click.option("--server", required=True, help="Name of this server.")
+@click.option(
+    "--address",
+    "addresses",
+    required=True,
+    multiple=True,
+    help="Address of this server; once per network, the store's network first.",
+)
+@click.option(
+    "--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for etcd's vote."
+)
+@click.option(
+    "--discard-store",
+    is_flag=True,
+    help="Move the data of a lost store aside, to join its replacement.",
+)
+@output_option("text", "json")
+@explained
+def join(
+    token: str,
+    server: str,
+    addresses: tuple[str, ...],
+    wait_s: float,
+    discard_store: bool,
+    output: str,
+) -> None:
+    """Join this server to a cluster. TOKEN is read from standard input by default.
+
+    If the server has joined already, nothing is changed.
+    Other users of this machine can see the arguments of a command, so do not give the token there.
+    """
+    from clusterctl.bootstrap import first_server, joining, tokens, units
+    from clusterctl.bootstrap.layout import Layout
+
+    _checked_name(server, "--server")
+    if token == "-":  # noqa: S105 (the usual name of standard input)
+        token = sys.stdin.read(TOKEN_LIMIT)
+    layout = Layout()
+    installed = units.are_installed()
+    if installed:
+        units.refuse_foreign_etcd()
+    decoded = tokens.decode(token)
+    identity = first_server.Identity(server, addresses)
+    changed = not _run(joining.has_joined(layout, decoded, identity, discard_store=discard_store))
+    member = layout.etcd_config.exists()
+    if changed:
+        if discard_store and installed:
+            units.stop([units.ETCD])
+        identity, member = _run(
+            joining.join(layout, decoded, server, addresses, discard_store=discard_store)
+        )
+        if discard_store and installed:
+            units.restart([units.AGENT])
+    if installed:
+        units.start([*([units.ETCD] if member else []), units.AGENT, units.ENROLMENT, units.DRAIN])
+    voting = False
+    if member and changed and wait_s > 0:
+        if output == "text":
+            _say_waiting(layout.configuration, installed)
+        _wait_for_vote(layout, identity, wait_s, installed=installed)
+        voting = True
+    _report(
+        output,
+        {
+            "server": server,
+            "addresses": list(identity.addresses),
+            "storeMember": member,
+            "changed": changed,
+        },
+        f"{server} has joined" + (", its etcd has a vote" if voting else ""),
+    )
+
+
+@command.command(cls=ClusterCommand)
+@click.argument("server")
+@click.option("--yes-i-mean", "said", metavar="SERVER", help="Repeat the server's name.")
+@output_option("text", "json")
+@click.pass_obj
+@explained
+def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
+    """Remove SERVER from the cluster for good: its spec, its vote in the store, its access.
+
+    Run this on another server. SERVER must run no group (`clusterctl drain SERVER`), and its agent
+    must be stopped. The other servers must keep the store's quorum. If this command was
+    interrupted, repeat it.
+    """
+    from clusterctl.bootstrap import departed
+
+    name = server.removeprefix("server/")
+    if said != name:
+        text = f"refused: {name} leaves for good. Say so by repeating its name"
+        raise Failure(text, ExitCode.REFUSED, f"--yes-i-mean {name}")
+    steps: list[str] = []
+
+    async def work() -> int:
+        from clusterctl.bootstrap import leaving
+
+        async with connected(cli) as connection:
+            settings = connection.settings
+            admin = leaving.open_admin(settings.endpoints, settings.tls)
+            try:
+                return await leaving.leave(connection, admin, cli.types(), name, steps.append)
+            finally:
+                await admin.close()
+
+    left = _run(work())
+    wipe = "systemctl disable --now clusterctl-etcd clusterctl-enrolment"
+    todo = [
+        f"on {name}: {wipe}, then remove /etc/clusterctl",
+        f"to make its keys useless: {departed.rotate_command(cli.settings().cluster)}",
+    ]
+    valid = departed.still_valid(name)
+    text = "\n".join([*steps, valid, *(f"next: {line}" for line in todo)])
+    data = {"server": name, "done": steps, "membersLeft": left, "next": todo, "stillValid": valid}
+    _report(output, data, text)
+
+
+@command.command(cls=ClusterCommand)
+@click.option(
+    "--allow-outage",
+    is_flag=True,
+    help="Restart the member even if the store has fewer than 3 and stops meanwhile.",
+)
+@output_option("text", "json")
+@explained
+def refresh(allow_outage: bool, output: str) -> None:
+    """Update this server's list of store members, its keys, and the settings of its etcd.
+
+    Run this on every server after an upgrade or a change of the timing profile, and when another
+    command asks for it. etcd is restarted only if it needs that, one member at a time, and only if
+    the store keeps its quorum.
+    """
+    from clusterctl.bootstrap import joining, member_restart, units, upkeep
+    from clusterctl.bootstrap.layout import Layout
+
+    layout = Layout()
+    endpoints, changed = _run(joining.refresh(layout))
+    keys = _run(upkeep.once(layout))
+    if units.are_installed():
+        units.start([units.ENROLMENT])
+    for problem in keys.problems:
+        click.echo(problem, err=True)
+    new_key = keys.heartbeat_key
+    text = "the list has changed" if changed else "the list is unchanged"
+    text += "; the keys of the heartbeats are new" if new_key else ""
+    text += "; this server has the CA key" if keys.ca_key else ""
+    member = _run(member_restart.roll(layout, allow_outage=allow_outage))
+    if member.state == "postponed":
+        click.echo(f"etcd needs a restart, which was postponed: {member.detail}", err=True)
+    elif member.state == "restarted":
+        text = f"{text}\netcd was restarted"
+        text += f" with new settings: {member.detail}" if member.detail else ""
+    _report(
+        output,
+        {
+            "endpoints": list(endpoints),
+            "changed": changed,
+            "newKey": new_key,
+            "newCaKey": keys.ca_key,
+            "etcd": member.state,
+        },
+        f"endpoints of the store: {', '.join(endpoints)}; {text}",
+    )
+
+
+@command.command("rotate-key", cls=ClusterCommand)
+@click.option("--lost", is_flag=True, help="Make a new key after every cluster.key was lost.")
+@output_option("text", "json")
+@explained
+def rotate_key(lost: bool, output: str) -> None:
+    """Replace the key that signs heartbeats, in two steps that do not interrupt them.
+
+    Run this twice, on any server with the CA key; the other servers fetch the keys by themselves. A
+    step is refused until every server uses the keys of the step before.
+    """
+    from clusterctl.bootstrap import certificates, cluster_key, rotation
+    from clusterctl.bootstrap.layout import Layout
+
+    async def work() -> tuple[int, tuple[str, ...]]:
+        certificates.stored_authority(Layout())
+        async with rotation.opened(Layout()) as rotating:
+            view = await rotating.view()
+            if lost:
+                await rotating.replace_lost_key(view)
+                return 1, view.specified
+            return len(await rotating.exchange_heartbeat_key(view)), view.specified
+
+    count, others = _run(work())
+    done = "the old key is no longer valid on this server"
+    if count > 1:
+        done = "the new key is now valid beside the old one"
+    again = f"\nnext: {cluster_key.AGAIN}" if count > 1 else ""
+    if lost:
+        again = "\nnext: clusterctl config reset-key; then clusterctl resume"
+    _report(output, {"done": done, "fetchOn": list(others), "keys": count}, done + again)
+
+
+@command.command("rotate-ca", cls=ClusterCommand)
+@click.option("--yes-i-mean", "said", metavar="CLUSTER", help="Repeat the cluster's name.")
+@click.option(
+    "--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for the other servers."
+)
+@output_option("text", "json")
+@explained
+def rotate_ca(said: str | None, wait_s: float, output: str) -> None:
+    """Replace the CA, all certificates and the other keys, so that all former keys stop working.
+
+    Begin with --yes-i-mean. Twice this stops with exit 5 and names the servers whose store member
+    must be restarted. Then repeat it without that option, on any voting server.
+    """
+    from clusterctl.bootstrap import rotation
+    from clusterctl.bootstrap.layout import Layout
+
+    _run(rotation.rotate_ca(Layout(), said, wait_s))
+    _report(
+        output,
+        {"done": True},
+        "the CA, all certificates and the other keys are new; former keys no longer work\n"
+        "next: copy ca.crt, admin.crt and cluster.key to the clients that have a copy, and save a "
+        "backup with --with-secrets",
+    )
+
+
+def _wait_for_vote(layout: Any, identity: Any, wait_s: float, *, installed: bool) -> None:
+    from clusterctl.bootstrap import joining
+    from clusterctl.bootstrap.etcd_member import peer_url
+    from clusterctl.bootstrap.facts import read_facts
+    from clusterctl.bootstrap.first_server import START_ETCD
+    from reconciler.config import load_config
+
+    endpoints = load_config(layout.agent_config).endpoints[1:]
+    url = peer_url(identity.addresses[0], read_facts(layout.cluster_facts))
+    if not _run(joining.wait_for_vote(layout, endpoints, url, wait_s)):
+        look = "see why with `journalctl -u clusterctl-etcd`"
+        start = f"start etcd with `{START_ETCD}`"
+        raise Failure(
+            f"{identity.server} is enrolled, but its etcd got no vote within {wait_s:.0f} s",
+            ExitCode.TIMEOUT,
+            f"{look if installed else start}, then repeat this",
+        )
+
+
+def _say_waiting(configuration: Any, installed: bool) -> None:
+    who = "its units are started" if installed else START
+    click.echo(f"{configuration} is written; waiting for etcd, {who}", err=True)
+
+
+def _run(work: Coroutine[Any, Any, R]) -> R:
+    return asyncio.run(work)
+
+
+def _report(output: str, data: dict[str, Any], text: str) -> None:
+    click.echo(json.dumps(data) if output == "json" else text)
+
+
+def _checked_name(text: str, where: str) -> None:
+    from specs.scalars import parse_name
+
+    try:
+        parse_name(text)
+    except ValueError as error:
+        raise Failure(f"{where}: {error}", ExitCode.USAGE) from error
+
+
+def _checked_cidr(text: str, where: str) -> str:
+    from specs.scalars import parse_cidr
+
+    try:
+        return parse_cidr(text)
+    except ValueError as error:
+        raise Failure(f"{where}: {error}", ExitCode.USAGE) from error
+
+
+@command.command(cls=ClusterCommand)
+@click.option("--yes-i-mean", "said", metavar="CLUSTER", help="Repeat the cluster's name.")
+@click.option("--reboot", is_flag=True, help="Boot all servers again at once.")
+@click.option("--resume", "way", flag_value="resume", help="Go on with a shutdown that has halted.")
+@click.option(
+    "--cancel", "way", flag_value="cancel", help="Call it off, and start the groups again."
+)
+@step_timeout_option
+@reason_option
+@dry_run_option
+@wait_option
+@click.pass_obj
+def shutdown(
+    cli: CliContext,
+    /,
+    said: str | None,
+    way: str | None,
+    dry_run: bool,
+    wait: bool,
+    **settings: Any,
+) -> ExitCode:
+    """Stop all groups in their order, then power all servers off.
+
+    When the servers are switched on again, each group that ran starts where it ran.
+    """
+    from clusterctl.actions.maintenance import procedures
+    from reconciler.decide.records.maintenance import ProcedureKind
+
+    kind = ProcedureKind.CLUSTER_SHUTDOWN
+    if way and dry_run:
+        raise click.UsageError(f"--dry-run does not go with --{way}")
+    if way == "cancel":
+        return procedures.cancel(cli, kind)
+    if way == "resume":
+        return procedures.resume(cli, kind, wait=wait)
+    order = procedures.Order(kind, settings, said=said, dry_run=dry_run, wait=wait)
+    return procedures.begin(cli, order)

@@ -1,0 +1,80 @@
+"""`console`: prints a link that opens the console and logs in."""
+
+import asyncio
+import socket
+from contextlib import suppress
+
+import click
+
+from clusterctl.actions.operations import who
+from clusterctl.cli import local_console
+from clusterctl.cli.access_options import role_option
+from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.client.quorum import QuorumLost
+from clusterctl.views.cluster_state import read_cluster_state
+from clusterctl.web.access.consoles import consoles_of
+from clusterctl.web.access.roles import Role
+from clusterctl.web.access.sessions import LINK_S, Sessions
+from clusterctl.web.access.vault import Vault
+from reconciler.ports.store import Indeterminate, NoLeader, Unavailable
+
+
+@click.command(cls=ClusterCommand)
+@click.option("--print-url", is_flag=True, help="Print the link and nothing else.")
+@role_option(Role.ADMIN)
+@click.option("--local", is_flag=True, help="Serve it from here, even if a Listener serves it.")
+@click.option("--port", type=click.IntRange(1, 65535), help="Serve it from here, on this port.")
+@click.option("--stop", is_flag=True, help="End the console that is served from here.")
+@click.pass_obj
+def command(
+    cli: CliContext, print_url: bool, role: str, local: bool, port: int | None, stop: bool
+) -> ExitCode:
+    """Print a link that opens the console in a browser and logs in, once.
+
+    If no Listener serves the console, or the store has no quorum, this machine serves it on
+    127.0.0.1, in the background, until nobody has looked for half an hour.
+    """
+    if stop:
+        ran = local_console.ask(cli.settings(), {"stop": True}, start=False) is not None
+        click.echo("the console is stopped" if ran else "no console is served from here")
+        return ExitCode.DONE
+    urls, code = ([], "") if local or port else asyncio.run(_of_listeners(cli, Role(role)))
+    remarks = [f"also served at {url}" for url in urls[1:]]
+    if not urls:
+        question = {"who": who(), "role": role, "port": port}
+        if (answer := local_console.ask(cli.settings(), question, start=True)) is None:
+            raise Failure("the console has just ended", ExitCode.FAILED, "try again")
+        port, code = answer["port"], answer["code"]
+        urls = [f"http://127.0.0.1:{port}"]
+        remarks = [
+            f"from another machine, first run: ssh -L {port}:127.0.0.1:{port} {who()}",
+            "it runs in the background; to end it: clusterctl console --stop",
+        ]
+    click.echo(f"{urls[0]}/login/link?code={code}")
+    if not print_url:
+        click.echo(f"this link logs in once, as {role}, within {LINK_S / 60:.0f} minutes")
+        for remark in remarks:
+            click.echo(remark)
+    return ExitCode.DONE
+
+
+async def _of_listeners(cli: CliContext, role: Role) -> tuple[list[str], str]:
+    """Return the consoles of the servers, this one's first, and the secret of a link to them."""
+    with suppress(QuorumLost, NoLeader):
+        async with connected(cli) as connection:
+            cluster = await read_cluster_state(connection, ("Listener", "Server"), cli.types())
+            found = sorted(
+                (server != socket.gethostname(), url)
+                for name, one in (cluster.specs.listeners if cluster.specs else {}).items()
+                if "console" in one.spec.serve
+                for server, url in consoles_of(cluster, name, one.spec).items()
+                if server in cluster.records.sessions
+            )
+            if found:
+                with suppress(Unavailable, Indeterminate):  # a store that is full can be looked at
+                    code = await Sessions(Vault(connection)).new_link(who(), role)
+                    return [url for _, url in found], code
+    return [], ""

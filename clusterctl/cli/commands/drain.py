@@ -1,0 +1,73 @@
+"""`drain`: moves all groups away from a server, and keeps it free until `undrain`."""
+
+import asyncio
+
+import click
+
+from clusterctl.actions.maintenance.records import check_agents
+from clusterctl.actions.maintenance.shutdown_drain import drain_for_shutdown
+from clusterctl.actions.operations import OperationOptions, operate, operation_options
+from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.cli.maintenance_options import move_back_option, seconds_until
+from clusterctl.cli.this_server import myself
+from clusterctl.client.connection import CliContext
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.objects import Ref
+from reconciler.decide.records import OperationKind
+
+
+@click.command(cls=ClusterCommand)
+@click.argument("server", required=False)
+@click.option(
+    "--this-server",
+    is_flag=True,
+    help="Drain the server that this runs on, with its own certificate.",
+)
+@click.option(
+    "--for-shutdown",
+    is_flag=True,
+    help="Drain only until the next boot. Groups that can run nowhere else are stopped. "
+    "--timeout does not count the time in which groups are stopping.",
+)
+@click.option(
+    "--until",
+    metavar="WHEN",
+    help="End the drain by itself: after 2h, at 18:00, or at '2026-03-01 06:00' (local time).",
+)
+@move_back_option
+@operation_options
+@click.pass_obj
+def command(
+    cli: CliContext,
+    server: str | None,
+    this_server: bool,
+    for_shutdown: bool,
+    until: str | None,
+    move_back: bool,
+    options: OperationOptions,
+) -> ExitCode:
+    """Move all groups away from SERVER. It gets none until `clusterctl undrain SERVER`."""
+    if (server is None) != this_server:
+        raise click.UsageError("name a SERVER, or --this-server")
+    if for_shutdown and not this_server:
+        raise click.UsageError("--for-shutdown goes with --this-server")
+    if for_shutdown and (until is not None or move_back):
+        raise click.UsageError("--for-shutdown goes with neither --until nor --move-back")
+    for_s = seconds_until(until, cli.clock.wall()) if until is not None else None
+    name = (server or "").removeprefix("server/")
+    boot_id = None
+    if this_server:
+        name, boot_id = myself(cli)
+    if for_shutdown and options.wait:
+        return asyncio.run(drain_for_shutdown(cli, name, boot_id or "", options))
+    if for_s or move_back:
+        check_agents(cli, "--until and --move-back")
+    return operate(
+        cli,
+        OperationKind.DRAIN,
+        Ref("Server", name),
+        options,
+        boot_id=boot_id if for_shutdown else None,
+        for_s=for_s,
+        move_back=move_back,
+    )

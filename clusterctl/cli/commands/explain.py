@@ -1,0 +1,59 @@
+"""`explain`: describes a kind or a field, from the models that also validate specs."""
+
+import asyncio
+import shutil
+import sys
+
+import click
+
+from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.cli.translated_help import translated_explanation
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.language import ENGLISH, current_language
+
+NARROWEST = 30
+OCF = "resource/ocf:"
+
+
+@click.command(cls=ClusterCommand)
+@click.argument("topic", required=False, metavar="[KIND[.FIELD...]]")
+@click.pass_obj
+def command(cli: CliContext, topic: str | None) -> ExitCode:
+    """Explain a KIND, a type (resource/floating-ip) or a field (group.spec.failover.choice).
+
+    An OCF agent (resource/ocf:heartbeat:nfsserver) is explained by the servers that have it.
+    Without an argument, all kinds and types are listed.
+    """
+    from specs.schema import WIDTH, explain, topics
+
+    if topic is None:
+        click.echo("\n".join(topics(cli.types())))
+    elif topic.startswith(OCF):
+        agent, _, below = topic.removeprefix(OCF).partition(".")
+        click.echo(asyncio.run(_of_agent(cli, agent, below)))
+    else:
+        columns = max(NARROWEST, min(WIDTH, shutil.get_terminal_size((WIDTH, 0)).columns))
+        if current_language() == ENGLISH:
+            click.echo(explain(topic, cli.types(), columns))
+        else:
+            click.echo(translated_explanation(explain(topic, cli.types(), sys.maxsize), columns))
+    return ExitCode.DONE
+
+
+async def _of_agent(cli: CliContext, agent: str, below: str) -> str:
+    from clusterctl.client.agent_inquiry import ask_for_metadata
+    from clusterctl.render.agent import explained_agent
+    from clusterctl.views.cluster_state import read_run
+
+    async with connected(cli) as connection:
+        servers = (await read_run(connection)).sessions
+        answers = await ask_for_metadata(connection, (agent,), servers, texts=True)
+    for _, said in sorted(answers.items()):
+        if agent in said.agents:
+            return explained_agent(agent, said.agents[agent], below)
+    reasons = [said.missing[agent] for _, said in sorted(answers.items()) if agent in said.missing]
+    if reasons:
+        raise Failure(f"no server has it: {reasons[0]}", ExitCode.USAGE)
+    raise Failure("no server has answered in time", ExitCode.TIMEOUT, "clusterctl status")

@@ -1,0 +1,273 @@
+"""`fence`: switches servers off and on, confirms that one is off, and tests fence devices."""
+
+import asyncio
+import functools
+import json
+import sys
+from typing import Any
+
+import click
+
+from clusterctl.actions.fence_devices import check_level, device_of
+from clusterctl.actions.operations import (
+    OperationOptions,
+    carry_out,
+    operate,
+    operation_options,
+    request,
+    require,
+)
+from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.client.objects import Ref
+from clusterctl.render.rows import drill_words, reason_of
+from clusterctl.render.style import Style
+from clusterctl.render.table import age, clean, table
+from clusterctl.views.cluster_state import ClusterState, read_cluster_state, read_run
+from clusterctl.views.server import ServerView, server_view
+from clusterctl.views.stored import StoredRecords
+from reconciler.decide.records import OperationKind
+from reconciler.decide.servers.membership import any_boot
+
+DRILL_WAIT_S = 1200.0
+"""A large server takes many minutes to boot."""
+
+
+class _FenceCommands(click.Group):
+    """Reads `fence SERVER` as `fence off SERVER`, unless the word is a command of its own."""
+
+    def resolve_command(
+        self, ctx: click.Context, args: list[str]
+    ) -> tuple[str | None, click.Command | None, list[str]]:
+        if args and not args[0].startswith("-") and args[0] not in self.commands:
+            args = ["off", *args]
+        return super().resolve_command(ctx, args)
+
+
+@click.group(cls=_FenceCommands)
+def command() -> None:
+    """Power off a server (fence SERVER --yes-i-mean SERVER), or test its fence device."""
+
+
+def _confirmed_name(server: str, said: str | None, what: str) -> str:
+    """Return the server's name once it was typed a second time. Raises `Failure` (5)."""
+    name = server.removeprefix("server/")
+    if said is None and sys.stdin.isatty():
+        said = click.prompt(f"{what} Type the server's name to go on", err=True)
+    if said != name:
+        text = f"refused: {what} Say so by repeating its name with --yes-i-mean {name}"
+        raise Failure(text, ExitCode.REFUSED)
+    return name
+
+
+@command.command(cls=ClusterCommand)
+@click.argument("server")
+@click.option("--yes-i-mean", "said", metavar="SERVER", help="Repeat the server's name.")
+@operation_options
+@click.pass_obj
+def off(cli: CliContext, server: str, said: str | None, options: OperationOptions) -> ExitCode:
+    """Power SERVER off through its fence device, and check that it is off.
+
+    SERVER stays off until `clusterctl fence on SERVER`, whatever its afterFence says.
+    """
+    name = _confirmed_name(server, said, f"This powers {server} off at once.")
+    return operate(cli, OperationKind.FENCE, Ref("Server", name), options)
+
+
+@command.command(cls=ClusterCommand)
+@click.argument("server")
+@click.pass_obj
+def on(cli: CliContext, server: str) -> ExitCode:
+    """Switch SERVER on from this machine, through its fence device.
+
+    The password must be on this machine, where the device's passwordFrom says. A server that is on
+    is not disturbed. Refused while SERVER is being fenced.
+    """
+    name = server.removeprefix("server/")
+
+    async def work() -> str:
+        async with connected(cli) as connection:
+            await require(connection, Ref("Server", name))
+            cluster = await read_cluster_state(connection, ("Server",), cli.types())
+        return await switch_on(cli, cluster, name)
+
+    click.echo(cli.style.plain(cli.style.mark("ok", asyncio.run(work()))))
+    return ExitCode.DONE
+
+
+def refuse_while_fencing(cluster: ClusterState, server: str) -> None:
+    if running := cluster.server(server).fence_in_progress:
+        text = f"refused: {server} is being fenced right now ({running})"
+        raise Failure(text, ExitCode.REFUSED, "clusterctl fence status")
+
+
+async def switch_on(cli: CliContext, cluster: ClusterState, server: str) -> str:
+    """Use the first fence level that works. Raises `Failure` with the error of each level."""
+    from reconciler.ports.power import FenceError
+
+    refuse_while_fencing(cluster, server)
+    fencing = cluster.specs.servers[server].spec.fencing if cluster.specs else None
+    said = []
+    for level in fencing.levels if fencing else ():
+        try:
+            await device_of(cli.types(), cli.clock, level).power_on()
+        except (FenceError, OSError) as error:
+            said.append(f"{level.get('type')}: {clean(' '.join(str(error).split()))}")
+            continue
+        return f"{server} is switched on ({level.get('type')})"
+    why = "; ".join(said) or "no fence device in its spec"
+    raise Failure(f"{server} could not be switched on: {why}", ExitCode.DIFFERENT)
+
+
+@command.command(cls=ClusterCommand)
+@click.argument("server")
+@click.option("--yes-i-mean", "said", metavar="SERVER", help="Repeat the server's name.")
+@operation_options
+@click.pass_obj
+def confirm(cli: CliContext, server: str, said: str | None, options: OperationOptions) -> ExitCode:
+    """Confirm that SERVER is powered off, when its fence device cannot prove it.
+
+    If it still runs, two servers will run the same group, and data may be lost. Refused while the
+    server sends heartbeats, has a session, or one of its addresses answers.
+    """
+    what = f"You swear that the power of {server} is off."
+    name = _confirmed_name(server, said, what)
+    ref = Ref("Server", name)
+
+    async def work() -> ExitCode:
+        async with connected(cli) as connection:
+            await require(connection, ref)
+            records = await read_run(connection)
+            boot_id = boot_to_confirm(name, records)
+            operation_id = await request(
+                connection, OperationKind.CONFIRM_FENCE, ref.short, boot_id=boot_id, why=options.why
+            )
+            return await carry_out(connection, cli, operation_id, options)
+
+    return asyncio.run(work())
+
+
+def boot_to_confirm(server: str, records: StoredRecords) -> str:
+    """Return the boot that the proof is for. Raises `Failure` (5) while the server is heard."""
+    view = server_view(server, records)
+    look = f"clusterctl describe server/{server}"
+    if server in records.sessions:
+        text = (
+            f"refused: {server} has a session in the store. If its power is gone, the session ends"
+            " by itself after timing.sessionTTL: try again then"
+        )
+        raise Failure(text, ExitCode.REFUSED, look)
+    if view.heard_by:
+        text = f"refused: {', '.join(view.heard_by)} still hears {server}; it is not off"
+        raise Failure(text, ExitCode.REFUSED, look)
+    owned = [own for own in records.groups.values() if own.owner == server and own.boot_id]
+    newest = max(owned, key=lambda own: own.since_wall, default=None)
+    boot_id = newest.boot_id if newest else view.boot_id
+    life = records.store_life
+    if life is not None and server in life.doubted:
+        boot_id = any_boot(life.generation)
+    if not boot_id:
+        text = f"refused: no boot of {server} is known, so nothing waits for this"
+        raise Failure(text, ExitCode.REFUSED, look)
+    return boot_id
+
+
+@command.command(cls=ClusterCommand)
+@click.argument("server")
+@click.option("--yes-i-mean", "said", metavar="SERVER", help="Repeat the server's name.")
+@functools.partial(operation_options, wait_s=DRILL_WAIT_S)
+@click.pass_obj
+def drill(cli: CliContext, server: str, said: str | None, options: OperationOptions) -> ExitCode:
+    """Switch SERVER off and on again, to prove that a fence would work.
+
+    SERVER must be drained, and stays drained. The other servers fence it as in an emergency. They
+    switch it on again in any case, even if the fence fails or this command is interrupted.
+    """
+    name = _confirmed_name(server, said, f"This powers {server} off and on again.")
+    return operate(cli, OperationKind.FENCE_DRILL, Ref("Server", name), options)
+
+
+@command.command(cls=ClusterCommand)
+@click.argument("servers", nargs=-1, metavar="[SERVER]...")
+@output_option("text", "json")
+@click.pass_obj
+def test(cli: CliContext, servers: tuple[str, ...], output: str) -> ExitCode:
+    """Log in to the fence device of SERVER (default: all) from here. No power is switched.
+
+    Exit 1 if a test fails. `fence status` shows the tests that the servers run by themselves.
+    """
+    results = asyncio.run(_test(cli, [name.removeprefix("server/") for name in servers]))
+    if output == "json":
+        click.echo(json.dumps(results, indent=2))
+    else:
+        for item in results:
+            state = "ok" if item["ok"] else "failed"
+            text = f"{item['server']} {item['type']} {clean(str(item['detail']))}"
+            click.echo(cli.style.plain(cli.style.mark(state, text)))
+    if not results:
+        raise Failure("no server has a fence device in its spec", ExitCode.DIFFERENT)
+    return ExitCode.DONE if all(item["ok"] for item in results) else ExitCode.DIFFERENT
+
+
+async def _test(cli: CliContext, names: list[str]) -> list[dict[str, Any]]:
+    async with connected(cli) as connection:
+        for name in names:
+            await require(connection, Ref("Server", name))
+        cluster = await read_cluster_state(connection, ("Server",), cli.types())
+    found = cluster.specs.servers if cluster.specs else {}
+    results = []
+    for name, server in found.items():
+        if names and name not in names:
+            continue
+        levels = server.spec.fencing.levels if server.spec.fencing else ()
+        if names and not levels:
+            text = "no fence device in its spec"
+            results.append({"server": name, "type": "-", "ok": False, "detail": text})
+        for number, level in enumerate(levels):
+            results.append(await check_level(cli.types(), cli.clock, name, number, dict(level)))
+    return results
+
+
+@command.command(cls=ClusterCommand)
+@output_option("text", "json")
+@click.pass_obj
+def status(cli: CliContext, output: str) -> ExitCode:
+    """Show for each server the tests of its fence device, its last fence and its last drill."""
+
+    async def work() -> list[ServerView]:
+        async with connected(cli) as connection:
+            cluster = await read_cluster_state(connection, ("Server",), cli.types())
+        return [cluster.server(ref.name) for ref in cluster.refs("Server")]
+
+    views = asyncio.run(work())
+    if output == "json":
+        shown = [{"server": view.name, **view.to_json()["fencing"]} for view in views]
+        click.echo(json.dumps(shown, indent=2))
+        return ExitCode.DONE
+    rows = [row for view in views for row in _rows(view, cli.style, cli.clock.wall())]
+    headers = ("SERVER", "DEVICE", "TESTED BY", "RESULT", "LAST FENCE", "LAST DRILL")
+    for line in table(headers, rows):
+        click.echo(cli.style.plain(line))
+    return ExitCode.DONE
+
+
+def _rows(view: ServerView, style: Style, wall: float) -> list[tuple[str, ...]]:
+    last = view.last_fence
+    fence = f"{last.outcome} by {last.executor}" if last else "-"
+    if view.fence_in_progress:
+        fence = style.mark("running", f"in progress, {clean(view.fence_in_progress)}")
+    device = ",".join(view.fencing_levels) or "none"
+    if not view.tests:
+        nothing = style.mark("unknown", "not tested")
+        return [(view.name, device, "-", nothing, fence, drill_words(view.last_drill, wall))]
+    rows: list[tuple[str, ...]] = []
+    drilled = drill_words(view.last_drill, wall)
+    for test_view in view.tests:
+        when = age(test_view.age_s) if test_view.age_s is not None else "?"
+        state = "unknown" if not test_view.live else "ok" if test_view.test.ok else "failed"
+        detail = reason_of((test_view.test.detail,))
+        text = f"{detail}, {when} ago" + ("" if test_view.live else " (server is away)")
+        rows.append((view.name, device, test_view.by, style.mark(state, text), fence, drilled))
+    return rows

@@ -1,0 +1,168 @@
+"""`get`: lists objects with their state, for people and for scripts."""
+
+import asyncio
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from itertools import groupby
+from typing import TYPE_CHECKING
+
+import click
+
+from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.label_selector import Requirement, parse_selector
+from clusterctl.cli.spec_files import RevisionNumber, joined
+from clusterctl.client.connection import CliContext, Connection, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.objects import Ref, no_such, parse_selection
+from clusterctl.render.rows import NEEDS, document, headers, row
+from clusterctl.render.table import table
+from clusterctl.views.cluster_state import ClusterState, follow, parse_kinds, read_cluster_state
+from clusterctl.views.stored import StoredRecords
+
+if TYPE_CHECKING:
+    from reconciler.repository import StoredSet
+
+
+@dataclass(frozen=True)
+class Selection:
+    """Which objects to show: `names` by kind, where none means all, and their `labels`."""
+
+    names: Mapping[str, frozenset[str]]
+    labels: Sequence[Requirement]
+
+    def kinds_to_parse(self, output: str) -> set[str]:
+        if output in ("yaml", "name"):
+            return set(self.names) if self.labels else set()
+        return {needed for kind in self.names for needed in NEEDS[kind]}
+
+    def of(self, cluster: ClusterState) -> list[Ref]:
+        return [
+            ref
+            for kind, names in self.names.items()
+            for ref in cluster.refs(kind)
+            if (not names or ref.name in names) and self._has_labels(cluster, ref)
+        ]
+
+    def require(self, cluster: ClusterState) -> None:
+        for kind, names in self.names.items():
+            found = cluster.refs(kind)
+            if missing := names - {ref.name for ref in found}:
+                raise no_such(Ref(kind, min(missing)), found)
+
+    def _has_labels(self, cluster: ClusterState, ref: Ref) -> bool:
+        labels = cluster.spec_json(ref)["metadata"].get("labels", {}) if self.labels else {}
+        return all(requirement.holds(labels) for requirement in self.labels)
+
+
+@click.command(cls=ClusterCommand)
+@click.argument("what", nargs=-1, metavar="KIND[/NAME]...")
+@click.option("-l", "--selector", multiple=True, metavar="LABELS", help="Such as tier=front,!old.")
+@click.option("--rev", type=RevisionNumber(), help="Print the specs of an earlier revision.")
+@click.option("-w", "--watch", is_flag=True, help="Keep running and print changes.")
+@output_option("table", "wide", "yaml", "json", "name")
+@click.pass_obj
+def command(
+    cli: CliContext,
+    what: tuple[str, ...],
+    selector: tuple[str, ...],
+    rev: int | None,
+    watch: bool,
+    output: str,
+) -> ExitCode:
+    """List objects of a KIND (cluster, server, servergroup, group, resource, monitor, operation).
+
+    `all` lists all specs, `cluster,servers` several kinds. -o yaml prints the specs as they were
+    applied, with comments. -o json adds the status.
+    """
+    names = parse_selection(what or (("all",) if rev or selector else ()))
+    selection = Selection(names, [one for text in selector for one in parse_selector(text)])
+    if (output == "yaml" or rev) and ("Operation" in names or watch):
+        raise click.UsageError(
+            f"{'--rev' if rev else '-o yaml'} is for specs, and not for watching"
+        )
+    if selector and "Operation" in names:
+        raise click.UsageError("operations have no labels")
+
+    async def work() -> None:
+        async with connected(cli) as connection:
+            if watch:
+                await _watch(cli, connection, selection, output)
+            elif rev is not None:
+                _print_revision(cli, await connection.repository.read(rev), selection, output)
+            else:
+                needs = selection.kinds_to_parse(output)
+                cluster = await read_cluster_state(
+                    connection, needs, cli.types() if needs else None
+                )
+                selection.require(cluster)
+                _print(cli, cluster, selection, output)
+
+    asyncio.run(work())
+    return ExitCode.DONE
+
+
+def _print_revision(
+    cli: CliContext, stored: "StoredSet", selection: Selection, output: str
+) -> None:
+    """Print specs only: the status of today says nothing about an earlier revision."""
+    output = output if output in ("json", "name") else "yaml"
+    specs = parse_kinds(stored, selection.kinds_to_parse(output), cli.types())
+    cluster = ClusterState(stored, StoredRecords(), 0.0, specs)
+    selection.require(cluster)
+    if output == "json":
+        click.echo(json.dumps([cluster.spec_json(ref) for ref in selection.of(cluster)], indent=2))
+    else:
+        _print(cli, cluster, selection, output)
+
+
+def _print(cli: CliContext, cluster: ClusterState, selection: Selection, output: str) -> None:
+    refs = selection.of(cluster)
+    if output == "json":
+        click.echo(json.dumps([document(cluster, ref) for ref in refs], indent=2))
+    elif output == "yaml":
+        click.echo(joined([cluster.text(ref) for ref in refs]), nl=False)
+    elif output == "name":
+        for ref in refs:
+            click.echo(ref.short)
+    elif not refs:
+        kind = next(iter(selection.names)).lower() if len(selection.names) == 1 else "object"
+        click.echo(f"no {kind} {'has these labels' if selection.labels else 'yet'}", err=True)
+    else:
+        wide, tables = output == "wide", []
+        for kind, some in groupby(refs, key=lambda ref: ref.kind):
+            first, *others = headers(kind, wide=wide)
+            heading = (first if len(selection.names) == 1 else kind.upper(), *others)
+            rows = [row(cluster, ref, cli.style, wide=wide) for ref in some]
+            tables.append("\n".join(table(heading, rows)))
+        click.echo(cli.style.plain("\n\n".join(tables)))
+
+
+async def _watch(
+    cli: CliContext, connection: Connection, selection: Selection, output: str
+) -> None:
+    """Print all rows, then each row that changes, until interrupted."""
+    shown: dict[Ref, str] = {}
+    wide = output == "wide"
+    first = True
+    async for cluster in follow(connection, selection.kinds_to_parse("json"), cli.types()):
+        refs = selection.of(cluster)
+        if first and output in ("table", "wide"):
+            _print(cli, cluster, selection, output)
+        for ref in refs:
+            state = json.dumps(document(cluster, ref), sort_keys=True)
+            if shown.get(ref) == state:
+                continue
+            shown[ref] = state
+            if output == "json":
+                click.echo(state)
+            elif output == "name":
+                click.echo(ref.short)
+            elif not first:
+                cells = row(cluster, ref, cli.style, wide=wide)
+                click.echo(cli.style.plain("  ".join(cells)))
+        for ref in sorted(shown.keys() - set(refs)):
+            del shown[ref]
+            if output != "json" and not (selection.labels and cluster.exists(ref)):
+                click.echo(f"{ref.short} deleted")
+        first = False

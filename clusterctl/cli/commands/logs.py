@@ -1,0 +1,160 @@
+"""`logs`: shows what programs, scripts and units wrote on all servers, in one order of time."""
+
+import asyncio
+import json
+from collections.abc import Callable
+from contextlib import aclosing
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import click
+from pydantic import ValidationError
+
+from clusterctl.actions.operations import require
+from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.client.logs import HOLD_S, LogLine, Logs, asking
+from clusterctl.client.objects import Ref, find_ref, parse_ref
+from clusterctl.render.style import Style
+from clusterctl.render.table import clean
+from clusterctl.views.cluster_state import ClusterState, read_cluster_state
+from reconciler.decide.records.logs import MOST_LINES, LogBatch, LogQuery
+
+KINDS = ("Group", "Resource", "Monitor", "Server", "Cluster")
+DEFAULT_LINES = 100
+
+
+@click.command(cls=ClusterCommand)
+@click.argument("ref", metavar="KIND/NAME")
+@click.option("-f", "--follow", is_flag=True, help="Keep running, also across a failover.")
+@click.option(
+    "-n",
+    "--tail",
+    type=click.IntRange(0, MOST_LINES),
+    metavar="LINES",
+    help=f"Only the last lines (default {DEFAULT_LINES}; with --since, {MOST_LINES}).",
+)
+@click.option("--since", type=SECONDS, metavar="DURATION", help="Only the last DURATION.")
+@click.option("--server", "servers", multiple=True, metavar="NAME", help="Only from this server.")
+@click.option("--local", is_flag=True, help="Only from the server you are on; needs no store.")
+@output_option("text", "json")
+@click.pass_obj
+def command(
+    cli: CliContext,
+    ref: str,
+    follow: bool,
+    tail: int | None,
+    since: float | None,
+    servers: tuple[str, ...],
+    local: bool,
+    output: str,
+) -> None:
+    """Show the output of a group, a resource or a monitor's recovery script, from all servers.
+
+    For server/NAME and cluster/NAME it is the log of the cluster's own programs. With -o json, each
+    line is one JSON object.
+    """
+    if "/" in ref and parse_ref(ref).kind not in KINDS:
+        raise click.UsageError(f"{ref} has no logs: name a group, resource, monitor or server")
+    if local and servers:
+        raise click.UsageError("give either --local or --server")
+    query = LogQuery(
+        lines=tail if tail is not None else DEFAULT_LINES if since is None else MOST_LINES,
+        since_wall=cli.clock.wall() - since if since is not None else 0.0,
+        follow=follow,
+    )
+
+    def show(logs: Logs) -> None:
+        for line in logs.lines:
+            click.echo(_text(line, output, cli.style))
+        for server, note in sorted(logs.notes.items()):
+            click.echo(clean(f"{server}: {note}"), err=True)
+
+    asyncio.run(_local(ref, query, show) if local else _remote(cli, ref, servers, query, show))
+
+
+async def _remote(
+    cli: CliContext, name: str, only: tuple[str, ...], query: LogQuery, show: Callable[[Logs], None]
+) -> None:
+    async with connected(cli) as connection:
+        cluster = await read_cluster_state(connection, ("Resource", "Monitor"), cli.types())
+        fitting = (Ref(kind, name) for kind in KINDS if cluster.exists(Ref(kind, name)))
+        ref = next(fitting, None) or find_ref(
+            name, (str(r) for k in KINDS for r in cluster.refs(k))
+        )
+        for wanted in (ref, *(Ref("Server", server) for server in only)):
+            if not cluster.exists(wanted):
+                await require(connection, wanted)
+        if ref.kind == "Server" and set(only) - {ref.name}:
+            raise click.UsageError(f"only {ref.name} has the log of {ref.short}: omit --server")
+        everywhere = [ref] if ref.kind == "Server" else cluster.refs("Server")
+        servers = set(only) or {server.name for server in everywhere}
+        async with asking(connection, servers, query_about(query, ref, cluster)) as answers:
+            logs = await answers.first()
+            show(replace(logs, lines=logs.lines[max(0, len(logs.lines) - query.lines) :]))
+            if query.lines == MOST_LINES <= len(logs.lines):
+                click.echo(f"only the last {MOST_LINES} lines are shown", err=True)
+            while query.follow:
+                await cli.clock.sleep(HOLD_S / 5)
+                show(answers.take(HOLD_S))
+    if logs.silent == servers:
+        text, there = "no server has answered", "on a server: clusterctl logs --local resource/NAME"
+        raise Failure(text, ExitCode.UNREACHABLE, there)
+    if not logs.lines and all(map(_has_failed, answers.latest.values())):
+        raise _unreadable(ref)
+    if not logs.lines:
+        click.echo(f"no output of {ref.short} was found", err=True)
+
+
+def _has_failed(batch: LogBatch) -> bool:
+    """Return whether a reader has only a problem to tell. That a log is long is none."""
+    return bool(batch.note) and not batch.lines and not batch.is_read
+
+
+def _unreadable(ref: Ref) -> Failure:
+    return Failure(f"the output of {ref.short} could not be read", ExitCode.FAILED)
+
+
+def query_about(query: LogQuery, ref: Ref, cluster: ClusterState | None) -> LogQuery:
+    if ref.kind in ("Server", "Cluster"):
+        return query.model_copy(update={"agent": True})
+    names = {ref.name}
+    if ref.kind == "Group" and cluster is not None and cluster.specs is not None:
+        names = {resource.metadata.name for resource in cluster.specs.resources_of(ref.name)}
+        targets = {ref.short, *(f"resource/{name}" for name in names)}
+        names |= {n for n, one in cluster.specs.monitors.items() if one.spec.target in targets}
+    try:
+        return LogQuery.model_validate(query.model_dump() | {"resources": sorted(names)})
+    except ValidationError:
+        raise click.UsageError(f"{ref.name!r} is not the name of an object") from None
+
+
+async def _local(name: str, query: LogQuery, show: Callable[[Logs], None]) -> None:
+    from reconciler.adapters.linux.diagnostics import answers
+    from reconciler.config import DEFAULT_CONFIG, load_config
+
+    ref = parse_ref(name) if "/" in name else Ref("Resource", name)
+    if ref.kind == "Group":
+        raise click.UsageError("only the store knows a group's resources: name resource/NAME")
+    config, found, batch = load_config(DEFAULT_CONFIG), False, LogBatch()
+    async with aclosing(answers(config, query_about(query, ref, None), {})) as batches:
+        async for data in batches:
+            batch = LogBatch.from_bytes(data)
+            lines = [LogLine(at, config.server, source, text) for at, source, text in batch.lines]
+            show(Logs(lines, {config.server: batch.note} if batch.note else {}, frozenset()))
+            found |= bool(lines)
+    if _has_failed(batch):
+        raise _unreadable(ref)
+    if not found:
+        click.echo(f"no output of {ref.short} here; for a service: journalctl -u UNIT", err=True)
+
+
+def _text(line: LogLine, output: str, style: Style) -> str:
+    at = datetime.fromtimestamp(line.at_wall, UTC).strftime("%Y-%m-%d %H:%M:%S.%f")[:-3] + "Z"
+    if output == "json":
+        shown = {"server": line.server, "source": line.source, "text": line.text}
+        return json.dumps({"time": at.replace(" ", "T"), **shown})
+    text = click.unstyle(line.text).expandtabs()
+    return style.plain(clean(f"{at} {line.server} {line.source}  {text}"))

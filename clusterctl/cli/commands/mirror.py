@@ -1,0 +1,337 @@
+"""`mirror`: shows, copies and compares mirrored disks, and chooses the side that counts."""
+
+import asyncio
+import json
+import sys
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+import click
+
+from clusterctl.actions.operations import (
+    OperationOptions,
+    carry_out,
+    finished,
+    operation_options,
+    request,
+)
+from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.client.connection import CliContext, Connection, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.render.mirrors import checked, details, rows
+from clusterctl.render.progress import ProgressLine
+from clusterctl.views.cluster_state import ClusterState, follow, read_cluster_state
+from clusterctl.views.mirror import MirrorView
+from clusterctl.views.mirrors import KINDS, follow_mirror, in_sync, mirrors_of, read_mirror, view_of
+from reconciler.decide.records import OperationKind, OperationPhase
+
+_OTHER = click.option(
+    "--server", metavar="NAME", help="Which side (default: the one that does not serve)."
+)
+
+
+@click.group()
+def command() -> None:
+    """Manage mirrored disks: show, copy and compare them, and choose which side counts."""
+
+
+def _name(text: str) -> str:
+    return text.removeprefix("resource/")
+
+
+# -- seeing ----------------------------------------------------------------------------------------
+
+
+@command.command(cls=ClusterCommand, short_help="Show all mirrors, or everything about one.")
+@click.argument("name", required=False)
+@click.option("-w", "--follow", "watch", is_flag=True, help="Keep running and show each change.")
+@output_option("text", "json")
+@click.pass_obj
+def status(cli: CliContext, name: str | None, watch: bool, output: str) -> ExitCode:
+    """Show all mirrors, or everything about one: progress, and how old the data of each side is."""
+
+    async def work() -> None:
+        async with connected(cli) as connection:
+            if not watch:
+                _show(cli, await read_cluster_state(connection, KINDS, cli.types()), name, output)
+                return
+            shown = ""
+            async for cluster in follow(connection, KINDS, cli.types()):
+                shown = _show(cli, cluster, name, output, shown)
+
+    asyncio.run(work())
+    return ExitCode.DONE
+
+
+def _show(
+    cli: CliContext, cluster: ClusterState, name: str | None, output: str, before: str | None = None
+) -> str:
+    """Print the state of the mirrors unless it equals `before`, and return it."""
+    views = [view_of(cluster, _name(name))] if name else mirrors_of(cluster)
+    if output == "json":
+        found: Any = views[0].to_json() if name else [view.to_json() for view in views]
+        text = json.dumps(found, indent=2 if before is None else None)
+    elif name:
+        text = _plain(cli, details(views[0], cluster.wall, cli.style))
+    else:
+        lines = rows(views, cluster.wall, cli.style) if views else ["no resource is a mirror"]
+        text = _plain(cli, lines)
+    if text == before:
+        return text
+    clear = before is not None and output == "text" and sys.stdout.isatty()
+    apart = "\n" if before and output == "text" and not clear else ""
+    click.echo(("\x1b[H\x1b[J" if clear else apart) + text)
+    return text
+
+
+def _plain(cli: CliContext, lines: list[str]) -> str:
+    return "\n".join(cli.style.plain(line) for line in lines)
+
+
+# -- copying and comparing -------------------------------------------------------------------------
+
+
+@command.command(cls=ClusterCommand)
+@click.argument("name")
+@click.option("--full", is_flag=True, help="Copy everything, even equal blocks.")
+@click.option(
+    "--checksum", is_flag=True, help="Compare both sides, and copy the blocks that differ."
+)
+@operation_options
+@click.pass_obj
+def resync(
+    cli: CliContext, name: str, full: bool, checksum: bool, options: OperationOptions
+) -> ExitCode:
+    """Resynchronise the other side now. This also happens by itself on every reconnect.
+
+    --timeout limits the wait for the copy to start, not for it to finish.
+    """
+
+    async def done(connection: Connection, _number: str) -> MirrorView:
+        def judge(view: MirrorView) -> bool:
+            running = view.check is not None
+            return not running and in_sync(view)
+
+        return await follow_mirror(
+            connection, cli.types(), _name(name), judge, ProgressLine(cli.style)
+        )
+
+    def result(view: MirrorView) -> str:
+        return f"{' and '.join(view.holders)} have all data of {view.name}"
+
+    if full and checksum:
+        text = "--full copies everything: --checksum has nothing to compare then; give one of them"
+        raise Failure(text, ExitCode.USAGE, "clusterctl mirror resync --help")
+    how = "full" if full else "checksum" if checksum else "difference"
+    kind, fields = OperationKind.MIRROR_RESYNC, {"how": how}
+    return _operate(cli, kind, name, options, fields, done, result)
+
+
+@command.command(cls=ClusterCommand)
+@click.argument("name")
+@operation_options
+@click.pass_obj
+def verify(cli: CliContext, name: str, options: OperationOptions) -> ExitCode:
+    """Compare both sides while the disk is in use. Exit 1 when they differ."""
+
+    async def done(connection: Connection, number: str) -> MirrorView:
+        def judge(view: MirrorView) -> bool:
+            found = view.last_check
+            return found is not None and found.operation == number and bool(found.ended)
+
+        return await follow_mirror(
+            connection, cli.types(), _name(name), judge, ProgressLine(cli.style)
+        )
+
+    def result(view: MirrorView) -> str:
+        found = view.last_check
+        if found is not None and found.ended != "done":
+            raise Failure(f"failed: {checked(view)}", ExitCode.FAILED, _look(name))
+        return f"{view.name}: {checked(view)}"
+
+    def code(view: MirrorView) -> ExitCode:
+        equal = view.last_check is None or view.last_check.different == 0
+        return ExitCode.DONE if equal else ExitCode.DIFFERENT
+
+    kind = OperationKind.MIRROR_VERIFY
+    return _operate(cli, kind, name, options, {}, done, result, code)
+
+
+class _Rate(click.ParamType[int]):
+    name = "size"
+
+    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> int:
+        from specs.scalars import parse_size
+
+        if value == "none":
+            return 0
+        try:
+            return parse_size(value)
+        except ValueError as error:
+            self.fail(f"{error}, or none", param, ctx)
+
+
+@command.command(cls=ClusterCommand, short_help="Limit the speed of the copy for now.")
+@click.argument("name")
+@click.argument("rate", type=_Rate(), metavar="SIZE|none")
+@operation_options
+@click.pass_obj
+def limit(cli: CliContext, name: str, rate: int, options: OperationOptions) -> ExitCode:
+    """Limit the copy to SIZE a second (such as 50MiB) until the disk is started again.
+
+    For a permanent limit, set the resource's `copyLimit`.
+    """
+    return _operate(cli, OperationKind.MIRROR_LIMIT, name, options, {"limit": rate})
+
+
+# -- sides -----------------------------------------------------------------------------------------
+
+
+@command.command(cls=ClusterCommand)
+@click.argument("name")
+@click.option(
+    "--ttl",
+    "for_s",
+    type=SECONDS,
+    default=3600.0,
+    metavar="DURATION",
+    help="Time until it rejoins (default 1h).",
+)
+@_OTHER
+@operation_options
+@click.pass_obj
+def isolate(
+    cli: CliContext, name: str, for_s: float, server: str | None, options: OperationOptions
+) -> ExitCode:
+    """Freeze one side as a snapshot, for a backup. It rejoins by itself after --ttl.
+
+    Meanwhile no failover to this side is possible, because only the other one has all data. Read
+    the snapshot without changing it: mount -o ro,noload,loop FILE DIRECTORY.
+    """
+    return _of_side(cli, OperationKind.MIRROR_ISOLATE, name, server, options, for_s=for_s)
+
+
+@command.command(cls=ClusterCommand, short_help="End an isolation.")
+@click.argument("name")
+@_OTHER
+@operation_options
+@click.pass_obj
+def rejoin(cli: CliContext, name: str, server: str | None, options: OperationOptions) -> ExitCode:
+    """End an isolation. The side gets the changes that it missed, and follows again."""
+    return _of_side(cli, OperationKind.MIRROR_REJOIN, name, server, options)
+
+
+@command.command(cls=ClusterCommand, short_help="Overwrite one side with the other.")
+@click.argument("name")
+@click.option("--server", required=True, metavar="NAME", help="The side to overwrite.")
+@operation_options
+@click.pass_obj
+def discard(cli: CliContext, name: str, server: str, options: OperationOptions) -> ExitCode:
+    """Overwrite one side with the other. Data that only this side has is lost.
+
+    Use it after a split brain, and for a disk that holds data which is not from this mirror.
+    Refused for the side that serves the disk, and for the only one with all acknowledged data.
+    """
+    return _of_side(cli, OperationKind.MIRROR_DISCARD, name, server, options)
+
+
+@command.command(cls=ClusterCommand, short_help="Use a side that lacks acknowledged data.")
+@click.argument("name")
+@click.option("--server", required=True, metavar="NAME", help="The side to use.")
+@click.option(
+    "--accept-data-loss",
+    "accepted",
+    is_flag=True,
+    help="Accept that changes on the other side are lost.",
+)
+@operation_options
+@click.pass_obj
+def promote(
+    cli: CliContext, name: str, server: str, accepted: bool, options: OperationOptions
+) -> ExitCode:
+    """Use a side that lacks acknowledged data, because the complete one is lost for ever.
+
+    Refused while a server runs the group, and while a server with all data is online. The mirror's
+    record and the events keep who did this, and why.
+    """
+    if not accepted:
+        raise Failure(
+            f"refused: {server} may lack data that was acknowledged",
+            ExitCode.REFUSED,
+            f"clusterctl mirror promote {_name(name)} --server {server} --accept-data-loss",
+        )
+    return _of_side(cli, OperationKind.MIRROR_PROMOTE, name, server, options)
+
+
+# -- operations ------------------------------------------------------------------------------------
+
+Done = Callable[[Connection, str], Awaitable[MirrorView]]
+
+
+def _look(name: str) -> str:
+    return f"clusterctl mirror status {_name(name)}"
+
+
+def _of_side(
+    cli: CliContext,
+    kind: OperationKind,
+    name: str,
+    server: str | None,
+    options: OperationOptions,
+    **fields: Any,
+) -> ExitCode:
+    named = server.removeprefix("server/") if server else None
+    return _operate(cli, kind, name, options, {**fields, "to": named})
+
+
+def _operate(
+    cli: CliContext,
+    kind: OperationKind,
+    name: str,
+    options: OperationOptions,
+    fields: dict[str, Any],
+    done: Done | None = None,
+    result: Callable[[MirrorView], str] | None = None,
+    code: Callable[[MirrorView], ExitCode] | None = None,
+) -> ExitCode:
+    """Request an operation on a mirror, and print its result.
+
+    Some operations only begin a copy or a comparison. For them, `done` waits for its end, `result`
+    describes it, and `code` returns the exit code.
+    """
+
+    async def work() -> ExitCode:
+        async with connected(cli) as connection:
+            view = await read_mirror(connection, cli.types(), _name(name))
+            if fields.get("to", "") is None:
+                fields["to"] = _other_side(view)
+            number = await request(
+                connection, kind, f"resource/{view.name}", why=options.why, **fields
+            )
+            if done is None or result is None or not options.wait:
+                return await carry_out(connection, cli, number, options)
+            operation = await finished(connection, number, options.timeout_s)
+            if operation.phase is not OperationPhase.DONE:
+                # The operation failed, so this does not wait, but reports why.
+                return await carry_out(connection, cli, number, options)
+            view = await done(connection, number)
+            if options.output == "json":
+                click.echo(json.dumps(view.to_json()))
+            else:
+                is_well = code is None or code(view) is ExitCode.DONE
+                word = "done" if is_well else "warning"
+                click.echo(cli.style.plain(cli.style.mark(word, result(view))))
+                if not is_well and view.next_command:
+                    click.echo(f"next: {view.next_command}", err=True)
+            return code(view) if code else ExitCode.DONE
+
+    return asyncio.run(work())
+
+
+def _other_side(view: MirrorView) -> str:
+    other = view.other
+    if other is None or view.serving is None:
+        names = ", ".join(side.server for side in view.sides)
+        raise Failure(f"say which side: --server ({names})", ExitCode.USAGE, _look(view.name))
+    return other.server

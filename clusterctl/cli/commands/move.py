@@ -1,0 +1,47 @@
+"""`move`: moves a group to another server."""
+
+import click
+
+from clusterctl.actions.operations import (
+    OperationOptions,
+    operate,
+    operation_options,
+    preempt_option,
+)
+from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.client.connection import CliContext
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.objects import Ref, parse_ref
+from reconciler.decide.records import OperationKind
+
+
+@click.command(cls=ClusterCommand)
+@click.argument("group")
+@click.option("--to", metavar="SERVER", help="Server to move to (default: the best other one).")
+@click.option(
+    "--force", is_flag=True, help="Move even if that server reports that it is not ready."
+)
+@preempt_option
+@operation_options
+@click.pass_obj
+def command(
+    cli: CliContext,
+    group: str,
+    to: str | None,
+    force: bool,
+    preempt: bool,
+    options: OperationOptions,
+) -> ExitCode:
+    """Stop GROUP where it runs and start it on another server."""
+    ref = parse_ref(group) if "/" in group else Ref("Group", group)
+    if ref.kind != "Group":
+        raise click.UsageError(f"only groups move, not {group}")
+    return operate(
+        cli,
+        OperationKind.MOVE,
+        ref,
+        options,
+        preempt=preempt,
+        even_unready=force,
+        to=to.removeprefix("server/") if to else None,
+    )

@@ -1,0 +1,127 @@
+"""`notify`: has the servers test a Notifier, or switch a warning lamp off."""
+
+import asyncio
+import json
+from contextlib import suppress
+from typing import Any
+
+import click
+
+from clusterctl.actions.operations import require, who
+from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.client.connection import CliContext, Connection, connected
+from clusterctl.client.event_writer import EventWriter
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.client.objects import Ref
+from clusterctl.render.events import parse_event
+from clusterctl.render.table import clean, table
+from clusterctl.views.cluster_state import ClusterState, close, read_cluster_state
+
+START_S = 30.0
+"""Time beyond a Notifier's own time-out: right after `apply` the servers' processes still start."""
+
+Results = dict[tuple[str, str], dict[str, Any]]
+"""The answers by notifier and server."""
+
+
+@click.group()
+def command() -> None:
+    """Test the ways to tell people. `clusterctl get notifiers` shows their state."""
+
+
+@command.command("test", cls=ClusterCommand)
+@click.argument("names", nargs=-1, metavar="[NOTIFIER]...")
+@click.option("--server", metavar="NAME", help="Send from this server only.")
+@output_option("text", "json")
+@click.pass_obj
+def test(cli: CliContext, names: tuple[str, ...], server: str | None, output: str) -> ExitCode:
+    """Send a test notice from every server, since each may have to send (exit 1 if one fails)."""
+    return _show(cli, asyncio.run(_request(cli, "test", names, server)), output)
+
+
+@command.command("off", cls=ClusterCommand)
+@click.argument("name", metavar="NOTIFIER")
+@click.option("--server", metavar="NAME", help="Send the command from this server.")
+@output_option("text", "json")
+@click.pass_obj
+def off(cli: CliContext, name: str, server: str | None, output: str) -> ExitCode:
+    """Switch a warning lamp and its buzzer off."""
+    return _show(cli, asyncio.run(_request(cli, "off", (name,), server)), output)
+
+
+async def _request(
+    cli: CliContext, action: str, given: tuple[str, ...], server: str | None
+) -> Results:
+    async with connected(cli) as connection:
+        names = sorted({name.removeprefix("notifier/") for name in given})
+        for name in names:
+            await require(connection, Ref("Notifier", name))
+        if server is not None:
+            await require(connection, Ref("Server", server))
+        cluster = await read_cluster_state(connection, ("Notifier",), cli.types())
+        known = cluster.specs.notifiers if cluster.specs else {}
+        if not known:
+            raise Failure("no Notifier is applied", ExitCode.USAGE, "clusterctl explain notifier")
+        names, servers = names or list(known), _senders(cluster, server)
+        if action == "off":
+            # The server that switched it on is known to reach it.
+            record = cluster.records.notices.get(names[0])
+            servers = [record.sender] if record and record.sender in servers else servers[:1]
+            if known[names[0]].spec.lamp is None:
+                raise Failure(f"notifier/{names[0]} is not a lamp", ExitCode.USAGE)
+        request = await EventWriter(connection).emit(
+            "notify_requested",
+            notifiers=names,
+            servers=servers,
+            action=action,
+            revision=cluster.revision,
+            who=who(),
+        )
+        silence = {"ok": False, "detail": "no answer from this server; see its agent's log"}
+        results: Results = {(name, one): silence for name in names for one in servers}
+        with suppress(TimeoutError):
+            async with asyncio.timeout(START_S + max(known[n].spec.timeout for n in names)):
+                await _collect(connection, request.id, results)
+        return results
+
+
+def _senders(cluster: ClusterState, server: str | None) -> list[str]:
+    asked = [server] if server else [ref.name for ref in cluster.refs("Server")]
+    online = [name for name in asked if cluster.server(name).state == "online"]
+    if not online:
+        raise Failure(f"not online: {', '.join(asked)}", ExitCode.REFUSED, "clusterctl status")
+    return online
+
+
+async def _collect(connection: Connection, request: str, results: Results) -> None:
+    missing = set(results)
+    batches = connection.store.watch(connection.keys.events)
+    try:
+        async for batch in batches:
+            for event in (parse_event(item) for _, item in batch.changes if item is not None):
+                if event is not None and event.fields.get("request") == request:
+                    results[event.fields["notifier"], event.server] = event.fields
+                    missing.discard((event.fields["notifier"], event.server))
+            if not missing:
+                return
+    finally:
+        await close(batches)
+
+
+def _show(cli: CliContext, results: Results, output: str) -> ExitCode:
+    if output == "json":
+        shown = [
+            {"notifier": name, "server": server, "ok": said["ok"], "detail": said["detail"]}
+            for (name, server), said in results.items()
+        ]
+        click.echo(json.dumps(shown, indent=2))
+    else:
+        rows = [
+            (*where, cli.style.mark("ok" if said["ok"] else "failed"), clean(said["detail"]))
+            for where, said in results.items()
+        ]
+        click.echo(
+            cli.style.plain("\n".join(table(("NOTIFIER", "FROM", "RESULT", "DETAIL"), rows)))
+        )
+    return ExitCode.DONE if all(said["ok"] for said in results.values()) else ExitCode.DIFFERENT

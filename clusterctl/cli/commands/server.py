@@ -1,0 +1,74 @@
+"""`server`: reboots one server or shuts it down, after its groups have moved."""
+
+from typing import Any
+
+import click
+
+from clusterctl.actions.maintenance import procedures
+from clusterctl.cli import maintenance_options as options
+from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.client.connection import CliContext
+from clusterctl.client.exit_codes import ExitCode
+from reconciler.decide.records.maintenance import ProcedureKind
+
+
+@click.group()
+def command() -> None:
+    """Reboot a server or shut it down, in a safe order."""
+
+
+def _shared_options(function: Any) -> Any:
+    for option in (
+        click.pass_obj,
+        options.wait_option,
+        options.dry_run_option,
+        options.reason_option,
+        options.step_timeout_option,
+        options.stop_groups_option,
+        click.option("--yes-i-mean", "said", metavar="SERVER", help="Repeat the server's name."),
+        click.argument("server"),
+    ):
+        function = option(function)
+    return function
+
+
+def _begin(
+    cli: CliContext,
+    kind: ProcedureKind,
+    server: str,
+    said: str | None,
+    dry_run: bool,
+    wait: bool,
+    **settings: Any,
+) -> ExitCode:
+    servers = (server.removeprefix("server/"),)
+    order = procedures.Order(kind, settings, servers, said=said, dry_run=dry_run, wait=wait)
+    return procedures.begin(cli, order)
+
+
+@command.command(cls=ClusterCommand)
+@options.move_back_option
+@_shared_options
+def reboot(cli: CliContext, **given: Any) -> ExitCode:
+    """Move the groups off SERVER, reboot it, and let it take groups again once it is well.
+
+    It is refused if the store would lose its quorum, or if a group has nowhere to go.
+    """
+    return _begin(cli, ProcedureKind.SERVER_REBOOT, reboot=True, **given)
+
+
+@command.command(cls=ClusterCommand)
+@_shared_options
+def shutdown(cli: CliContext, **given: Any) -> ExitCode:
+    """Move the groups off SERVER, and power it off. Its next boot takes groups again.
+
+    It is refused if the store would lose its quorum, or if a group has nowhere to go.
+    """
+    return _begin(cli, ProcedureKind.SERVER_SHUTDOWN, **given)
+
+
+@command.command(cls=ClusterCommand)
+@click.pass_obj
+def cancel(cli: CliContext) -> ExitCode:
+    """Call a reboot or shutdown off, or stop waiting for its server."""
+    return procedures.cancel(cli, ProcedureKind.SERVER_REBOOT, ProcedureKind.SERVER_SHUTDOWN)

@@ -1,0 +1,200 @@
+"""`status`: shows the whole cluster on one screen, with the worst problems first."""
+
+import asyncio
+import json
+import sys
+
+import click
+
+from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.client.exit_codes import CheckCode, ExitCode
+from clusterctl.client.failure import explained
+from clusterctl.client.quorum import QuorumLost
+from clusterctl.render.jobs import job_lines
+from clusterctl.render.rows import fencing
+from clusterctl.render.style import Style
+from clusterctl.render.table import clean, since, table
+from clusterctl.views.cluster_state import ClusterState, follow, read_cluster_state
+from clusterctl.views.health import WORDS, Health, Severity, cluster_health
+from clusterctl.views.liveness import HEARD
+from clusterctl.views.maintenance import (
+    paused_mark,
+)
+from reconciler.ports.store import NoLeader
+
+_CHECK = {
+    Severity.OK: CheckCode.OK,
+    Severity.WARNING: CheckCode.WARNING,
+    Severity.CRITICAL: CheckCode.CRITICAL,
+}
+
+
+SLOW_MEMBERS_S = 8.0
+MAX_INCIDENTS = 5
+
+
+@click.command(cls=ClusterCommand)
+@click.option(
+    "--check", is_flag=True, help="One line; exit 0 ok, 1 warning, 2 critical, 3 unknown."
+)
+@click.option("-w", "--watch", is_flag=True, help="Keep running and show each change.")
+@output_option("text", "json")
+@click.pass_obj
+def command(cli: CliContext, check: bool, watch: bool, output: str) -> int:
+    """Show the state of the cluster, its servers and groups, and what needs attention."""
+    if check:
+        return _check(cli)
+    if watch:
+        asyncio.run(_watch(cli, output))
+        return ExitCode.DONE
+    name, cluster, found = asyncio.run(_read(cli))
+    if output == "json":
+        click.echo(json.dumps(found.to_json(name), indent=2))
+        return ExitCode.DONE
+    for line in status_lines(name, cluster, found, cli.style):
+        click.echo(cli.style.plain(line))
+    return ExitCode.DONE
+
+
+async def _read(cli: CliContext) -> tuple[str, ClusterState, Health]:
+    async with connected(cli) as connection:
+        cluster, members = await asyncio.gather(
+            read_cluster_state(connection), connection.store.members()
+        )
+        if 2 * sum(member.reachable for member in members) <= len(members):
+            # A majority has just answered the read, so the members are slow, not down.
+            members = await connection.store.members(timeout_s=SLOW_MEMBERS_S)
+    return connection.settings.cluster, cluster, cluster_health(cluster, members)
+
+
+async def _watch(cli: CliContext, output: str) -> None:
+    """Print the status at each change. On a terminal, it replaces the previous one."""
+    clear = sys.stdout.isatty() and output != "json"
+    async with connected(cli) as connection:
+        name = connection.settings.cluster
+        async for cluster in follow(connection):
+            found = cluster_health(cluster, await connection.store.members())
+            if output == "json":
+                click.echo(json.dumps(found.to_json(name)))
+                continue
+            lines = status_lines(name, cluster, found, cli.style)
+            end = "" if clear else "\n"
+            text = "\n".join(cli.style.plain(line) for line in lines)
+            click.echo(("\x1b[H\x1b[J" if clear else "") + text + end)
+
+
+def _check(cli: CliContext) -> int:
+    try:
+        name, _, found = asyncio.run(_read(cli))
+    except Exception as error:
+        failure = explained(error)
+        if failure is None:
+            raise
+        code = CheckCode.CRITICAL if isinstance(error, QuorumLost | NoLeader) else CheckCode.UNKNOWN
+        click.echo(f"{code.name} - {' '.join(failure.message.split())}")
+        return code
+    alarms = found.alarms
+    first = alarms[0] if alarms else None
+    text = f"{first.subject} {clean(first.text)}" if first else "all groups and servers are well"
+    more = f" (and {len(alarms) - 1} more)" if len(alarms) > 1 else ""
+    click.echo(f"{_CHECK[found.severity].name} - {name}: {text}{more}")
+    return _CHECK[found.severity]
+
+
+def status_lines(name: str, cluster: ClusterState, found: Health, style: Style) -> list[str]:
+    """Return the lines of the whole status."""
+    return [
+        _headline(name, found, style),
+        *_attention(found, style),
+        *_incidents(cluster, found),
+        "",
+        *_servers(cluster, found, style),
+        "",
+        *_groups(cluster, found, style),
+        *job_lines(cluster.records, cluster.wall, style),
+    ]
+
+
+def _headline(name: str, found: Health, style: Style) -> str:
+    word = WORDS[found.severity]
+    online = sum(1 for view in found.servers if view.state == "online")
+    answer = sum(1 for member in found.members if member.reachable)
+    return "  ".join(
+        (
+            f"Cluster {name}",
+            style.mark(word, word.upper()) + paused_mark(found.records, "cluster"),
+            f"{online}/{len(found.servers)} servers",
+            f"store {answer}/{len(found.members)}",
+            f"specs r{found.revision}",
+            f"coordinator {found.coordinator or 'none'}",
+        )
+    )
+
+
+def _attention(found: Health, style: Style) -> list[str]:
+    lines = []
+    for item in found.alarms:
+        state = "critical" if item.severity is Severity.CRITICAL else "warning"
+        lines.append("  " + style.mark(state, f"{item.subject}: {clean(item.text)}"))
+        if item.next_command:
+            lines.append(f"      next: {clean(item.next_command)}")
+    return lines
+
+
+def _incidents(cluster: ClusterState, found: Health) -> list[str]:
+    """Return the recent failovers that no warning tells."""
+    told = {item.text for item in found.alarms}
+    return [
+        f"  {since(one.report.at_wall, cluster.wall)} ago: {clean(one.text)}"
+        for one in found.incidents[:MAX_INCIDENTS]
+        if one.text not in told
+    ]
+
+
+def _servers(cluster: ClusterState, found: Health, style: Style) -> list[str]:
+    members = {member.server: member for member in found.members}
+    rows = []
+    for view in found.servers:
+        member = members.get(view.name)
+        role = "-" if member is None else "leader" if member.is_leader else "voter"
+        rows.append(
+            (
+                view.name,
+                style.mark(view.state),
+                role if member is None or member.reachable else style.mark("lost", role),
+                ",".join(view.groups) or "-",
+                _heartbeats(view.heartbeats or {}, style),
+                fencing(cluster, view.name, style),
+                view.version or "-",
+            )
+        )
+    return table(("SERVER", "STATE", "STORE", "GROUPS", "HEARS", "FENCING", "AGENT"), rows)
+
+
+def _heartbeats(heartbeats: dict[str, dict[str, str]], style: Style) -> str:
+    """Return the peers that this server hears, each with the networks where it is not heard."""
+    cells = []
+    for peer, paths in sorted(heartbeats.items()):
+        lost = sorted(network for network, state in paths.items() if state != HEARD)
+        if not lost:
+            cells.append(peer)
+        else:
+            cells.append(style.mark("lost", f"{peer}:{'+'.join(lost)}"))
+    return " ".join(cells) or "-"
+
+
+def _groups(cluster: ClusterState, found: Health, style: Style) -> list[str]:
+    rows = [
+        (
+            view.name,
+            style.mark(view.phase) + paused_mark(cluster.records, f"group/{view.name}"),
+            view.owner or "-",
+            since(view.since_wall, cluster.wall),
+            str(view.epoch),
+            view.previous_owner or "-",
+            clean(view.cause) or "-",
+        )
+        for view in found.groups
+    ]
+    return table(("GROUP", "STATE", "ON", "SINCE", "EPOCH", "BEFORE", "CAUSE"), rows)

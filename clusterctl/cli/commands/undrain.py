@@ -1,0 +1,28 @@
+"""`undrain`: lets a drained server take groups again."""
+
+import click
+
+from clusterctl.actions.maintenance.records import check_agents
+from clusterctl.actions.operations import OperationOptions, operate, operation_options
+from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.cli.maintenance_options import move_back_option
+from clusterctl.client.connection import CliContext
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.objects import Ref
+from reconciler.decide.records import OperationKind
+
+
+@click.command(cls=ClusterCommand)
+@click.argument("server")
+@move_back_option
+@operation_options
+@click.pass_obj
+def command(cli: CliContext, server: str, move_back: bool, options: OperationOptions) -> ExitCode:
+    """Let SERVER take groups again after `drain`.
+
+    No group moves because of it, unless this or the drain says --move-back.
+    """
+    if move_back:
+        check_agents(cli, "--move-back")
+    ref = Ref("Server", server.removeprefix("server/"))
+    return operate(cli, OperationKind.UNDRAIN, ref, options, move_back=move_back)

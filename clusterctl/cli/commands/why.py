@@ -1,0 +1,67 @@
+"""`why`: explains the last decision about an object, with reasons and a timeline."""
+
+import asyncio
+import json
+
+import click
+
+from clusterctl.actions.operations import require
+from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.objects import Ref, find_ref
+from clusterctl.render.events import read_events
+from clusterctl.render.rows import NEEDS
+from clusterctl.render.why import why_lines
+from clusterctl.views.cluster_state import ClusterState, read_cluster_state
+from clusterctl.views.why import (
+    Explanation,
+    explain_group,
+    explain_monitor,
+    explain_resource,
+    explain_server,
+)
+from reconciler.decide.records import EventRecord
+
+KINDS = ("Group", "Resource", "Server", "Monitor")
+
+
+@click.command(cls=ClusterCommand)
+@click.argument("ref", metavar="KIND/NAME")
+@output_option("text", "json")
+@click.pass_obj
+def command(cli: CliContext, ref: str, output: str) -> ExitCode:
+    """Explain the state of a group, resource, server or monitor by the last decision about it."""
+
+    async def work() -> Explanation:
+        async with connected(cli) as connection:
+            wanted = find_ref(
+                ref, () if "/" in ref else (await connection.repository.read()).objects
+            )
+            if wanted.kind not in KINDS:
+                kinds = ", ".join(kind.lower() for kind in KINDS)
+                raise click.UsageError(f"nothing is decided about {wanted.short} (kinds: {kinds})")
+            await require(connection, wanted)
+            cluster = await read_cluster_state(connection, NEEDS[wanted.kind], cli.types())
+            return explained(wanted, cluster, await read_events(connection))
+
+    explanation = asyncio.run(work())
+    if output == "json":
+        click.echo(json.dumps(explanation.to_json(), indent=2))
+        return ExitCode.DONE
+    for line in why_lines(explanation, cli.style):
+        click.echo(cli.style.plain(line))
+    return ExitCode.DONE
+
+
+def explained(ref: Ref, cluster: ClusterState, events: list[EventRecord]) -> Explanation:
+    """Return the explanation of one object. `cluster` must have the specs of its kind."""
+    if ref.kind == "Group":
+        return explain_group(ref.name, cluster.records, events)
+    if ref.kind == "Server":
+        return explain_server(ref.name, cluster.records, events)
+    if ref.kind == "Monitor":
+        return explain_monitor(ref.name, cluster.records, events)
+    specs = cluster.specs
+    group = specs.resources[ref.name].spec.group if specs else ""
+    return explain_resource(ref.name, group, cluster.records, events)

@@ -1,0 +1,76 @@
+"""Starts and finds a console on 127.0.0.1 of this machine, which needs no Listener and no agent.
+
+Its process hands out one-time links on an abstract Unix socket, which leaves no file behind.
+Anybody could take that name or connect to it, so each end checks the user of the other.
+"""
+
+import json
+import os
+import socket
+import sys
+from dataclasses import asdict
+from pathlib import Path
+from typing import Any
+
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.client.settings import Settings
+from clusterctl.web.access.vault import digest
+from clusterctl.web.unix_peer import is_own_user
+from reconciler import json_lines
+
+ANSWER_S = 60.0
+
+
+def address_of(settings: Settings) -> str:
+    """Return the socket's name, which is another for each certificate. Raises `OSError`."""
+    certificate = Path(settings.tls.cert).read_text(errors="replace") if settings.tls else ""
+    which = digest(settings.cluster, *settings.endpoints, certificate)[:32]
+    return f"\0clusterctl-console-{os.getuid()}-{which}"
+
+
+def ask(settings: Settings, question: dict[str, Any], *, start: bool) -> dict[str, Any] | None:
+    """Return the answer of the console's process; None if it neither runs nor is to `start`."""
+    if start:
+        _start_unless_running(settings)
+    with socket.socket(socket.AF_UNIX) as link:
+        link.settimeout(ANSWER_S)
+        if link.connect_ex(address_of(settings)):
+            return None
+        if not is_own_user(link):
+            raise Failure("another user has taken the socket of the console", ExitCode.REFUSED)
+        try:
+            link.sendall(json_lines.encode(question))
+            with link.makefile("rb") as lines:
+                answer: dict[str, Any] = json.loads(lines.readline())
+        except (OSError, ValueError):
+            text = "the process of the console does not answer"
+            raise Failure(text, ExitCode.FAILED, f"tail {log_file()}") from None
+    if "error" in answer:
+        raise Failure(answer["error"], ExitCode.FAILED, "clusterctl console --stop, or --port PORT")
+    return answer
+
+
+def log_file() -> Path:
+    state = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local/state"
+    return Path(state, "clusterctl/console.log")
+
+
+def _start_unless_running(settings: Settings) -> None:
+    with socket.socket(socket.AF_UNIX) as listening:
+        try:
+            listening.bind(address_of(settings))
+        except OSError:
+            return
+        listening.listen()
+        try:
+            log_file().parent.mkdir(0o700, parents=True, exist_ok=True)
+            log = os.open(log_file(), os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600)
+        except OSError:  # a full or read-only disk is a reason to look at the console
+            log = os.open(os.devnull, os.O_WRONLY)
+        words = [sys.executable, "-P", "-m", "clusterctl.web.local", json.dumps(asdict(settings))]
+        files = [
+            (os.POSIX_SPAWN_DUP2, fd, to) for to, fd in enumerate((listening.fileno(), log, log))
+        ]
+        os.posix_spawn(sys.executable, words, os.environ, file_actions=files, setsid=True)
+        os.close(log)

@@ -1,0 +1,107 @@
+"""Defines the arguments and options that several commands of maintenance take."""
+
+import re
+import sys
+from collections.abc import Callable
+from datetime import datetime, time, timedelta
+from typing import Any
+
+import click
+
+from clusterctl.cli.global_options import SECONDS
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.client.objects import Ref, parse_ref
+from specs.scalars import format_duration
+
+LONGEST_REASON = 500
+LONGEST_S = 30 * 86400.0
+
+
+def _short(_ctx: click.Context, _param: click.Parameter, text: str) -> str:
+    if len(text) > LONGEST_REASON:
+        raise click.BadParameter(f"a reason has at most {LONGEST_REASON} characters")
+    return text
+
+
+reason_option = click.option(
+    "--reason",
+    "--why",
+    "why",
+    default="",
+    metavar="TEXT",
+    callback=_short,
+    help="Shown to everybody.",
+)
+move_back_option = click.option(
+    "--move-back", is_flag=True, help="Afterwards move the groups back to where they ran."
+)
+stop_groups_option = click.option(
+    "--stop-groups", is_flag=True, help="Meanwhile stop groups that no other server can run."
+)
+dry_run_option = click.option("--dry-run", is_flag=True, help="Only say what would be done.")
+wait_option = click.option("--wait/--no-wait", default=True, help="Watch it until it has ended.")
+
+
+def _checked(_ctx: click.Context, _param: click.Parameter, seconds: float) -> float:
+    return within_limits(seconds)
+
+
+def duration_option(flag: str, name: str, default_s: float, text: str) -> Callable[[Any], Any]:
+    shown = f"{text} (default {format_duration(default_s)})."
+    return click.option(
+        flag,
+        name,
+        type=SECONDS,
+        default=default_s,
+        metavar="DURATION",
+        callback=_checked,
+        help=shown,
+    )
+
+
+step_timeout_option = duration_option(
+    "--step-timeout", "step_timeout_s", 900.0, "How long a move, a boot or a doubt may last"
+)
+
+
+def within_limits(seconds: float) -> float:
+    if not 1 <= seconds <= LONGEST_S:
+        raise click.BadParameter("expected a time between 1 second and 30 days from now")
+    return seconds
+
+
+def seconds_until(text: str, wall: float) -> float:
+    """Return the time until `2h`, the next `18:00`, or `2026-03-01 06:00`, in this machine's time
+    zone unless the text names an offset."""
+    now = datetime.fromtimestamp(wall)  # noqa: DTZ006 - naive, so that summer time is applied
+    try:
+        if re.fullmatch(r"\d?\d:\d\d", text):
+            end = datetime.combine(now, time.fromisoformat(text.zfill(5)))
+            return (end + timedelta(days=end <= now)).timestamp() - wall
+        if re.match(r"\d{4}-", text):
+            return within_limits(datetime.fromisoformat(text).timestamp() - wall)
+    except ValueError as error:
+        raise click.BadParameter(f"{text!r}: {error}", param_hint="--until") from None
+    return within_limits(SECONDS.convert(text, None, None))
+
+
+def paused_ref(text: str) -> Ref | None:
+    """Return the group or monitor that is named; None for the cluster."""
+    if text == "cluster":
+        return None
+    ref = parse_ref(text)
+    if ref.kind not in ("Group", "Monitor"):
+        other = f"clusterctl drain {ref.name}" if ref.kind == "Server" else "clusterctl get groups"
+        expected = "expected cluster, group/NAME or monitor/NAME"
+        raise Failure(f"{ref.short} cannot be paused: {expected}", ExitCode.USAGE, other)
+    return ref
+
+
+def require_name(name: str, said: str | None) -> None:
+    """Raise `Failure` (5) unless the name was typed a second time."""
+    if said is None and sys.stdin.isatty():
+        said = click.prompt(f"Type {name} to go on", err=True)
+    if said != name:
+        text = f"refused: nothing was done; to go on, add --yes-i-mean {name}"
+        raise Failure(text, ExitCode.REFUSED)

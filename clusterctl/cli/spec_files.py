@@ -1,0 +1,86 @@
+"""Defines the options with which commands name spec files and revisions, and reads those files."""
+
+import functools
+import sys
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from clusterctl.lab.examples import point_to_examples
+
+if TYPE_CHECKING:
+    from specs.errors import SpecProblem
+    from specs.loading.load import SpecSet, TypeCatalogue
+
+
+class RevisionNumber(click.ParamType[int]):
+    """The number of a revision, written as `41` or `r41`. 0 is the time before the first one."""
+
+    name = "revision"
+
+    def __init__(self, least: int = 1) -> None:
+        self._least = least
+
+    def convert(
+        self, value: object, param: click.Parameter | None, ctx: click.Context | None
+    ) -> int:
+        text = str(value).removeprefix("r")
+        if not text.isdecimal() or len(text) > 12 or int(text) < self._least:
+            self.fail(f"{value!r} is not a revision, write it as 41 or r41", param, ctx)
+        return int(text)
+
+
+def path_options(command: Any) -> Any:
+    """Add `-f PATH` and `PATH...`. The command receives all of them as `paths`."""
+
+    @functools.wraps(command)
+    def with_paths(*args: Any, paths: tuple[str, ...], more: tuple[str, ...], **others: Any) -> Any:
+        return command(*args, paths=(*paths, *more), **others)
+
+    path, text = click.Path(readable=False), "File, directory or -."
+    option = click.option("-f", "--file", "paths", multiple=True, type=path, help=text)
+    return option(click.argument("more", nargs=-1, type=path, metavar="[PATH]...")(with_paths))
+
+
+source_option = click.option(
+    "--source", default="cli", show_default=True, help="Who owns the objects applied."
+)
+prune_option = click.option(
+    "--prune", is_flag=True, help="Remove objects of this source that the files do not contain."
+)
+stop_option = click.option(
+    "--stop", is_flag=True, help="First stop what is removed, or changes its group, if it runs."
+)
+force_option = click.option(
+    "--force-conflicts", "force", is_flag=True, help="Take over objects of other sources."
+)
+
+
+def require_paths(paths: Sequence[str], verb: str) -> None:
+    if not paths:
+        raise click.UsageError(f"say what to {verb}: -f FILE, -f DIRECTORY or -f -")
+    point_to_examples(paths)
+
+
+def read_specs(paths: Sequence[str], types: "TypeCatalogue", verb: str) -> "SpecSet":
+    """Return the objects in the files, and print what was left out or guessed."""
+    from specs.loading.load import load, read_sources
+
+    require_paths(paths, verb)
+    warnings: list[SpecProblem] = []
+    try:
+        return load(read_sources(paths, sys.stdin.buffer, warnings), types, warnings)
+    finally:
+        for warning in warnings:
+            click.echo(str(warning), err=True)
+
+
+def joined(texts: list[str]) -> str:
+    """Return the documents as one YAML stream, each exactly as it was applied."""
+    parts = []
+    for text in texts:
+        begins = text.lstrip().startswith("---")
+        ends = "" if text.endswith("\n") else "\n"
+        parts.append((text if begins or len(texts) == 1 else f"---\n{text}") + ends)
+    return "".join(parts)

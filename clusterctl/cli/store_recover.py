@@ -1,0 +1,139 @@
+"""`store recover`: rebuilds the store from this server after the majority was lost for good."""
+
+import asyncio
+import fcntl
+import json
+import os
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.views.backup import revival_json, revival_lines
+
+if TYPE_CHECKING:
+    from clusterctl.bootstrap.layout import Layout
+    from clusterctl.bootstrap.recovery import Export
+    from clusterctl.bootstrap.restoring import Plan
+
+
+@click.command(cls=ClusterCommand)
+@click.option(
+    "--lost", required=True, metavar="SERVER,...", help="The servers that are off for good."
+)
+@click.option(
+    "--accept-data-loss", is_flag=True, help="Accept that the store's last changes may be lost."
+)
+@click.option("--yes-i-mean", "said", metavar="SERVER,...", help="Repeat the lost servers' names.")
+@click.option("--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for etcd.")
+@output_option("text", "json")
+def recover(
+    lost: str, accept_data_loss: bool, said: str | None, wait_s: float, output: str
+) -> ExitCode:
+    """Rebuild the store from this server's copy, after a majority was lost for good.
+
+    This is refused while a lost server answers. The old data are kept. No group is started before
+    `clusterctl store restored`. If this command was interrupted, repeat it.
+    """
+    from clusterctl.bootstrap import departed
+    from clusterctl.bootstrap.layout import BootstrapError, Layout
+
+    names = _names(lost)
+    if not names:
+        raise Failure("--lost: expected names such as n2,n3", ExitCode.USAGE)
+    if not accept_data_loss:
+        raise Failure(
+            "refused: this server may lack the last changes of the store",
+            ExitCode.REFUSED,
+            f"clusterctl store recover --lost {','.join(names)} --accept-data-loss",
+        )
+    _require_promise(names, said)
+    layout = Layout()
+    try:
+        with _alone(layout.state):
+            todo, found, count = asyncio.run(rebuild(layout, names, wait_s))
+    except BootstrapError as error:
+        raise Failure(str(error), ExitCode.FAILED) from error
+    name, gone = todo.identity.server, ", ".join(names)
+    unspecified = [server for server in names if server not in found.specified]
+    options = [f"--{'off' if one in unspecified else 'without'} {one}" for one in names]
+    confirm = f"clusterctl store restored --yes-i-mean {todo.facts.cluster} {' '.join(options)}"
+    valid, rotate = departed.still_valid(gone), departed.rotate_command(todo.facts.cluster)
+    if output == "json":
+        data = {"server": name, "keys": count, "revision": todo.backup.manifest.revision}
+        data |= {"lost": names, "survivors": found.survivors, "uncompared": found.uncompared}
+        click.echo(
+            json.dumps(data | revival_json(todo.revival) | {"next": confirm, "stillValid": valid})
+        )
+        return ExitCode.DONE
+    lines = [f"{count} keys are in a new store on {name}; no agent acts on it yet"]
+    lines += revival_lines(todo.revival)
+    if uncompared := ", ".join(found.uncompared):
+        lines.append(f"warning: the store member of {uncompared} is silent; it may have newer data")
+    lines += [valid, f"when {gone} have left or are replaced: {rotate}"]
+    lines.append(f"keep {gone} off: on their old store they could run groups and fence {name}")
+    if survivors := ", ".join(found.survivors):
+        lines.append(f"next: on {survivors}: clusterctl cluster join - --discard-store …")
+    click.echo("\n".join([*lines, f"next: {confirm}"]))
+    return ExitCode.DONE
+
+
+def _names(text: str) -> list[str]:
+    return sorted({name.strip() for name in text.split(",")} - {""})
+
+
+def _require_promise(names: list[str], said: str | None) -> None:
+    """Have a person vouch for what no survivor can enforce. Raises `Failure` (5)."""
+    lost = ",".join(names)
+    what = (
+        f"You confirm that {lost} are off, and that no agent starts there before they have joined "
+        "again. Otherwise they may run groups a second time, and fence this server."
+    )
+    if said is None and sys.stdin.isatty():
+        said = click.prompt(f"{what} Type {lost} to go on", err=True)
+    if _names(said or "") != names:
+        raise Failure(f"refused: {what} Say so with --yes-i-mean {lost}", ExitCode.REFUSED)
+
+
+@contextmanager
+def _alone(folder: Path) -> Iterator[None]:
+    try:
+        descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)
+    except OSError as error:
+        text = f"{folder}: {error.strerror}; run this as root on a server that survives"
+        raise Failure(text, ExitCode.FAILED) from error
+    try:
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            raise Failure("another `store recover` is running", ExitCode.CONFLICT) from None
+        yield
+    finally:
+        os.close(descriptor)
+
+
+async def rebuild(layout: "Layout", lost: list[str], wait_s: float) -> "tuple[Plan, Export, int]":
+    """Export and restore, or finish the restore of an interrupted attempt."""
+    from clusterctl.bootstrap import backup, departed, first_server, recovery, restoring
+
+    path = recovery.export_path(layout)
+    if (found := recovery.interrupted(layout)) is None:
+        found = await recovery.export_stopped(layout, lost, wait_s)
+    else:
+        await recovery.check_again(layout, found, lost)
+    todo = replace(restoring.plan(layout, backup.read(path), None, ()), lost=found.lost)
+    count = await restoring.restore(todo, wait_s, lambda text: click.echo(text, err=True))
+    store = first_server.open_store(layout, todo.facts.cluster, (todo.endpoint,))
+    try:
+        await departed.note(store, todo.keys, found.lost)
+    finally:
+        await store.close()
+    recovery.forget(layout)
+    return todo, found, count

@@ -1,0 +1,108 @@
+"""Reads names of objects as people type them: `group/web`, `groups`, `sg`, `Resource/web-ip`."""
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+import click
+
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from specs.errors import nearest
+
+# Kind as in files: (its lower-case names in commands).
+KINDS: dict[str, tuple[str, ...]] = {
+    "Cluster": ("cluster", "clusters"),
+    "Server": ("server", "servers", "srv"),
+    "ServerGroup": ("servergroup", "servergroups", "server-group", "server-groups", "sg"),
+    "Group": ("group", "groups", "grp"),
+    "Resource": ("resource", "resources", "res"),
+    "Monitor": ("monitor", "monitors", "mon"),
+    "Notifier": ("notifier", "notifiers"),
+    "Listener": ("listener", "listeners"),
+    "Operation": ("operation", "operations", "op", "ops"),
+}
+_BY_NAME = {name: kind for kind, names in KINDS.items() for name in names}
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Ref:
+    """One object; `str` is `Group/web` as in manifests, `short` is `group/web` as people type."""
+
+    kind: str
+    name: str
+
+    def __str__(self) -> str:
+        return f"{self.kind}/{self.name}"
+
+    @property
+    def short(self) -> str:
+        return f"{self.kind.lower()}/{self.name}"
+
+
+class NoKind(click.UsageError):
+    """A kind was expected in `word`, which may be the bare name of an object."""
+
+    def __init__(self, word: str, message: str) -> None:
+        super().__init__(message)
+        self.word = word
+
+
+def parse_kind(text: str) -> str:
+    """Return the kind's name as in files. Raises `click.UsageError`."""
+    kind = _BY_NAME.get(text.lower())
+    if kind is None:
+        known = [names[0] for names in KINDS.values()]
+        hint = nearest(text, _BY_NAME)
+        raise NoKind(text, f"no such kind: {text}{hint} (kinds: {', '.join(known)})")
+    return kind
+
+
+def parse_ref(text: str) -> Ref:
+    """Parse `KIND/NAME`. Raises `click.UsageError`."""
+    kind, slash, name = text.partition("/")
+    if not slash or not name:
+        raise NoKind(text, f"{text!r} does not name an object: write KIND/NAME, such as group/web")
+    return Ref(parse_kind(kind), name)
+
+
+def refs_of(names: Iterable[str]) -> list[Ref]:
+    """Return the objects that a manifest names as `Kind/name`."""
+    return sorted(Ref(*name.split("/", 1)) for name in names)
+
+
+def find_ref(text: str, names: Iterable[str]) -> Ref:
+    """Parse `KIND/NAME`, or find the one object of a manifest that has this bare name. Raises
+    `click.UsageError`."""
+    if "/" in text:
+        return parse_ref(text)
+    known = refs_of(names)
+    found = [ref for ref in known if ref.name == text]
+    if len(found) > 1:
+        raise click.UsageError(
+            f"{text!r} is ambiguous: write {' or '.join(r.short for r in found)}"
+        )
+    if not found:
+        hint = nearest(text, (ref.name for ref in known)) or ": write KIND/NAME, such as group/web"
+        raise click.UsageError(f"{text!r} does not name an object{hint}")
+    return found[0]
+
+
+def no_such(ref: Ref, known: Iterable[Ref]) -> Failure:
+    """Return the failure (2) for an object that does not exist, with the nearest name."""
+    hint = nearest(ref.name, (one.name for one in known if one.kind == ref.kind))
+    look = f"clusterctl get {ref.kind.lower()}s"
+    return Failure(f"there is no {ref.short}{hint}", ExitCode.USAGE, look)
+
+
+def parse_selection(words: tuple[str, ...]) -> dict[str, frozenset[str]]:
+    """Parse `all`, `groups,servers`, `group web db` or `group/web server/n1` into names by kind; no
+    names means all. Raises `click.UsageError`."""
+    if not words:
+        raise click.UsageError("name what to get, such as all, groups, servers or group/web")
+    if words == ("all",):
+        return {kind: frozenset() for kind in KINDS if kind != "Operation"}
+    if "/" not in words[0]:
+        return {parse_kind(word): frozenset(words[1:]) for word in words[0].split(",")}
+    refs = [parse_ref(word) for word in words]
+    kinds = dict.fromkeys(ref.kind for ref in refs)
+    return {kind: frozenset(ref.name for ref in refs if ref.kind == kind) for kind in kinds}

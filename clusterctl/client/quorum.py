@@ -1,0 +1,25 @@
+"""Explains a store without a quorum: which members are missing, and what that means."""
+
+from collections.abc import Sequence
+
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from reconciler.ports.store import MemberHealth
+
+
+class QuorumLost(Failure):
+    """A member of the store has said that it has no leader."""
+
+    def __init__(self, members: Sequence[MemberHealth]) -> None:
+        here = [member.server for member in members if member.reachable]
+        away = [member.server for member in members if not member.reachable]
+        text = "the cluster's store has no leader, so it has no quorum"
+        command = "on each server: systemctl status clusterctl-etcd; look at the network"
+        if here and away:
+            text += f" (an answer from {', '.join(here)}; none from {', '.join(away)})"
+            command = f"on {' or '.join(away)}: systemctl start clusterctl-etcd"
+        text += (
+            ". Nothing starts or moves now. Groups with onStoreLoss: keep run on while their "
+            "server hears most of the others"
+        )
+        super().__init__(text, ExitCode.UNREACHABLE, command)

@@ -1,0 +1,1 @@
+"""Runs a copy of a cluster's specs in a lab, for `clusterctl rehearse`."""

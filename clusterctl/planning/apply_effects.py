@@ -1,0 +1,72 @@
+"""Tells what an apply does to groups: the forecast that `diff` shows, and what stays down
+afterwards."""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from clusterctl.forecast.preview import Impact, ImpactKind, preview
+from clusterctl.planning.changes import Proposal
+from clusterctl.views.group import group_view
+from clusterctl.views.maintenance import pause_for
+from clusterctl.views.stored import StoredRecords
+from reconciler.decide.effective_specs import specs_of
+from reconciler.decide.ownership.withheld import stopped_with
+from reconciler.decide.records import Phase, Wanted
+from reconciler.decide.snapshot import Specs
+from specs.spec_set import ObjectRef
+
+
+def forecast(proposal: Proposal, records: StoredRecords, wall: float) -> tuple[Impact, ...]:
+    """Return the expected impacts. There are none before the first apply, or for a set without a
+    Cluster."""
+    old, new = specs_of(proposal.old, 0), specs_of(proposal.new, 0)
+    if old is None or new is None or not proposal.changes:
+        return ()
+    # A pause only puts the effects off, and it may end by itself.
+    effects = preview(replace(records, pauses={}), old, new, wall)
+    return tuple(
+        replace(one, kind=ImpactKind.LATER, text=f"after the pause, {one.text}")
+        if pause_for(records, f"group/{one.group}")
+        else one
+        for one in effects
+    )
+
+
+def what_stays_down(
+    given: Iterable[ObjectRef], proposal: Proposal, records: StoredRecords
+) -> tuple[str, ...]:
+    """Return a line for each group of these objects that this apply does not bring back, with
+    the reason. A failed group starts afresh when it changes; a group that an operator stopped
+    does not."""
+    found = []
+    old, new = specs_of(proposal.old, 0), specs_of(proposal.new, 0)
+    for name in sorted({group for ref in given if (group := _group_of(ref, proposal))}):
+        view = group_view(name, records)
+        if view.wanted == Wanted.OFFLINE and view.phase is Phase.OFFLINE:
+            why = "; ".join(view.reasons)
+            found.append(f"group/{name} stays stopped: {why}; next: clusterctl start group/{name}")
+        elif view.phase in (Phase.FAILED, Phase.BLOCKED) and not _begins_anew(name, old, new):
+            why = "; ".join(view.reasons)
+            found.append(f"group/{name} is still {view.phase}: {why}; next: {view.next_command}")
+        found += [
+            f"resource/{one} stays stopped; next: clusterctl start resource/{one}"
+            for one in _stopped_by_people(name, records)
+            if f"Resource/{one}" in proposal.texts
+            and proposal.new.resources[one].spec.group == name
+        ]
+    return tuple(found)
+
+
+def _stopped_by_people(group: str, records: StoredRecords) -> tuple[str, ...]:
+    owned = records.groups.get(group)
+    return stopped_with(owned, ()) if owned is not None else ()
+
+
+def _group_of(ref: ObjectRef, proposal: Proposal) -> str:
+    if ref.kind == "Resource" and ref.name in proposal.new.resources:
+        return proposal.new.resources[ref.name].spec.group
+    return ref.name if ref.kind == "Group" and ref.name in proposal.new.groups else ""
+
+
+def _begins_anew(group: str, old: Specs | None, new: Specs | None) -> bool:
+    return old is None or new is None or old.digest_of(group) != new.digest_of(group)

@@ -1,0 +1,282 @@
+"""Describes a proposed change of the specs, and what of it is still in use."""
+
+from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, TypeVar
+
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.views.group import group_view
+from clusterctl.views.server import server_view
+from clusterctl.views.stored import StoredRecords
+from reconciler.repository import Conflict, StoredSet
+from specs.diff import ObjectChange
+from specs.errors import SpecProblem
+from specs.rules.timing_rules import timing_sums
+from specs.spec_set import ObjectRef, SpecSet
+
+TRIES = 5
+MARKS = {"added": "+", "removed": "-", "changed": "~"}
+_STOPPABLE = ("Group", "Resource")
+
+Result = TypeVar("Result")
+
+
+async def on_newest(change: Callable[[], Awaitable[Result]]) -> Result:
+    """Run a change that reads the specs, checks them and stores. If somebody else applied in
+    between, run it again, as if it had been typed a moment later."""
+    for tries in range(1, TRIES + 1):
+        try:
+            return await change()
+        except Conflict as error:
+            if error.owned or tries == TRIES:
+                raise
+    raise AssertionError("unreachable")
+
+
+@dataclass(frozen=True)
+class Proposal:
+    """A proposed change of the specs: `texts` are written, `removed` are deleted, `new` is the
+    resulting set."""
+
+    stored: StoredSet
+    old: SpecSet
+    new: SpecSet
+    texts: dict[str, str]
+    removed: frozenset[ObjectRef]
+    changes: tuple[ObjectChange, ...]
+    warnings: tuple[SpecProblem, ...]
+
+    @property
+    def leaving(self) -> frozenset[ObjectRef]:
+        """Return the objects being removed, and the resources changing groups: their new group
+        could start them elsewhere before the old one has stopped them."""
+        moved = {
+            ObjectRef("Resource", name)
+            for name, resource in self.old.resources.items()
+            if name in self.new.resources
+            and self.new.resources[name].spec.group != resource.spec.group
+        }
+        return self.removed | moved
+
+    @property
+    def files(self) -> dict[str, Mapping[str, str]]:
+        """Map each written object to the files that it names: name -> content."""
+        return {str(ref): o.files for ref, o in self.new.objects.items() if str(ref) in self.texts}
+
+    @property
+    def nothing(self) -> bool:
+        return not self.texts and not self.removed
+
+    @property
+    def timing(self) -> tuple[str, ...]:
+        """Return the calculated timing rules if the Cluster itself changes."""
+        if not any(change.ref.kind == "Cluster" for change in self.changes):
+            return ()
+        if self.new.cluster is None:
+            return ()
+        watchdogs = (server.spec.watchdog for server in self.new.servers.values())
+        longest = max((each.timeout for each in watchdogs if each), default=0.0)
+        return timing_sums(self.new.cluster.spec.timing.resolved(), longest)
+
+    def affects(self, resource: str) -> bool:
+        """Return whether a resource of the new specs is written, or may get another server."""
+        group = self.new.resources[resource].spec.group
+        if f"Resource/{resource}" in self.texts or group not in self.old.groups:
+            return True
+        return not set(self.new.eligible_servers(group)) <= set(self.old.eligible_servers(group))
+
+    def word(self, ref: ObjectRef) -> str:
+        """Return in one word what happens to an object of the files."""
+        if str(ref) not in self.texts:
+            return "unchanged"
+        if ref not in self.old.objects:
+            return "created"
+        return "configured"
+
+
+def missing_in(given: SpecSet, stored: StoredSet, sources: Collection[str]) -> list[ObjectRef]:
+    """Return the objects of these sources that the files lack. The Cluster and the Servers come
+    from the installation, so they are expected only in files that have one of them."""
+    installed = ("Cluster", "Server")
+    has_site = any(ref.kind in installed for ref in given.objects)
+    own = (ObjectRef.parse(name) for name, item in stored.objects.items() if item.source in sources)
+    return [r for r in own if r not in given.objects and (has_site or r.kind not in installed)]
+
+
+def override_command(name: str) -> str:
+    return f"clusterctl override {name} --for 4h --reason TEXT"
+
+
+def short(ref: ObjectRef | str) -> str:
+    """Return `Group/web` as people type it: `group/web`."""
+    kind, _, rest = str(ref).partition("/")
+    return f"{kind.lower()}/{rest}"
+
+
+def guard_removals(
+    proposal: Proposal,
+    records: StoredRecords,
+    *,
+    at_most_half: bool = False,
+    stopping: bool = False,
+) -> None:
+    """Raise `Failure` (5) if an object that would be removed, or would leave its group, is still
+    running. With `at_most_half`, also refuse to remove more than half of all objects at once.
+    `stopping` means that the caller stops everything in `stops_needed` first."""
+    refusals: list[tuple[str, str]] = []
+    for ref in sorted(proposal.leaving):
+        refusal = _still_used(ref, proposal, records)
+        if refusal is not None and not (stopping and ref.kind in _STOPPABLE):
+            refusals.append(refusal)
+    if refusals:
+        lines = "\n".join(f"refused: {text}" for text, _ in refusals)
+        raise Failure(lines, ExitCode.REFUSED, refusals[0][1])
+    if at_most_half:
+        guard_half(proposal)
+
+
+def guard_half(proposal: Proposal) -> None:
+    """Raise `Failure` (5) if more than half of all objects would be removed."""
+    if len(proposal.removed) * 2 > len(proposal.old.objects):
+        raise Failure(
+            f"refused: this removes {len(proposal.removed)} of {len(proposal.old.objects)} objects",
+            ExitCode.REFUSED,
+            "check with clusterctl diff --prune, then add --yes",
+        )
+
+
+def stops_needed(proposal: Proposal, records: StoredRecords) -> tuple[ObjectRef, ...]:
+    """Return the groups, and the resources of other groups, that must stop before the change."""
+    leaving = sorted(ref for ref in proposal.leaving if ref.kind in _STOPPABLE)
+    used = [ref for ref in leaving if _still_used(ref, proposal, records)]
+    groups = {ref.name for ref in used if ref.kind == "Group"}
+    return tuple(
+        ref
+        for ref in used
+        if ref.kind == "Group" or proposal.old.resources[ref.name].spec.group not in groups
+    )
+
+
+def refuse_running_group(ref: ObjectRef, records: StoredRecords) -> None:
+    """Raise `Failure` if this is a group that runs. That matters more than which objects refer to
+    it, so it is checked first."""
+    running = _running_group(ref, records)
+    if running is not None:
+        raise Failure(f"refused: {running[0]}", ExitCode.REFUSED, running[1])
+
+
+def _running_group(ref: ObjectRef, records: StoredRecords) -> tuple[str, str] | None:
+    if ref.kind != "Group":
+        return None
+    view = group_view(ref.name, records)
+    if view.owner is None:
+        return None
+    return f"group/{ref.name} is {view.phase} on {view.owner}", f"clusterctl stop group/{ref.name}"
+
+
+def _still_used(
+    ref: ObjectRef, proposal: Proposal, records: StoredRecords
+) -> tuple[str, str] | None:
+    """Return (sentence, next command) while the object is in use on a server; otherwise None."""
+    if ref.kind == "Group":
+        return _running_group(ref, records)
+    if ref.kind == "Server":
+        server = server_view(ref.name, records)
+        if server.groups:
+            text = f"server/{ref.name} owns {', '.join(server.groups)}"
+            return text, f"clusterctl move {server.groups[0]}"
+        if server.state == "online":
+            text = f"server/{ref.name} is online"
+            return text, f"stop its agent first: systemctl stop clusterctl-agent on {ref.name}"
+    if ref.kind == "Resource":
+        return _resource_used(ref, proposal, records)
+    return None
+
+
+def _resource_used(
+    ref: ObjectRef, proposal: Proposal, records: StoredRecords
+) -> tuple[str, str] | None:
+    resource = proposal.old.resources[ref.name]
+    view = group_view(resource.spec.group, records, [(ref.name, resource.spec.type)])
+    state = next((r.state for r in view.resources if r.name == ref.name), "unknown")
+    if view.owner is None or state == "inactive":
+        return None
+    report = records.group_status.get((view.owner, view.name))
+    if view.live and report is not None and any(r.resource == ref.name for r in report.retries):
+        return None  # a newcomer that never came up: taking it back disturbs nobody
+    text = f"resource/{ref.name} is {state} on {view.owner} (group/{view.name} is {view.phase})"
+    return text, f"clusterctl stop resource/{ref.name}"
+
+
+def change_lines(changes: Sequence[ObjectChange]) -> list[tuple[str, str]]:
+    """Return (mark, text) for each line: `+`, `-` or `~` and the object, then its fields."""
+    lines = []
+    for change in changes:
+        mark = MARKS[change.kind]
+        lines.append((mark, f"{mark} {change.ref.kind.lower()}/{change.ref.name}"))
+        for field in change.fields:
+            old, new = (_without_secrets(field.path, one) for one in (field.old, field.new))
+            effect = "" if field.impact == "none" else f"   (interrupts the {field.impact})"
+            if _is_long(field.old) and _is_long(field.new):
+                lines.append(("~", f"    ~ {field.path}:{effect}"))
+                lines.extend(_text_lines(old, new))
+            elif field.old is None:
+                lines.append(("+", f"    + {field.path}: {shown(new)}{effect}"))
+            elif field.new is None:
+                lines.append(("-", f"    - {field.path}: {shown(old)}{effect}"))
+            else:
+                text = f"    ~ {field.path}: {shown(old)} → {shown(new)}{effect}"
+                lines.append(("~", text))
+    return lines
+
+
+def _without_secrets(path: str, value: Any) -> Any:
+    """Return a field's value for output, which pipelines keep in their logs."""
+    from clusterctl.report.redact import Redactor
+
+    return Redactor().clean(value, "", path.rpartition(".")[2])
+
+
+def _is_long(value: object) -> bool:
+    return isinstance(value, str) and "\n" in value
+
+
+def _text_lines(old: str, new: str) -> Iterator[tuple[str, str]]:
+    """Yield the lines of a text that change, with one line of context."""
+    from difflib import unified_diff
+
+    pieces = list(unified_diff(old.splitlines(), new.splitlines(), lineterm="", n=1))[2:]
+    for piece in pieces:
+        mark = piece[:1] if piece[:1] in ("+", "-") else "~"
+        yield mark, f"        {piece}"
+
+
+def shown(value: object) -> str:
+    """Return a value on one line."""
+    import json
+
+    if isinstance(value, str) and "\n" in value:
+        return f"{value.partition(chr(10))[0]} … ({len(value.splitlines())} lines)"
+    return value if isinstance(value, str) else json.dumps(value, ensure_ascii=False)
+
+
+def changes_json(changes: Sequence[ObjectChange]) -> list[dict[str, object]]:
+    """Return the contract of `diff -o json`."""
+    return [
+        {
+            "object": f"{change.ref.kind.lower()}/{change.ref.name}",
+            "change": change.kind,
+            "impact": change.impact,
+            "fields": [
+                {
+                    "path": f.path,
+                    "old": _without_secrets(f.path, f.old),
+                    "new": _without_secrets(f.path, f.new),
+                    "impact": f.impact,
+                }
+                for f in change.fields
+            ],
+        }
+        for change in changes
+    ]

@@ -1,0 +1,1 @@
+"""Checks whether the next failover would work."""

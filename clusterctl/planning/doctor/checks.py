@@ -1,0 +1,666 @@
+"""Finds what could make the next failover fail or wait, before it happens. Pure; `doctor` prints
+the results.
+
+Each check is a function of the context: stored records, specs, members of the store. A check yields
+results and never guesses: if nobody reported a fact, the result is a WARN that says so.
+"""
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from enum import StrEnum
+from typing import Any
+
+from clusterctl.planning.doctor.stall_advice import findings
+from clusterctl.planning.rules.fence_rules import (
+    advice_without_fence,
+    dies_with_its_fencing,
+    doubt_of,
+    mistakes,
+    without_a_switch,
+)
+from clusterctl.views.cordon import cordon_words, undrain
+from clusterctl.views.liveness import HEARD
+from clusterctl.views.maintenance import (
+    pause_notes,
+)
+from clusterctl.views.mirror import MirrorState
+from clusterctl.views.mirrors import mirrors_in
+from clusterctl.views.readiness import differences, reports, unready, warnings_of
+from clusterctl.views.server import server_view
+from clusterctl.views.store_member import outdated
+from clusterctl.views.stored import StoredRecords
+from clusterctl.views.strays import not_checking
+from reconciler.decide.records import ServerFacts
+from reconciler.ports.store import QUOTA_BYTES, MemberHealth, way_out
+from specs.catalogue import TypeCatalogue
+from specs.cluster import Timing
+from specs.relations import relations_of
+from specs.rules.timing_rules import timing_sums
+from specs.spec_set import SpecSet
+
+OLD_TEST_S = 900.0  # three rounds of self-tests
+CLOCK_WARN_S, CLOCK_FAIL_S = 1.0, 30.0
+CERTIFICATE_DAYS = 30.0
+SIZE_WARN, SIZE_FAIL = 0.5, 0.9  # of the store's quota
+
+
+class Result(StrEnum):
+    PASS = "PASS"  # noqa: S105 - a verdict, not a secret
+    WARN = "WARN"
+    FAIL = "FAIL"
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """One result. `id` is stable, because scripts rely on it. `subject` is "cluster", or the name
+    of a server or a group."""
+
+    id: str
+    subject: str
+    result: Result
+    reason: str
+    next_command: str = ""
+
+    def to_json(self) -> dict[str, Any]:
+        return {
+            "id": self.id,
+            "subject": self.subject,
+            "result": self.result.value,
+            "reason": self.reason,
+            "next": self.next_command,
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class CheckContext:
+    """The facts that all checks share. `revision` is the head of the specs, `wall` the clock of
+    this machine (seconds since the epoch), `types` the types installed here."""
+
+    specs: SpecSet
+    records: StoredRecords
+    members: Sequence[MemberHealth]
+    revision: int
+    wall: float
+    types: TypeCatalogue
+    stalls: Mapping[str, float] = field(default_factory=dict)
+
+    @property
+    def timing(self) -> Timing | None:
+        return self.specs.cluster.spec.timing.resolved() if self.specs.cluster else None
+
+    @property
+    def live(self) -> list[str]:
+        return [name for name in sorted(self.specs.servers) if name in self.records.sessions]
+
+    @property
+    def facts(self) -> Mapping[str, ServerFacts]:
+        """Return the facts reported by live servers, for their present boot only."""
+        sessions = self.records.sessions
+        found = self.records.server_facts
+        return {s: found[s] for s in self.live if s in found and _same_boot(found[s], sessions[s])}
+
+
+def _same_boot(facts: ServerFacts, session: Any) -> bool:
+    return bool(facts.boot_id == session.boot_id)
+
+
+def run_checks(context: CheckContext) -> tuple[Check, ...]:
+    """Run all checks, in the order in which `doctor` prints them."""
+    return tuple(result for check in CHECKS for result in check(context))
+
+
+def _quorum(context: CheckContext) -> Iterator[Check]:
+    total = len(context.members)
+    away = [member.server for member in context.members if not member.reachable]
+    spare = total - len(away) - (total // 2 + 1)
+    if away:
+        result = Result.FAIL if spare < 0 else Result.WARN
+        text = f"{total - len(away)} of {total} store members answer; missing: {', '.join(away)}"
+        text += "; no other member may fail" if spare <= 0 else ""
+        yield Check("quorum", "cluster", result, text, "systemctl status clusterctl-etcd")
+    else:
+        yield Check("quorum", "cluster", Result.PASS, f"all {total} members of the store answer")
+
+
+def _witness(context: CheckContext) -> Iterator[Check]:
+    total = len(context.members)
+    join = "clusterctl cluster token"
+    if total < 3:
+        text = f"{total} store member(s): the first failure costs the store its majority"
+        text += "; add a third member on any machine"
+        yield Check("witness", "cluster", Result.FAIL, text, join)
+    elif total % 2 == 0:
+        text = f"{total} store members tolerate no more failures than {total - 1}"
+        yield Check("witness", "cluster", Result.WARN, text, join)
+    else:
+        text = f"{total} store members: {(total - 1) // 2} may fail"
+        yield Check("witness", "cluster", Result.PASS, text)
+
+
+def _space(context: CheckContext) -> Iterator[Check]:
+    """Check for an alarm of the store. With one, sessions stay alive and everything looks healthy,
+    but no decision can be stored."""
+    if alarm := next((member.alarm for member in context.members if member.alarm), ""):
+        yield Check("store-writes", "cluster", Result.FAIL, alarm, way_out(alarm))
+    else:
+        yield Check("store-writes", "cluster", Result.PASS, "the store accepts writes")
+
+
+def _store_size(context: CheckContext) -> Iterator[Check]:
+    """Check the largest database file, since one full member stops the writes of all."""
+    size = max((member.size for member in context.members), default=0)
+    if not size:
+        return  # some releases of etcd tell it only to the administrator
+    text = f"the store takes {size // 2**20} of {QUOTA_BYTES // 2**20} MiB"
+    if size < QUOTA_BYTES * SIZE_WARN:
+        yield Check("store-size", "cluster", Result.PASS, text)
+    else:
+        result = Result.WARN if size < QUOTA_BYTES * SIZE_FAIL else Result.FAIL
+        yield Check("store-size", "cluster", result, text, "clusterctl store repair --anyway")
+
+
+def _store_members(context: CheckContext) -> Iterator[Check]:
+    """Name the members that need the rolling step, or that a network or a Listener can stop."""
+    voters = {member.server for member in context.members}
+    for name, facts in context.facts.items():
+        member, refresh = facts.store_member, f"on {name}: clusterctl cluster refresh"
+        if member is None:
+            if name in voters:
+                text = "its agent does not report etcd's settings: upgrade it first"
+                yield Check("store-member", name, Result.WARN, text, refresh)
+            continue
+        if reasons := outdated(member, context.timing):
+            yield Check("store-member", name, Result.WARN, f"etcd: {'; '.join(reasons)}", refresh)
+        elif member.ignores_members_only:
+            text = "etcd ignores the restriction of its peer port: see Ports in docs/store.md"
+            yield Check("store-member", name, Result.WARN, text)
+        else:
+            text = f"etcd is up to date; heartbeat {member.heartbeat_ms} ms"
+            text += f", election timeout {member.election_ms} ms"
+            yield Check("store-member", name, Result.PASS, text)
+        if len(member.addresses) < 2 <= len(context.specs.servers[name].spec.addresses):
+            text = "etcd has one address, so one switch can cut it off: join again with both"
+            yield Check("store-networks", name, Result.WARN, text)
+        for listener, found in sorted(context.specs.listeners.items()):
+            if found.spec.port in member.ports:
+                text = f"listener/{listener} would take port {found.spec.port} when etcd restarts"
+                yield Check("store-ports", name, Result.FAIL, text)
+
+
+def _coordinator(context: CheckContext) -> Iterator[Check]:
+    holder = context.records.coordinator
+    if holder is None:
+        look = "systemctl status clusterctl-agent"
+        yield Check(
+            "coordinator", "cluster", Result.FAIL, "no coordinator: nothing is decided now", look
+        )
+    else:
+        yield Check("coordinator", "cluster", Result.PASS, f"{holder.server} is the coordinator")
+    for name in sorted(set(context.specs.servers) - set(context.live)):
+        text = "no session: its agent is stopped or the server is down"
+        yield Check("agent", name, Result.FAIL, text, f"clusterctl describe server/{name}")
+    for name in context.live:
+        status = context.records.server_status.get(name)
+        if status is not None and status.revision != context.revision:
+            text = (
+                f"still uses specs r{status.revision}; the current revision is r{context.revision}"
+            )
+            yield Check("agent", name, Result.WARN, text, f"clusterctl events --server {name}")
+        else:
+            yield Check("agent", name, Result.PASS, "has a session and the current specs")
+
+
+def _cordons(context: CheckContext) -> Iterator[Check]:
+    """Check which servers take groups. Each one that does not is missing at the next failover."""
+    for name in sorted(context.specs.servers):
+        if text := cordon_words(name, context.records):
+            yield Check("takes-groups", name, Result.WARN, text, undrain(name, context.records))
+        else:
+            yield Check("takes-groups", name, Result.PASS, "takes groups")
+
+
+def _pauses(context: CheckContext) -> Iterator[Check]:
+    for subject, text, command in pause_notes(context.records):
+        yield Check("pause", subject.rpartition("/")[2], Result.WARN, text, command)
+
+
+def _fencing(context: CheckContext) -> Iterator[Check]:
+    for name, server in sorted(context.specs.servers.items()):
+        levels = (
+            tuple(str(x.get("type")) for x in server.spec.fencing.levels)
+            if (server.spec.fencing)
+            else ()
+        )
+        if not levels:
+            yield _without_fencing(context, name)
+            continue
+        yield _fencing_tests(context, name, levels)
+
+
+def _without_fencing(context: CheckContext, name: str) -> Check:
+    advice = advice_without_fence(context.specs, context.records, name)
+    if not advice and context.specs.servers[name].spec.watchdog is not None:
+        text = "no fence device: its groups fail over once its watchdog must have reset it"
+        return Check("fencing", name, Result.PASS, text)
+    text = "no fence device: if this server fails, its groups wait for a person"
+    text = f"{text}; {advice}" if advice else text
+    return Check("fencing", name, Result.FAIL, text, "clusterctl explain server.fencing")
+
+
+def _fencing_tests(context: CheckContext, name: str, levels: tuple[str, ...]) -> Check:
+    view = server_view(name, context.records, now_wall=context.wall, fencing_levels=levels)
+    tests = [test for test in view.tests if test.live and test.by != name]
+    test = f"clusterctl fence test {name}"
+    if not tests:
+        return Check(
+            "fencing", name, Result.WARN, "no other server has tested its fence device", test
+        )
+    failed = sorted(t.by for t in tests if not t.test.ok)
+    working = {t.test.level for t in tests if t.test.ok}
+    if failed:
+        worst = next(t for t in tests if not t.test.ok)
+        text = f"fence level {worst.test.level} fails from {', '.join(failed)}: {worst.test.detail}"
+        test = f"on {worst.by}: {test}"  # only servers have the passwords
+        return Check("fencing", name, Result.WARN if working else Result.FAIL, text, test)
+    oldest = max((t.age_s or 0.0) for t in tests)
+    text = f"{', '.join(levels)}: tested by {len(tests)} server(s) in the last {oldest:.0f} s"
+    return Check("fencing", name, Result.WARN if oldest > OLD_TEST_S else Result.PASS, text)
+
+
+def _fence_devices(context: CheckContext) -> Iterator[Check]:
+    """Check whether each device powers off its own server, and whether it could prove that if the
+    server is found off already."""
+    wrong = {m.server: m.text for m in mistakes(context.specs, context.records, context.types)}
+    for name, server in sorted(context.specs.servers.items()):
+        if server.spec.fencing is None:
+            continue
+        explain = "clusterctl explain server.fencing"
+        doubt = doubt_of(context.specs, context.records, context.types, name)
+        powerless = without_a_switch(context.specs, context.types, name)
+        if reason := wrong.get(name) or powerless:
+            yield Check("fence-device", name, Result.FAIL, reason, explain)
+        elif doubt is not None:
+            text = f"if it is found powered off, its groups wait for a person: {doubt.reason}"
+            yield Check("fence-device", name, Result.WARN, text, doubt.next_command)
+        else:
+            yield Check("fence-device", name, Result.PASS, "powers off this server and no other")
+
+
+def _power_supplies(context: CheckContext) -> Iterator[Check]:
+    """Check whether anything can prove that a server is off when its plug is pulled."""
+    for name, server in sorted(context.specs.servers.items()):
+        if server.spec.fencing is None or not server.spec.fencing.levels:
+            continue
+        dies = dies_with_its_fencing(context.specs, context.types, name)
+        if dies and (advice := advice_without_fence(context.specs, context.records, name)):
+            text = (
+                "only its own BMC can prove it off, and a pulled plug silences both, so its groups "
+                f"would wait for a person; {advice}"
+            )
+            explain = "clusterctl explain server.fencing"
+            yield Check("fence-power", name, Result.WARN, text, explain)
+        else:
+            yield Check(
+                "fence-power", name, Result.PASS, "can be proven off even if its plug is pulled"
+            )
+
+
+def _fence_drills(context: CheckContext) -> Iterator[Check]:
+    """Check the last drill of each server. Self-tests only log in; a drill proves that everything
+    works."""
+    for name, server in sorted(context.specs.servers.items()):
+        if server.spec.fencing is None or not server.spec.fencing.levels:
+            continue
+        drill, command = context.records.drills.get(name), f"clusterctl fence drill {name}"
+        if drill is None:
+            text = f"never drilled; {command} tests everything by switching it off and on"
+            yield Check("fence-drill", name, Result.PASS, text)
+        elif drill.is_running:
+            text = f"a drill is in progress: {drill.step}"
+            yield Check("fence-drill", name, Result.PASS, text)
+        else:
+            when = datetime.fromtimestamp(drill.ended_wall, UTC).strftime("%Y-%m-%d %H:%M UTC")
+            if drill.passed:
+                yield Check("fence-drill", name, Result.PASS, f"passed {when}: {drill.detail}")
+            else:
+                text = f"failed {when} at {drill.step}: {drill.detail}"
+                yield Check("fence-drill", name, Result.WARN, text, command)
+
+
+def _timing(context: CheckContext) -> Iterator[Check]:
+    timing = context.timing
+    if timing is None:
+        return
+    yield Check("timing-sums", "cluster", Result.PASS, "; ".join(timing_sums(timing)))
+    for name in context.live:
+        facts = context.facts.get(name)
+        if facts is None or facts.fsync_ms is None or facts.store_ms is None:
+            text = "no measurements reported yet"
+            yield Check("timing-measured", name, Result.WARN, text)
+            continue
+        member = facts.store_member
+        election_ms = member.election_ms if member else timing.etcd_election_ms
+        yield _against_fsync(name, facts.fsync_ms, election_ms)
+        yield _against_round_trip(name, facts.store_ms, timing)
+
+
+def _stalls(context: CheckContext) -> Iterator[Check]:
+    if (cluster := context.specs.cluster) is None:
+        return
+    stalls = {name: s for name, s in context.stalls.items() if name in context.specs.servers}
+    for one in findings(cluster.metadata.name, cluster.spec.timing, context.facts, stalls):
+        result = Result.WARN if one.command else Result.PASS
+        yield Check(one.id, one.subject, result, one.text, one.command)
+
+
+def _against_fsync(name: str, fsync_ms: float, limit: int) -> Check:
+    """Compare with etcd's election time-out, within which its leader must store. A tenth of it
+    leaves room for a burst."""
+    text = f"slowest durable write {fsync_ms:g} ms; the store's election time-out is {limit} ms"
+    if fsync_ms >= limit:
+        return Check("fsync", name, Result.FAIL, f"{text}: use a faster disk or profile wan")
+    return Check("fsync", name, Result.WARN if fsync_ms > limit / 10 else Result.PASS, text)
+
+
+def _against_round_trip(name: str, store_ms: float, timing: Timing) -> Check:
+    """Compare with the challenge time-out, within which a healthy server must answer. An answer
+    takes two round trips to the store."""
+    limit = timing.challenge_timeout * 1000
+    text = f"slowest quorum read {store_ms:g} ms; a challenge allows {limit:g} ms for two of them"
+    if 2 * store_ms >= limit:
+        return Check("round-trip", name, Result.FAIL, f"{text}: choose a slower timing profile")
+    return Check("round-trip", name, Result.WARN if 4 * store_ms > limit else Result.PASS, text)
+
+
+def _paths(context: CheckContext) -> Iterator[Check]:
+    cluster = context.specs.cluster
+    networks = [n.name for n in cluster.spec.networks if n.heartbeat] if cluster else []
+    if len(networks) < 2:
+        text = f"heartbeats use {len(networks)} network: if it fails, healthy servers look dead"
+        look = "clusterctl explain cluster.networks"
+        yield Check("heartbeat-paths", "cluster", Result.WARN, text, look)
+    else:
+        text = f"heartbeats use {', '.join(networks)}"
+        yield Check("heartbeat-paths", "cluster", Result.PASS, text)
+    for name in context.live:
+        yield from _interfaces(context, name, networks)
+        yield _reach(context, name)
+
+
+def _interfaces(context: CheckContext, name: str, networks: list[str]) -> Iterator[Check]:
+    facts = context.facts.get(name)
+    if facts is None:
+        return
+    used = {network: facts.interfaces.get(network, "") for network in networks}
+    missing = sorted(network for network, interface in used.items() if not interface)
+    if missing:
+        text = f"no interface has its address in {', '.join(missing)}"
+        yield Check("interfaces", name, Result.FAIL, text, "ip address")
+    elif len(set(used.values())) < len(used):
+        text = "networks share an interface: " + ", ".join(f"{n} {i}" for n, i in used.items())
+        yield Check("interfaces", name, Result.WARN, text)
+    else:
+        text = ", ".join(f"{network} on {interface}" for network, interface in used.items())
+        yield Check("interfaces", name, Result.PASS, text)
+
+
+def _reach(context: CheckContext, name: str) -> Check:
+    """Check the heartbeats. Those that arrive prove the UDP port; sessions and members prove the
+    ports of the store."""
+    status = context.records.server_status.get(name)
+    heartbeats = status.heartbeats if status else {}
+    lost = sorted(
+        f"{peer} on {network}"
+        for peer, paths in heartbeats.items()
+        for network, state in paths.items()
+        if state != HEARD and peer in context.live
+    )
+    if lost:
+        text = f"does not hear {', '.join(lost)}: check cable, firewall (UDP) and cluster key"
+        return Check("ports", name, Result.FAIL, text, f"clusterctl describe server/{name}")
+    return Check("ports", name, Result.PASS, "hears every live server on every network")
+
+
+def _clocks(context: CheckContext) -> Iterator[Check]:
+    for name, facts in context.facts.items():
+        offsets = {s: o for s, o in facts.clock_offsets.items() if s in context.live and s != name}
+        if not offsets:
+            continue
+        worst = max(offsets, key=lambda server: abs(offsets[server]))
+        gap = abs(offsets[worst])
+        text = f"its clock differs by up to {gap:.1f} s (from {worst})"
+        result = (
+            Result.FAIL
+            if gap > CLOCK_FAIL_S
+            else Result.WARN
+            if gap > CLOCK_WARN_S
+            else Result.PASS
+        )
+        sync = "" if result is Result.PASS else "timedatectl status"
+        why = "" if result is Result.PASS else ": certificates and logs need the same time"
+        yield Check("clock", name, result, text + why, sync)
+
+
+def _real_time(context: CheckContext) -> Iterator[Check]:
+    for name, facts in context.facts.items():
+        if facts.realtime:
+            yield Check("real-time", name, Result.PASS, "the pulse has real-time priority")
+        else:
+            text = "no real-time priority: a busy server can look dead; use profile no-realtime"
+            yield Check("real-time", name, Result.WARN, text)
+
+
+def _certificates(context: CheckContext) -> Iterator[Check]:
+    for name, facts in context.facts.items():
+        if not facts.certificates:
+            continue
+        first = min(facts.certificates, key=lambda each: facts.certificates[each])
+        days = (facts.certificates[first] - context.wall) / 86400
+        text = f"certificate {first} " + (
+            f"is valid for {days:.0f} more days" if days > 0 else "has expired"
+        )
+        result = (
+            Result.FAIL if days <= 0 else Result.WARN if days < CERTIFICATE_DAYS else Result.PASS
+        )
+        renew = "clusterctl cluster rotate-ca" if first == "ca" else "clusterctl cert renew"
+        renew = "" if result is Result.PASS else renew
+        yield Check("certificates", name, result, text, renew)
+
+
+def _ca_key(context: CheckContext) -> Iterator[Check]:
+    """Check that no single loss takes the CA key away, and that no rotation was left unfinished."""
+    reports = context.records.server_keys
+    holders = [name for name, report in sorted(reports.items()) if report.can_sign]
+    holders = [name for name in holders if name in context.records.sessions]
+    if any(report.rotating or len(report.trusts) > 1 for report in reports.values()):
+        text = "a CA rotation is in progress: the old keys still work"
+        yield Check("ca-key", "cluster", Result.WARN, text, "clusterctl cluster rotate-ca")
+    elif len(holders) > 1:
+        yield Check("ca-key", "cluster", Result.PASS, f"the CA key is on {', '.join(holders)}")
+    elif holders:
+        text = f"the CA key is only on {holders[0]}: without it no server can join"
+        yield Check("ca-key", "cluster", Result.WARN, text, "clusterctl cluster refresh")
+    else:
+        text = (
+            "no running server reports the CA key; if it is lost: clusterctl cert restore-ca FILE"
+        )
+        yield Check("ca-key", "cluster", Result.WARN, text, "clusterctl cluster refresh")
+
+
+def _watchdogs(context: CheckContext) -> Iterator[Check]:
+    """Check the watchdogs that specs name. A server without one is no mistake."""
+    for name in context.live:
+        spec = context.specs.servers[name].spec.watchdog
+        if spec is None:
+            continue
+        armed = context.records.sessions[name].watchdog_s
+        wanted = context.timing.watchdog_timeout(spec.timeout) if context.timing else spec.timeout
+        doubled = context.timing.watchdog_timeout(spec.timeout, 2) if context.timing else wanted
+        if armed > wanted and armed != doubled:  # as for a device that may count down twice
+            text = f"armed with {armed:g} s: it does not support {wanted:g} s"
+            yield Check("watchdog", name, Result.WARN, text, "clusterctl explain server.watchdog")
+        elif armed:
+            text = f"armed: resets the server after {armed:g} s without feeding"
+            yield Check("watchdog", name, Result.PASS, text)
+        else:
+            text = f"{spec.device} is not armed: nothing resets this server if its kernel hangs"
+            look = f"clusterctl events --server {name} --name watchdog_failed"
+            yield Check("watchdog", name, Result.FAIL, text, look)
+
+
+def _nvme_hosts(context: CheckContext) -> Iterator[Check]:
+    """Check for equal host ids. Servers cloned from one image share theirs, and a namespace
+    reserved for one of them then lets all of them write."""
+    for name, resource in sorted(context.specs.resources.items()):
+        if getattr(resource.spec, "reservation", "") != "nvme":
+            continue
+        sharing: dict[str, list[str]] = {}
+        for server in context.specs.eligible_servers(resource.spec.group):
+            if server in context.facts and (host := context.facts[server].nvme_host):
+                sharing.setdefault(host, []).append(server)
+        for servers in sharing.values():
+            for server in servers[1:]:
+                text = f"has the same NVMe host id as {servers[0]}, so both could write to {name}"
+                renew = "uuidgen >/etc/nvme/hostid"
+                yield Check("nvme-host", server, Result.FAIL, text, renew)
+
+
+def _boot_time(context: CheckContext) -> Iterator[Check]:
+    timing = context.timing
+    if timing is None:
+        return
+    for name, facts in context.facts.items():
+        if facts.boot_s is None:
+            continue
+        ttl = timing.session_ttl
+        text = f"boots in {facts.boot_s:.0f} s; sessions last {ttl:g} s"
+        if facts.boot_s < ttl:
+            text += ": a restart that quick shows by its boot id, not by silence"
+        yield Check("boot-time", name, Result.PASS, text)
+
+
+_BY_MIRROR = {
+    MirrorState.IN_SYNC: Result.PASS,
+    MirrorState.NEW: Result.WARN,
+    MirrorState.COPYING: Result.WARN,
+}
+"""In all other states at most one side could serve."""
+
+
+def _mirrors(context: CheckContext) -> Iterator[Check]:
+    for view in mirrors_in(context.specs, context.records):
+        result = _BY_MIRROR.get(view.state, Result.FAIL)
+        if view.state is MirrorState.STOPPED and len(view.holders) > 1:
+            result = Result.PASS
+        text = f"mirror {view.name}: {'; '.join((view.state.value, *view.reasons))}"
+        if view.progress is not None:
+            text += f" ({view.progress.percent:.0f} %); no failover until it is complete"
+        next_command = "" if result is Result.PASS else view.next_command
+        yield Check("mirrors", "cluster", result, text, next_command)
+
+
+def _relations(context: CheckContext) -> Iterator[Check]:
+    """Check whether each group that must be with or apart from others has somewhere to go when its
+    server fails."""
+    specs, relations = context.specs, relations_of(context.specs.groups)
+    owners = {name: record.owner for name, record in context.records.groups.items()}
+    for name in sorted({*relations.leader, *relations.apart}):
+        here, leader = owners.get(name), relations.bundle_of(name)
+        rivals = [other for other in relations.bound_to(name) if other != leader]
+        if here is None or not (rivals or name in relations.leader):
+            continue
+        taken = {owners[other]: other for other in rivals if owners.get(other) not in (None, here)}
+        fit = [s for s in specs.eligible_servers(name) if s in specs.eligible_servers(leader)]
+        free = [s for s in fit if s in context.live and not cordon_words(s, context.records)]
+        if left := [s for s in free if s != here and s not in taken]:
+            yield Check("relations", name, Result.PASS, f"could go to {', '.join(left)}")
+            continue
+        text = f"if {here} fails, no server is left that fits its groups in `with` and `apart`"
+        if taken:
+            text += f": {', '.join(f'{server} runs {other}' for server, other in taken.items())}"
+        yield Check("relations", name, Result.WARN, text, f"clusterctl describe group/{name}")
+
+
+def _readiness(context: CheckContext) -> Iterator[Check]:
+    """Check whether each server could start the groups that may come to it."""
+    records = context.records
+    found = [one for group in sorted(context.specs.groups) for one in unready(group, records)]
+    for name in reports(records):
+        lacks = [one for one in found if one.server == name]
+        for one in lacks:
+            look = f"clusterctl describe group/{one.group}"
+            yield Check("readiness", name, Result.WARN, str(one), look)
+        if not lacks:
+            yield Check("readiness", name, Result.PASS, "could start every group that may run here")
+    for group in sorted(context.specs.groups):
+        for warning in warnings_of(group, records):
+            yield Check("coverage", group, Result.WARN, warning.text)
+
+
+def _stray_checks(context: CheckContext) -> Iterator[Check]:
+    """Name the standbys on which nobody would notice a second instance."""
+    specs, owned = context.specs, context.records.groups
+    standbys = {
+        server
+        for group in specs.groups
+        for server in specs.eligible_servers(group)
+        if specs.resources_of(group) and not (group in owned and owned[group].owner == server)
+    }
+    for name in not_checking(context.records, standbys):
+        text = "is not checked for stray instances: its agent is stopped or too old"
+        yield Check("strays", name, Result.WARN, text, f"clusterctl describe server/{name}")
+
+
+def _differences(context: CheckContext) -> Iterator[Check]:
+    """Check whether the programs of resources are the same on all servers."""
+    found = [str(difference) for difference in differences(context.records)]
+    for text in found:
+        yield Check("versions", "cluster", Result.WARN, text)
+    if not found and reports(context.records):
+        text = "programs and units of resources are the same on all servers"
+        yield Check("versions", "cluster", Result.PASS, text)
+
+
+def _upgrade(context: CheckContext) -> Iterator[Check]:
+    """Name the servers on which the safety rules of a version before 0.3.0 are still in force."""
+    for name in context.live:
+        session, status = context.records.sessions[name], context.records.server_status.get(name)
+        if not session.vocabulary:
+            text = "its agent is older than 0.3.0, and keeps the old rules for holds and failovers"
+            yield Check("upgrade", name, Result.WARN, text, "upgrade its agent")
+        elif status is not None and status.old_pulse and status.boot_id == session.boot_id:
+            text = "its pulse is older than 0.3.0, and keeps the old rules for holds and failovers"
+            yield Check("upgrade", name, Result.WARN, text, f"clusterctl server reboot {name}")
+
+
+CHECKS: tuple[Callable[[CheckContext], Iterator[Check]], ...] = (
+    _quorum,
+    _witness,
+    _space,
+    _store_size,
+    _store_members,
+    _coordinator,
+    _cordons,
+    _pauses,
+    _fencing,
+    _fence_devices,
+    _power_supplies,
+    _fence_drills,
+    _timing,
+    _stalls,
+    _paths,
+    _clocks,
+    _certificates,
+    _ca_key,
+    _watchdogs,
+    _real_time,
+    _boot_time,
+    _nvme_hosts,
+    _mirrors,
+    _relations,
+    _readiness,
+    _stray_checks,
+    _differences,
+    _upgrade,
+)

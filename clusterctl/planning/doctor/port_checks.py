@@ -1,0 +1,150 @@
+"""Lets the agents test the TCP ports that the specs need between the servers. For `doctor`.
+
+Heartbeats use UDP, and are their own test: see the check `ports` in `doctor_checks`.
+"""
+
+import asyncio
+import secrets
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+
+from pydantic import ValidationError
+
+from clusterctl.bootstrap.layout import ENROLMENT_PORT
+from clusterctl.client.connection import Connection
+from clusterctl.planning.doctor.checks import Check, CheckContext, Result
+from reconciler.decide.records.port_tests import FEATURE, PortAnswer, PortState, PortTest
+from reconciler.decide.records.readiness import Inquiry
+from reconciler.decide.ulid import RANDOM_BYTES, ulid
+from reconciler.ports.store import Put, StoreError, Transaction
+
+PATIENCE_S = 15.0
+ASK_EVERY_S = 0.1
+LEASE_S = 30.0
+CHECK = "tcp-ports"
+
+
+@dataclass(frozen=True, slots=True)
+class Need:
+    """One port on one network. A failover is in danger if a `vital` one is blocked on all."""
+
+    purpose: str
+    test: PortTest
+    vital: bool = False
+
+
+def needs(context: CheckContext) -> list[Need]:
+    """Return the tests between live servers whose agents can make them."""
+    specs, live = context.specs, context.live
+    able = [name for name in live if FEATURE in context.records.sessions[name].features]
+    addresses = {name: specs.servers[name].spec.addresses for name in live}
+    found: list[Need] = []
+
+    def add(
+        purpose: str,
+        target: str,
+        port: int,
+        sources: Sequence[str],
+        networks: Sequence[str] = (),
+        *,
+        vital: bool = False,
+        group: str = "",
+    ) -> None:
+        for network in sorted(addresses.get(target, ())):
+            there = tuple(
+                s for s in able if s in sources and s != target and network in addresses[s]
+            )
+            if there and (network in networks or not networks):
+                test = PortTest(
+                    server=target, network=network, port=port, sources=there, unless_moving=group
+                )
+                found.append(Need(purpose, test, vital))
+
+    members = {s: facts.store_member for s, facts in context.facts.items() if facts.store_member}
+    for name, member in members.items():
+        uses = zip((member.addresses, member.peer_addresses), member.ports, strict=False)
+        for (listens, port), sources in zip(uses, (live, list(members)), strict=False):
+            if networks := [net for net, address in addresses[name].items() if address in listens]:
+                add("store", name, port, sources, networks, vital=True)
+        add("enrolment", name, ENROLMENT_PORT, live)
+    for name, resource in sorted(specs.resources.items()):
+        spec = resource.spec
+        servers = specs.eligible_servers(spec.group)
+        for target in servers:
+            if spec.side_of("", ()) is not None and (port := getattr(spec, "port", 0)):
+                networks = list(getattr(spec, "networks", ()))
+                add(f"resource/{name}", target, port, servers, networks, vital=True)
+            for source in servers if spec.migration_port else ():
+                common = sorted(set(addresses.get(source, ())) & set(addresses.get(target, ())))
+                chosen = getattr(getattr(spec, "migration", None), "network", None)
+                route = [chosen] if chosen else common[:1]
+                purpose = f"resource/{name}"
+                add(purpose, target, spec.migration_port, (source,), route, group=spec.group)
+    for name, listener in sorted(specs.listeners.items()):
+        for target in live if listener.spec.network else ():
+            # A listener is for clients, so one other server is enough to stand in for them.
+            other = [source for source in able if source != target][:1]
+            add(
+                f"listener/{name}",
+                target,
+                listener.spec.port,
+                other,
+                (listener.spec.network or "",),
+            )
+    return found
+
+
+def judge(wanted: Sequence[Need], answers: Mapping[str, PortAnswer]) -> Iterator[Check]:
+    """Yield the results for each server that was asked."""
+    for source in sorted({name for need in wanted for name in need.test.sources}):
+        states = answers[source].states if source in answers else {}
+        ways: dict[tuple[str, str, int, bool], dict[str, str | None]] = {}
+        for number, need in enumerate(wanted):
+            if source in need.test.sources:
+                key = need.purpose, need.test.server, need.test.port, need.vital
+                ways.setdefault(key, {})[need.test.network] = states.get(number)
+        problems = []
+        for (purpose, target, port, vital), by_network in ways.items():
+            blocked = [net for net, state in by_network.items() if state == PortState.BLOCKED]
+            if blocked:
+                result = Result.FAIL if vital and len(blocked) == len(by_network) else Result.WARN
+                networks = ", ".join(blocked)
+                text = f"cannot reach TCP {port} of {target} on {networks} ({purpose})"
+                problems.append(
+                    Check(CHECK, source, result, text, f"on {target}: nft list ruleset")
+                )
+        if any(None in by_network.values() for by_network in ways.values()):
+            text = "not all ports could be tested from here"
+            problems.append(Check(CHECK, source, Result.WARN, text, "clusterctl doctor"))
+        yield from problems or [
+            Check(CHECK, source, Result.PASS, "reaches the ports that it needs")
+        ]
+
+
+async def check_ports(connection: Connection, context: CheckContext) -> tuple[Check, ...]:
+    wanted = needs(context)
+    answers = await _ask(connection, [need.test for need in wanted]) if wanted else {}
+    return tuple(judge(wanted, answers))
+
+
+async def _ask(connection: Connection, tests: Sequence[PortTest]) -> dict[str, PortAnswer]:
+    """Return the answers by server, without those that are silent."""
+    store, keys = connection.store, connection.keys
+    name = ulid(connection.clock.wall(), secrets.token_bytes(RANDOM_BYTES))
+    asked = {source for test in tests for source in test.sources}
+    answers, lease = dict[str, PortAnswer](), 0
+    with suppress(StoreError, TimeoutError, ValidationError):
+        lease = (await store.grant(LEASE_S)).lease
+        put = Put(keys.inquiry(name), Inquiry(ports=tuple(tests), lease=lease).to_bytes(), lease)
+        await store.commit(Transaction((), (put,)))
+        async with asyncio.timeout(PATIENCE_S):
+            while waiting := sorted(asked - set(answers)):
+                await connection.clock.sleep(ASK_EVERY_S)
+                for server in waiting:
+                    if (found := await store.get(keys.agent_answer(server, name))) is not None:
+                        answers[server] = PortAnswer.from_bytes(found.value)
+    if lease:
+        with suppress(StoreError):
+            await store.revoke(lease)
+    return answers

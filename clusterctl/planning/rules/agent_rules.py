@@ -1,0 +1,137 @@
+"""Checks resources of type `ocf` by the metadata of their agents, which only the servers have.
+
+`apply` and `diff` check the resources that would change.
+"""
+
+import re
+from collections.abc import Iterator, Mapping
+
+from clusterctl.client.agent_inquiry import ask_for_metadata
+from clusterctl.client.connection import Connection
+from clusterctl.planning.changes import Proposal
+from clusterctl.views.stored import StoredRecords
+from reconciler.agent_metadata import seconds_of
+from reconciler.decide.records.agent_metadata import AgentAnswer, AgentMetadata, AgentParameter
+from reconciler.resources.ocf import Ocf
+from specs.errors import SpecErrors, SpecProblem, nearest
+from specs.rules.check import errors_of
+from specs.scalars import format_duration
+from specs.spec_set import LoadedObject, ObjectRef
+
+PARAMETERS = ("spec", "parameters")
+
+_ALWAYS_KNOWN = ("trace_ra", "trace_dir", "trace_file")
+"""All agents of Debian's package take these, and none names them."""
+
+_TRUTHS = ("yes", "true", "1", "on", "no", "false", "0", "off")
+_SECRET = re.compile(r"(^|_)(pass|passwd|password|passphrase|secret|token|pwd)$")
+
+
+async def check_agents(
+    connection: Connection, proposal: Proposal, records: StoredRecords
+) -> tuple[SpecProblem, ...]:
+    """Return the warnings about changed resources. Raises `SpecErrors` with all errors."""
+    specs = proposal.new
+    changed = {
+        name: resource.spec
+        for name, resource in specs.resources.items()
+        if isinstance(resource.spec, Ocf)
+        and proposal.affects(name)
+        and resource.spec.group in specs.groups
+    }
+    if not changed:
+        return ()
+    agents = {spec.agent for spec in changed.values()}
+    answers = await ask_for_metadata(connection, agents, records.sessions)
+    found = list[SpecProblem]()
+    for name, spec in changed.items():
+        item = specs.objects[ObjectRef("Resource", name)]
+        servers = specs.eligible_servers(spec.group)
+        said = {server: answers[server] for server in servers if server in answers}
+        found += _problems(item, spec, said)
+    found = list(dict.fromkeys(found))
+    found.sort(key=lambda p: (p.file, p.line, p.column, p.path, p.code, p.message))
+    if errors := errors_of(found):
+        raise SpecErrors(*errors)
+    return tuple(found)
+
+
+def _problems(
+    item: LoadedObject, spec: Ocf, said: Mapping[str, AgentAnswer]
+) -> Iterator[SpecProblem]:
+    """Yield what is wrong with one resource. A server without the agent is reported with all else
+    that it lacks, unless no server has it."""
+    for name, value in spec.parameters.items():
+        if _SECRET.search(name.lower()) and isinstance(value, str):
+            text = "everybody who may read the specs can read it; put it into a file of mode 0600"
+            text += f" on each server and write {{file: PATH}} for {name}"
+            yield item.problem((*PARAMETERS, name), text, "W0625")
+    known = [one.agents[spec.agent] for one in said.values() if spec.agent in one.agents]
+    if not known:
+        reasons = [one.missing[spec.agent] for one in said.values() if spec.agent in one.missing]
+        if reasons:
+            yield item.problem(("spec", "agent"), reasons[0], "E0106")
+            return
+        text = f"no server has described {spec.agent} in time, so its parameters were not checked"
+        yield item.problem(("spec", "agent"), text, "W0626")
+    for number, metadata in enumerate(known):
+        if metadata not in known[:number]:
+            yield from check_parameters(item, spec, metadata)
+            yield from _times(item, spec, metadata)
+
+
+def check_parameters(
+    item: LoadedObject, spec: Ocf, metadata: AgentMetadata
+) -> Iterator[SpecProblem]:
+    """Yield parameters that the agent does not have, needs, or cannot understand."""
+    names = [parameter.name for parameter in metadata.parameters]
+    for name, value in spec.parameters.items():
+        parameter = metadata.parameter(name)
+        if parameter is None and name not in _ALWAYS_KNOWN:
+            text = f"{spec.agent} has no parameter {name!r}{nearest(name, names)}; "
+            text += f"see clusterctl explain resource/ocf:{spec.agent}"
+            yield item.problem((*PARAMETERS, name), text, "E0102", at="key")
+        if parameter is None or not isinstance(value, str):
+            continue
+        if expected := _expected(parameter, value):
+            text = f"expected {expected}, found {value[:60]!r}"
+            yield item.problem((*PARAMETERS, name), text, "E0105")
+    for parameter in metadata.parameters:
+        if parameter.required and not parameter.default and parameter.name not in spec.parameters:
+            what = f" ({parameter.summary})" if parameter.summary else ""
+            text = f"{spec.agent} needs the parameter {parameter.name!r}{what}"
+            where = PARAMETERS if spec.parameters else ("spec", "agent")
+            yield item.problem(where, text, "E0103", at="key")
+
+
+def _expected(parameter: AgentParameter, value: str) -> str:
+    """Return what the value should be, or "" if it is good."""
+    if not value:
+        return ""  # the same as no value, to agents
+    if parameter.kind == "integer" and not re.fullmatch(r"[-+]?[0-9]+", value):
+        return "a whole number"
+    if parameter.kind == "boolean" and value.lower() not in _TRUTHS:
+        return "true or false"
+    if parameter.choices and value not in parameter.choices:
+        return f"one of {', '.join(parameter.choices)}{nearest(value, parameter.choices)}"
+    if parameter.kind in ("second", "time") and not seconds_of(value) and value.strip("0s"):
+        return "a time such as 30s"
+    return ""
+
+
+def _times(item: LoadedObject, spec: Ocf, metadata: AgentMetadata) -> Iterator[SpecProblem]:
+    depths = sorted({each.depth for each in metadata.actions if each.name == "monitor"})
+    if spec.monitor_depth and spec.monitor_depth not in depths:
+        text = f"the monitor of {spec.agent} has the depths {', '.join(map(str, depths))}"
+        yield item.problem(("spec", "monitorDepth"), text, "E0105")
+    given = (
+        ("startTimeout", spec.start_timeout, "start", 0),
+        ("stopTimeout", spec.stop_timeout, "stop", 0),
+        ("monitorTimeout", spec.monitor_timeout, "monitor", spec.monitor_depth),
+    )
+    for field, seconds, name, depth in given:
+        action = metadata.action(name, depth)
+        if seconds is not None and action is not None and seconds < action.timeout_s:
+            advised = format_duration(action.timeout_s)
+            text = f"{spec.agent} advises at least {advised} for its {name}"
+            yield item.problem(("spec", field), text, "W0627")

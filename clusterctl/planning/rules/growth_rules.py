@@ -1,0 +1,91 @@
+"""Checks mirrored disks that an apply would enlarge against what their servers report. Nothing is
+applied that one side could not follow. Called by `device_rules`.
+
+`specs.rules.volume_rules` has already refused disks that shrink or move by the specs alone.
+"""
+
+from collections.abc import Iterator, Mapping
+
+from reconciler.decide.records import ServerFacts
+from reconciler.decide.records.mirror_status import MirrorStatus
+from reconciler.mirror.metadata import Geometry
+from specs.errors import SpecProblem
+from specs.resource import Mirror, Resource
+from specs.scalars import format_size
+from specs.spec_set import LoadedObject, SpecSet
+
+Sides = Mapping[tuple[str, str], MirrorStatus]
+"""Maps (server, resource) to what the server reports of its side."""
+
+Facts = Mapping[str, ServerFacts]
+
+
+def room_of(server: str, name: str, device: str, facts: Facts, sides: Sides) -> int | None:
+    """Return the size of a mirror's device in bytes: as its engine reports now, or else as the
+    server reported some minutes ago. None means that it is not known."""
+    side = sides.get((server, name))
+    if side is not None and side.room:
+        return side.room
+    said = facts.get(server)
+    found = said.storage.device(device) if said is not None and said.storage is not None else None
+    return found.size if found is not None else None
+
+
+def largest(rooms: Mapping[str, int | None]) -> str:
+    """Return a clause with the size that fits on all of them; "" if that is not known."""
+    known = [room for room in rooms.values() if room is not None]
+    if not known or len(known) < len(rooms):
+        return ""
+    return f"; {format_size(min(known) // 4096 * 4096)} fit on both"
+
+
+def check_growth(
+    specs: SpecSet,
+    item: LoadedObject,
+    before: Resource,
+    resource: Resource,
+    facts: Facts,
+    sides: Sides,
+) -> Iterator[SpecProblem]:
+    """Yield the problems of a mirror that exists already."""
+    was, now = before.spec.mirror(), resource.spec.mirror()
+    if was is None or now is None:
+        return
+    name, servers = resource.metadata.name, specs.eligible_servers(resource.spec.group)
+    known = [sides[s, name].size for s in servers if (s, name) in sides]
+    size = max(known, default=was.size)
+    path = ("spec", "size" if "size" in item.model.to_json()["spec"] else "volumes")
+    if now.size < size:
+        text = f"mirror {name} already has {format_size(size)} and cannot shrink"
+        yield item.problem(path, text, "E0315")
+    if now.size <= was.size:
+        return
+    if now.engine == "drbd":
+        yield item.problem(path, "a mirror with engine: drbd cannot grow yet", "E0316")
+    for server in servers:
+        device = now.device_on(server)
+        if device and room_of(server, name, device, facts, sides) is None:
+            text = f"{server} has not reported the size of {device}; the device must exist first"
+            yield item.problem(path, text, "E0316")
+    for server in servers if now.two_servers else ():
+        said = facts.get(server)
+        if said is not None and said.storage is not None:
+            yield from _more_room(server, item, min(size, now.size), now, said)
+
+
+def _more_room(
+    server: str, item: LoadedObject, size: int, now: Mirror, said: ServerFacts
+) -> Iterator[SpecProblem]:
+    """Warn if the files cannot grow. They take up space only where data are written."""
+    storage, more = said.storage, now.size - size
+    if storage is None:
+        return
+    needed = Geometry().file_size(now.size) - Geometry().file_size(size)
+    for field, file, bytes_more in (
+        ("metadataFile", now.metadata, needed),
+        ("size", now.file, more),
+    ):
+        free = storage.free_at(file) if file else None
+        if free is not None and free < bytes_more:
+            text = f"{file} needs {bytes_more} more bytes, but {server} has {free} free"
+            yield item.problem(("spec", field), text, "W0612", at="key")

@@ -1,0 +1,187 @@
+"""Asks the servers what they lack for resources before these are applied.
+
+This only warns: a report may be wrong, and somebody may install what is missing a moment later.
+"""
+
+import asyncio
+import secrets
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
+
+from clusterctl.client.connection import Connection
+from clusterctl.planning.changes import Proposal
+from clusterctl.views.readiness import reports, unready
+from clusterctl.views.stored import StoredRecords
+from reconciler.decide.records import Session
+from reconciler.decide.records.readiness import Findings, Inquiry, Lack, LackCode, ServerReadiness
+from reconciler.decide.ulid import RANDOM_BYTES, ulid
+from reconciler.ports.store import Put, StoreError, Transaction
+from specs.errors import SpecProblem
+from specs.resource import Resource
+from specs.spec_set import ObjectRef, SpecSet
+
+PATIENCE_S = 3.0
+"""Servers that have not answered by then are named. A healthy one takes about 0.1 s."""
+
+ASK_EVERY_S = 0.05
+LEASE_S = 30.0
+LARGEST = 1 << 20
+"""The store refuses larger records. So many scripts at once are checked after the apply only."""
+
+Answers = Mapping[str, Mapping[str, Sequence[Lack]]]
+"""What each server lacks, by resource."""
+
+
+@dataclass(frozen=True)
+class Survey:
+    """The resources that the servers were asked about, their answers, and who gave none."""
+
+    resources: Sequence[Resource]
+    answers: Answers
+    silent: Sequence[str]
+    findings: Mapping[str, Mapping[str, Findings]] = field(default_factory=dict)
+
+
+async def survey_servers(
+    connection: Connection, proposal: Proposal, records: StoredRecords
+) -> Survey:
+    """Ask the servers what they lack for the resources that the proposal concerns."""
+    changed = [
+        resource
+        for name, resource in proposal.new.resources.items()
+        if proposal.affects(name) or f"Group/{resource.spec.group}" in proposal.texts
+    ]
+    return await _ask(connection, changed, records) if changed else Survey((), {}, ())
+
+
+async def ask_servers(
+    connection: Connection, resources: Sequence[Resource], records: StoredRecords
+) -> Answers:
+    """Ask the servers what they lack for resources that need not belong to any group."""
+    return (await _ask(connection, resources, records)).answers
+
+
+def reports_after(
+    proposal: Proposal, records: StoredRecords, survey: Survey
+) -> dict[str, ServerReadiness]:
+    """Return by server the report that it would publish after the change, as far as is known."""
+    old, new = proposal.old.resources, proposal.new.resources
+    freed, found = _freed_ports(proposal, records), {}
+    for server, report in reports(records).items():
+        kept = (name for name in report.checked if name in new and old.get(name) == new[name])
+        lacks = {name: report.lacks.get(name, ()) for name in kept}
+        for name, answer in survey.answers.get(server, {}).items():
+            lacks[name] = tuple(one for one in answer if one not in freed[server])
+        checked = {name: new[name].spec.group for name in lacks if name in new}
+        found[server] = report.model_copy(update={"checked": checked, "lacks": lacks})
+    return found
+
+
+def check_readiness(
+    proposal: Proposal, records: StoredRecords, survey: Survey
+) -> tuple[SpecProblem, ...]:
+    """Return a warning for each server that lacks something for a changed resource.
+
+    One more names the servers that did not answer, else people would take silence for a yes.
+    """
+    specs, changed = proposal.new, survey.resources
+    freed, problems = _freed_ports(proposal, records), []
+    for resource in changed:
+        name, group = resource.metadata.name, resource.spec.group
+        known = {
+            server: _as_report(resource, records.sessions[server], said[name], freed[server])
+            for server, said in survey.answers.items()
+            if name in said and server in specs.eligible_servers(group)
+        }
+        item = specs.objects[ObjectRef("Resource", name)]
+        problems += [
+            item.problem(("spec",), str(found), "W0628", at="key")
+            for found in unready(group, replace(records, server_readiness=known))
+        ]
+    return tuple(problems + _unanswered(specs, changed, survey.silent))
+
+
+def _unanswered(
+    specs: SpecSet, changed: Sequence[Resource], silent: Iterable[str]
+) -> list[SpecProblem]:
+    """Return a warning, at the first resource that a silent server may have to start."""
+    for resource in changed:
+        servers = [s for s in silent if s in specs.eligible_servers(resource.spec.group)]
+        if servers:
+            item = specs.objects[ObjectRef("Resource", resource.metadata.name)]
+            text = (
+                f"{' and '.join(servers)} did not say within {PATIENCE_S:g} s what is missing "
+                "there; clusterctl status shows it later"
+            )
+            return [item.problem(("spec",), text, "W0629", at="key")]
+    return []
+
+
+def _freed_ports(proposal: Proposal, records: StoredRecords) -> defaultdict[str, set[Lack]]:
+    """Return by server the ports of running resources that must stop before this change."""
+    freed = defaultdict[str, set[Lack]](set)
+    for name in (ref.name for ref in proposal.leaving if ref.kind == "Resource"):
+        spec = proposal.old.resources[name].spec
+        owned, served = records.groups.get(spec.group), getattr(spec, "started_when", None)
+        if served and owned and owned.owner and name not in owned.stopped_resources:
+            freed[owned.owner].add(Lack(code=LackCode.PORT, name=f"{served.address}:{served.port}"))
+    return freed
+
+
+def _as_report(
+    resource: Resource, session: Session, lacks: Sequence[Lack], freed: set[Lack]
+) -> ServerReadiness:
+    """Return the answer as if the resource were applied, without what `device_rules` warns of."""
+    name, disks = resource.metadata.name, {use.name for use in resource.spec.uses()}
+    return ServerReadiness(
+        server=session.server,
+        boot_id=session.boot_id,
+        checked={name: resource.spec.group},
+        lacks={name: tuple(one for one in lacks if one.name not in disks and one not in freed)},
+    )
+
+
+def _as_written(resource: Resource) -> dict[str, object]:
+    """Return the resource without unset fields, which an older agent might not know."""
+    unset = type(resource.spec).model_fields.keys() - resource.spec.model_fields_set - {"type"}
+    return resource.model_dump(mode="json", by_alias=True, exclude={"spec": unset})
+
+
+async def _ask(
+    connection: Connection, resources: Sequence[Resource], records: StoredRecords
+) -> Survey:
+    """Return the answers by server, and the servers that gave none.
+
+    Agents that never report their readiness are not asked.
+    """
+    store, keys = connection.store, connection.keys
+    dumped = {r.metadata.name: _as_written(r) for r in resources}
+    value, waiting = Inquiry(resources=dumped).to_bytes(), sorted(reports(records))
+    answers: dict[str, Mapping[str, Sequence[Lack]]] = {}
+    findings: dict[str, Mapping[str, Findings]] = {}
+    if not waiting or len(value) > LARGEST:
+        return Survey(resources, answers, ())
+    name, lease = ulid(connection.clock.wall(), secrets.token_bytes(RANDOM_BYTES)), 0
+    try:
+        lease = (await store.grant(LEASE_S)).lease
+        await store.commit(Transaction((), (Put(keys.inquiry(name), value, lease),)))
+        async with asyncio.timeout(PATIENCE_S):
+            while waiting:
+                await connection.clock.sleep(ASK_EVERY_S)
+                for server in tuple(waiting):
+                    found = await store.get(keys.server_readiness(server))
+                    report = ServerReadiness.from_bytes(found.value) if found else None
+                    said = report.answers if report else {name: {}}
+                    if name in said:
+                        answers[server] = said[name]
+                        findings[server] = report.findings.get(name, {}) if report else {}
+                        waiting.remove(server)
+    except (StoreError, TimeoutError, ValueError):
+        pass  # a warning less is no reason to fail
+    finally:
+        if lease:
+            with suppress(StoreError):
+                await store.revoke(lease)
+    return Survey(resources, answers, waiting, findings)

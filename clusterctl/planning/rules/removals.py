@@ -1,0 +1,25 @@
+"""Refuses to remove what runs, unless it can be stopped first."""
+
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.planning.changes import guard_removals, short, stops_needed
+from clusterctl.planning.rules.rule import Change, Entrance
+from clusterctl.views.maintenance import pause_for
+
+
+def refuse_removals(change: Change) -> None:
+    """Raise `Failure` (5) if something would outlive its spec."""
+    proposal, records = change.proposal, change.records
+    stops = stops_needed(proposal, records)
+    try:
+        guard_removals(proposal, records, stopping=change.stop)
+    except Failure as refusal:
+        can_stop = stops and not change.stop and change.entrance is not Entrance.DELETE
+        hint = "\nwith --stop, what runs is stopped first" if can_stop else ""
+        raise Failure(refusal.message + hint, refusal.code, refusal.next_command) from None
+    # If a pause would refuse one of the stops, the others would be for nothing.
+    for ref in stops:
+        group = ref.name if ref.kind == "Group" else proposal.old.resources[ref.name].spec.group
+        if pause := pause_for(records, f"group/{group}"):
+            text = f"refused: {short(ref)} would have to stop, but {pause.target} is paused"
+            raise Failure(text, ExitCode.REFUSED, f"clusterctl resume {pause.target}")

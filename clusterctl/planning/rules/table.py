@@ -1,0 +1,59 @@
+"""Lists the admission rules. Every entrance runs every rule, unless its row gives a reason.
+
+A new rule also gets a bad spec in `tests/configure/test_admission.py`.
+"""
+
+from clusterctl.planning.rules.agent_rules import check_agents
+from clusterctl.planning.rules.device_rules import check_devices
+from clusterctl.planning.rules.engine_rules import check_engines
+from clusterctl.planning.rules.existing_data import check_existing_data, with_data
+from clusterctl.planning.rules.fence_rules import check_fences
+from clusterctl.planning.rules.held_servers import refuse_exposing_held_groups
+from clusterctl.planning.rules.init_profile import check_init_profile
+from clusterctl.planning.rules.mirror_lineage import check_lineage
+from clusterctl.planning.rules.notifier_rules import check_notifiers
+from clusterctl.planning.rules.readiness_rules import check_readiness
+from clusterctl.planning.rules.removals import refuse_removals
+from clusterctl.planning.rules.rule import ClusterCheck, Entrance, Rule, SpecCheck
+from clusterctl.planning.rules.server_findings import check_findings
+from clusterctl.planning.rules.stays_down import check_stays_down
+from clusterctl.planning.rules.stop_timeouts import check_stop_timeouts
+from clusterctl.planning.rules.version_rules import check_absent_agents, refuse_beside_older_agents
+from specs.rules.check import check
+from specs.rules.volume_rules import check_moves
+from specs.rules.written_rules import check_written
+
+SPEC_RULES: tuple[Rule[SpecCheck], ...] = (
+    Rule(
+        "consistency",
+        lambda p: check(p.new) if p.new.objects else (),
+        exempt={Entrance.CHECK: "Its files may be a part of the specs, so it uses check_partial."},
+    ),
+    Rule("volumes", lambda p: check_moves(p.old, p.new)),
+    Rule(
+        "settings",
+        lambda p: check_written(p.new, p.texts),
+        warns_only={Entrance.ROLLBACK: "An older version accepted them, and they have run before."},
+    ),
+    Rule("notifiers", lambda p: check_notifiers(p.new)),
+)
+"""These need only the old and the new specs. They run first."""
+
+CLUSTER_RULES: tuple[Rule[ClusterCheck], ...] = (
+    Rule("engines", lambda c: check_engines(c.proposal, c.records.mirrors)),
+    Rule("devices", lambda c: check_devices(c.proposal, c.records, with_data(c))),
+    Rule("mirror-lineage", check_lineage),
+    Rule("existing-data", check_existing_data),
+    Rule("fences", lambda c: check_fences(c.proposal, c.records, c.types)),
+    Rule("ocf-agents", lambda c: check_agents(c.connection, c.proposal, c.records)),
+    Rule("readiness", lambda c: check_readiness(c.proposal, c.records, c.survey)),
+    Rule("server-findings", check_findings),
+    Rule("stop-timeouts", check_stop_timeouts),
+    Rule("versions", lambda c: refuse_beside_older_agents(c.proposal, c.records, c.types)),
+    Rule("absent-agents", check_absent_agents),
+    Rule("init-profile", lambda c: check_init_profile(c.proposal)),
+    Rule("held-servers", refuse_exposing_held_groups),
+    Rule("removals", refuse_removals),
+    Rule("stays-down", check_stays_down),
+)
+"""These compare specs that have passed the rules above with what the servers report."""

@@ -1,0 +1,387 @@
+"""Judges the whole cluster: what needs attention, worst first. Pure; `status` prints it."""
+
+from collections.abc import Iterable, Sequence, Set
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from enum import IntEnum
+from typing import Any
+
+from clusterctl.views.cluster_state import ClusterState
+from clusterctl.views.cordon import cordon_words, undrain
+from clusterctl.views.group import GroupView, has_stopped, owner_lives
+from clusterctl.views.incidents import Incident, recent_incidents
+from clusterctl.views.jobs import job_json, job_notes
+from clusterctl.views.liveness import HEARD, doubt
+from clusterctl.views.maintenance import (
+    maintenance_json,
+    maintenance_notes,
+    pause_for,
+)
+from clusterctl.views.mirror import MirrorState, mirror_view
+from clusterctl.views.notices import STATUS_OF
+from clusterctl.views.server import ServerView, server_view
+from clusterctl.views.stored import StoredRecords
+from clusterctl.views.strays import stray_notes
+from clusterctl.views.sync import sync_warnings
+from reconciler.decide.records import MonitorState, OperationPhase, Phase
+from reconciler.ports.store import MemberHealth, way_out
+
+
+class Severity(IntEnum):
+    OK = 0
+    WARNING = 1
+    CRITICAL = 2
+
+
+_OF_MIRRORS = {
+    MirrorState.COPYING: Severity.WARNING,
+    MirrorState.ALONE: Severity.WARNING,
+    MirrorState.SPLIT_BRAIN: Severity.CRITICAL,
+    MirrorState.WAITING: Severity.CRITICAL,
+}
+MOST_NAMES = 10
+WORDS = {Severity.OK: "ok", Severity.WARNING: "degraded", Severity.CRITICAL: "critical"}
+
+
+@dataclass(frozen=True, slots=True)
+class Attention:
+    """One problem: what it is, and what to type.
+
+    `held_by` is the server whose missing proof blocks this group. `is_aftermath` marks what any
+    failover leaves behind: a fenced server, or a mirror with one copy.
+    """
+
+    severity: Severity
+    subject: str
+    text: str
+    next_command: str = ""
+    held_by: str = ""
+    is_aftermath: bool = False
+
+    def to_json(self) -> dict[str, Any]:
+        return {
+            "severity": self.severity.name.lower(),
+            "object": self.subject,
+            "text": self.text,
+            "next": self.next_command,
+        }
+
+
+@dataclass(frozen=True, slots=True)
+class Health:
+    servers: tuple[ServerView, ...]
+    groups: tuple[GroupView, ...]
+    members: tuple[MemberHealth, ...]
+    attention: tuple[Attention, ...]
+    coordinator: str | None
+    revision: int
+    records: StoredRecords = field(default_factory=StoredRecords)
+    incidents: Sequence[Incident] = ()
+
+    @property
+    def severity(self) -> Severity:
+        return max((item.severity for item in self.attention), default=Severity.OK)
+
+    @property
+    def alarms(self) -> tuple[Attention, ...]:
+        """Return the problems as people read them: a server that blocks several groups is one, and
+        so is a failover with what it has left degraded."""
+        held: dict[str, list[Attention]] = {}
+        for item in self.attention:
+            held.setdefault(item.held_by, []).append(item)
+        causes = {
+            view.name: _blocking(view, held[view.name])
+            for view in self.servers
+            if len(held.get(view.name, ())) > 1
+        }
+        said = {item.subject for item in causes.values()}
+        rest = (i for i in self.attention if i.held_by not in causes and i.subject not in said)
+        return (*causes.values(), *_with_incidents(rest, self.incidents))
+
+    @property
+    def leader(self) -> str | None:
+        return next((member.server for member in self.members if member.is_leader), None)
+
+    def to_json(self, cluster: str) -> dict[str, Any]:
+        """Return the contract of `status -o json`."""
+        return {
+            "cluster": cluster,
+            "state": WORDS[self.severity],
+            "revision": self.revision,
+            "coordinator": self.coordinator,
+            "store": {
+                "leader": self.leader,
+                "members": [
+                    {
+                        "server": member.server,
+                        "endpoint": member.endpoint,
+                        "reachable": member.reachable,
+                        "leader": member.is_leader,
+                    }
+                    for member in self.members
+                ],
+            },
+            "servers": [{"name": view.name, **view.to_json()} for view in self.servers],
+            "groups": [{"name": view.name, **view.to_json()} for view in self.groups],
+            "jobs": [job_json(job, self.records) for _, job in sorted(self.records.jobs.items())],
+            **maintenance_json(self.records),
+            "incidents": [incident.to_json() for incident in self.incidents],
+            "attention": [item.to_json() for item in self.attention],
+        }
+
+
+def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> Health:
+    """Return everything that `status` shows. Groups that are no longer in the specs are included
+    while a server owns them."""
+    records = cluster.records
+    in_specs = {ref.name for ref in cluster.refs("Group")}
+    owned = {name for name, record in records.groups.items() if record.owner is not None}
+    groups = tuple(cluster.group(name) for name in sorted(in_specs | owned))
+    servers = tuple(cluster.server(ref.name) for ref in cluster.refs("Server"))
+    away = {view.name for view in servers if view.state != "online"}
+    on = {member.server for member in members if member.reachable}
+    found = [
+        *_of_cluster(cluster, members),
+        *(item for view in groups for item in _of_group(view, view.name in in_specs, records)),
+        *(item for view in servers for item in _of_server(view, away, is_on=view.name in on)),
+        *_of_cordons(cluster),
+        *(Attention(Severity.WARNING, *note) for note in maintenance_notes(records)),
+        *(Attention(Severity.WARNING, *note) for note in job_notes(records, cluster.wall)),
+        *(Attention(Severity.WARNING, *one) for one in sync_warnings(records, cluster.wall)),
+        *(
+            Attention(Severity.CRITICAL if is_critical else Severity.WARNING, subject, text, step)
+            for is_critical, subject, text, step in stray_notes(records)
+        ),
+        *_of_operations(records),
+        *(item for ref in cluster.refs("Monitor") for item in _of_monitor(cluster, ref.name)),
+        *_of_notifiers_and_listeners(cluster),
+        *(item for name in sorted(cluster.records.mirrors) for item in _of_mirror(cluster, name)),
+    ]
+    return Health(
+        servers=servers,
+        groups=groups,
+        members=tuple(members),
+        attention=tuple(sorted(found, key=lambda item: (-item.severity, item.subject))),
+        coordinator=records.coordinator.server if records.coordinator else None,
+        revision=cluster.revision,
+        records=records,
+        incidents=recent_incidents(records, cluster.wall),
+    )
+
+
+def _with_incidents(items: Iterable[Attention], incidents: Sequence[Incident]) -> list[Attention]:
+    """Replace the warnings that only follow from a failover by its one sentence."""
+    found = list(items)
+    for incident in incidents:
+        subjects = {f"resource/{name}" for name in incident.single_copies}
+        subjects.add(f"server/{incident.report.previous_owner}")
+        if folded := [item for item in found if item.is_aftermath and item.subject in subjects]:
+            steps = (item.next_command for item in reversed(folded) if item.next_command)
+            subject = f"group/{incident.group}"
+            found[found.index(folded[0])] = Attention(
+                Severity.WARNING, subject, incident.text, next(steps, "")
+            )
+            found = [item for item in found if item not in folded]
+    return found
+
+
+def _of_cluster(cluster: ClusterState, members: Sequence[MemberHealth]) -> list[Attention]:
+    found = []
+    away = [member.server for member in members if not member.reachable]
+    if away:
+        left = len(members) - len(away) - (len(members) // 2 + 1)
+        text = f"no answer from store member {', '.join(away)}"
+        if left >= 0:
+            text += f"; {left} more may fail" if left > 0 else "; no other member may fail"
+        found.append(Attention(Severity.WARNING, "store", text))
+    if alarm := next((member.alarm for member in members if member.alarm), ""):
+        text = f"{alarm}: nothing can be started, moved or fenced"
+        found.append(Attention(Severity.CRITICAL, "store", text, way_out(alarm)))
+    if cluster.revision == 0:
+        text = "no specs have been applied yet"
+        found.append(Attention(Severity.WARNING, "cluster", text, "clusterctl apply -f DIRECTORY"))
+    elif cluster.records.coordinator is None:
+        text = "no coordinator: nothing is decided now"
+        look = "on each server: systemctl status clusterctl-agent"
+        found.append(Attention(Severity.CRITICAL, "cluster", text, look))
+    found += [
+        Attention(Severity.WARNING, "cluster", f"cannot read {key}: written by a newer version?")
+        for key in cluster.records.unreadable
+    ]
+    return found
+
+
+def _blocking(server: ServerView, groups: Sequence[Attention]) -> Attention:
+    """Return the one alarm for a server that is not proven off, and the groups that wait for it."""
+    names = [item.subject.removeprefix("group/") for item in groups]
+    more = f" and {len(names) - MOST_NAMES} more" if len(names) > MOST_NAMES else ""
+    fence = server.last_fence
+    why = fence.detail if fence and not fence.proves_off else "; ".join(server.reasons)
+    text = f"is not proven stopped ({why}); blocked: {', '.join(names[:MOST_NAMES])}{more}"
+    command = f"look at the machine; if its power is off: clusterctl fence confirm {server.name}"
+    return Attention(Severity.CRITICAL, f"server/{server.name}", text, command)
+
+
+def _held_by(view: GroupView, records: StoredRecords) -> str:
+    """Return the group's owner if that is lost and nothing proves it stopped, else ""."""
+    owned = None if pause_for(records, f"group/{view.name}") else records.groups.get(view.name)
+    if owned is None or owner_lives(owned, records) or has_stopped(owned, records):
+        return ""
+    return "" if server_view(owned.owner or "", records).heard_by else owned.owner or ""
+
+
+def _of_operations(records: StoredRecords) -> list[Attention]:
+    """Return the requests that wait for something, such as a start that waits for another group."""
+    return [
+        Attention(
+            Severity.WARNING,
+            operation.target,
+            f"the {operation.kind} that {operation.who} asked for {operation.result}",
+            "clusterctl operation list",
+        )
+        for operation in records.operations.values()
+        if operation.phase is OperationPhase.PENDING and operation.result
+    ]
+
+
+def _of_group(view: GroupView, in_specs: bool, records: StoredRecords) -> list[Attention]:
+    subject = f"group/{view.name}"
+    found = []
+    text = f"{view.phase}: {'; '.join(view.reasons)}" if view.reasons else str(view.phase)
+    look = view.next_command or f"clusterctl describe {subject}"
+    if view.phase in (Phase.BLOCKED, Phase.FAILED):
+        found.append(Attention(Severity.CRITICAL, subject, text, look, _held_by(view, records)))
+    elif (verdict := records.verdicts.get(view.name)) is not None and verdict.cut_off:
+        found.append(Attention(Severity.CRITICAL, subject, text, look))
+    elif view.phase in (Phase.STARTING, Phase.STOPPING, Phase.RECOVERING):
+        found.append(Attention(Severity.WARNING, subject, text))
+    elif view.phase is Phase.OFFLINE and view.wanted != "offline" and not view.needs_person:
+        # One that waits for a person here has `startup: manual`, and is as it was specified.
+        found.append(Attention(Severity.WARNING, subject, text, view.next_command))
+    elif view.phase is Phase.ONLINE and view.reasons:
+        found.append(Attention(Severity.WARNING, subject, text, look))
+    if view.proof == "none":
+        text = "taken over without proof that its old owner has stopped: it may run twice"
+        found.append(Attention(Severity.CRITICAL, subject, text, f"clusterctl why {subject}"))
+    if view.wanted != "offline":
+        servers = f"clusterctl describe {subject}"
+        found += [Attention(Severity.WARNING, subject, str(one), servers) for one in view.unready]
+    found += [Attention(Severity.WARNING, subject, warning) for warning in view.warnings]
+    if not in_specs:
+        gone = f"is still owned by {view.owner}, but no longer in the specs"
+        found.append(Attention(Severity.WARNING, subject, gone))
+    found += [
+        Attention(Severity.WARNING, subject, f"{one.name} is unknown: {one.reason}", look)
+        for one in view.resources
+        if view.phase is Phase.ONLINE and one.state == "unknown" and one.reason
+    ]
+    # Its monitor is optional, and files that are not synchronised must not go unnoticed.
+    found += [
+        Attention(Severity.WARNING, subject, f"{one.name}: {one.reason}", look)
+        for one in view.resources
+        if (one.type, one.state) == ("config-sync", "active") and one.reason
+    ]
+    stopped = [resource.name for resource in view.resources if resource.stopped]
+    if stopped:
+        gone = f"stopped by an operator: {', '.join(stopped)}"
+        start = f"clusterctl start resource/{stopped[0]}"
+        found.append(Attention(Severity.WARNING, subject, gone, start))
+    return found
+
+
+def _of_monitor(cluster: ClusterState, name: str) -> list[Attention]:
+    view = cluster.monitor(name)
+    worst = view.worst
+    if (warned := view.warned) is not None:
+        text = f"on {warned.server}: {warned.reason}"
+        return [Attention(Severity.WARNING, f"monitor/{name}", text)]
+    is_failing = view.state in (MonitorState.FAULTY, MonitorState.PARKED)
+    if worst is None or not (is_failing or view.is_blind):
+        return []
+    text = f"{view.state} on {worst.server}: {worst.reason}"
+    text += f"; its recovery waits: {worst.waiting}" if worst.waiting else ""
+    look = f"clusterctl describe monitor/{name}"
+    return [Attention(Severity.WARNING, f"monitor/{name}", text, look)]
+
+
+def _of_notifiers_and_listeners(cluster: ClusterState) -> list[Attention]:
+    refs = [ref for kind in STATUS_OF for ref in cluster.refs(kind)]
+    found = {ref.short: STATUS_OF[ref.kind](ref.name, cluster.records) for ref in refs}
+    return [
+        Attention(Severity.WARNING, subject, text, status["nextCommand"])
+        for subject, status in found.items()
+        for text in status["reasons"]
+    ]
+
+
+def _of_mirror(cluster: ClusterState, name: str) -> list[Attention]:
+    """Return the problems of a mirror. A stopped one is reported with its group."""
+    records = cluster.records
+    said = [server for server, mirror in records.mirror_status if mirror == name]
+    # Sides of a hybrid disk are called by their server groups.
+    servers = {ref.name for ref in cluster.refs("Server")} & set(records.mirrors[name].servers)
+    sides = {server: server for server in sorted({*said, *servers})}
+    view = mirror_view(name, "", sides, records)
+    severity = Severity.WARNING if view.differs else None
+    severity = _OF_MIRRORS.get(view.state, severity)
+    if severity is None or not any(ref.name == name for ref in cluster.refs("Resource")):
+        return []
+    text = "; ".join((view.state.value.replace("-", " "), *view.reasons))
+    if view.progress is not None:
+        text = f"copying to the other side: {view.progress.percent:.0f} %"
+    # If the other server is up, the mirror has a problem of its own.
+    waits = view.state is MirrorState.ALONE and any(doubt(server, records) for server in sides)
+    return [Attention(severity, f"resource/{name}", text, view.next_command, is_aftermath=waits)]
+
+
+def _of_cordons(cluster: ClusterState) -> list[Attention]:
+    """Return the servers that take no groups because somebody asked for that."""
+    texts = {name: cordon_words(name, cluster.records) for name in sorted(cluster.records.cordons)}
+    return [
+        Attention(Severity.WARNING, f"server/{name}", text, undrain(name, cluster.records))
+        for name, text in texts.items()
+        if text
+    ]
+
+
+def _of_server(view: ServerView, away: Set[str], *, is_on: bool) -> list[Attention]:
+    """Return the problems of a server. Peers that are `away` are not reported as unheard: that is
+    reported once, with the peer itself."""
+    subject = f"server/{view.name}"
+    look = f"clusterctl describe {subject}"
+    found = []
+    if view.state != "online":
+        reasons = "; ".join(view.reasons)
+        text = f"{view.state}: {reasons}" if reasons else view.state
+        severe = view.state == "unknown" and view.groups
+        severity = Severity.CRITICAL if severe else Severity.WARNING
+        stays_off = view.state == "fenced" and view.last_fence and not view.last_fence.power_on_due
+        step = f"clusterctl fence on {view.name}" if stays_off and not is_on else look
+        found.append(Attention(severity, subject, text, step, is_aftermath=view.state == "fenced"))
+    found += [Attention(Severity.WARNING, subject, text, look) for text in view.warnings]
+    if view.hold is not None:
+        until = datetime.fromtimestamp(view.hold.until_wall, UTC).strftime("%H:%M:%S UTC")
+        why = f": {view.hold.why}" if view.hold.why else ""
+        text = f"its agent is on hold until {until} (by {view.hold.who}{why})"
+        release = f"clusterctl agent release --server {view.name}"
+        found.append(Attention(Severity.WARNING, subject, text, release))
+    failed = sorted({test.by for test in view.tests if test.live and not test.test.ok})
+    if failed:
+        text = f"its fence device fails self-tests from {', '.join(failed)}"
+        test = f"on {failed[0]}: clusterctl fence test {view.name}"
+        found.append(Attention(Severity.WARNING, subject, text, test))
+    drill = view.last_drill
+    if drill is not None and drill.passed is False:
+        text = f"its last fence drill failed at {drill.step}: {drill.detail}"
+        again = f"clusterctl fence drill {view.name}"
+        found.append(Attention(Severity.WARNING, subject, text, again))
+    lost = sorted(
+        f"{peer} on {network}"
+        for peer, paths in (view.heartbeats or {}).items()
+        for network, state in paths.items()
+        if state != HEARD and peer not in away
+    )
+    if lost and view.state == "online":
+        text = f"does not hear {', '.join(lost)}"
+        found.append(Attention(Severity.WARNING, subject, text, look))
+    return found

@@ -1,0 +1,102 @@
+"""Finds and shows the mirrored disks of the specs, and follows them while they are copied or
+compared."""
+
+from collections.abc import AsyncGenerator, Callable
+
+from clusterctl.client.connection import Connection
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.render.progress import ProgressLine
+from clusterctl.views.cluster_state import ClusterState, follow, read_cluster_state
+from clusterctl.views.mirror import MirrorState, MirrorView, mirror_view
+from clusterctl.views.stored import StoredRecords
+from specs.errors import nearest
+from specs.loading.load import TypeCatalogue
+from specs.spec_set import SpecSet
+
+KINDS = ("Server", "ServerGroup", "Group", "Resource")
+
+
+def sides_of(specs: SpecSet, name: str) -> dict[str, str]:
+    """Map each server with a side of this resource to the name of that side in the record. The
+    result is empty if the resource is no mirror."""
+    resource = specs.resources[name].spec
+    if resource.group not in specs.groups:
+        return {}
+    listed = specs.groups[resource.group].spec.server_groups or ()
+    found = {}
+    for server in specs.eligible_servers(resource.group):
+        within = [
+            group
+            for group in listed
+            if group in specs.server_groups and server in specs.server_groups[group].spec.servers
+        ]
+        side = resource.side_of(server, within)
+        if side is not None:
+            found[server] = side
+    return found
+
+
+def mirrors_of(cluster: ClusterState) -> list[MirrorView]:
+    """Return all mirrors, sorted by name."""
+    return mirrors_in(cluster.specs, cluster.records) if cluster.specs is not None else []
+
+
+def mirrors_in(specs: SpecSet, records: StoredRecords) -> list[MirrorView]:
+    """Return all mirrors from specs and records."""
+    found = []
+    for name in sorted(specs.resources):
+        sides = sides_of(specs, name)
+        if sides:
+            group = specs.resources[name].spec.group
+            found.append(mirror_view(name, group, sides, records))
+    return found
+
+
+def view_of(cluster: ClusterState, name: str) -> MirrorView:
+    """Return the view of this mirror. Raises `Failure` (2) with the nearest name if there is
+    none."""
+    views = mirrors_of(cluster)
+    for view in views:
+        if view.name == name:
+            return view
+    known = cluster.specs is not None and name in cluster.specs.resources
+    text = f"resource/{name} is not a mirrored disk" if known else f"there is no resource/{name}"
+    hint = nearest(name, [view.name for view in views])
+    raise Failure(text + hint, ExitCode.USAGE, "clusterctl mirror status")
+
+
+async def read_mirror(connection: Connection, types: TypeCatalogue, name: str) -> MirrorView:
+    return view_of(await read_cluster_state(connection, KINDS, types), name)
+
+
+Judge = Callable[[MirrorView], bool]
+"""Returns whether the awaited state has been reached. Raises `Failure` if it can no longer be."""
+
+
+async def follow_mirror(
+    connection: Connection, types: TypeCatalogue, name: str, judge: Judge, line: ProgressLine
+) -> MirrorView:
+    """Show the progress until `judge` returns True, however long a copy takes."""
+    states: AsyncGenerator[ClusterState, None] = follow(connection, KINDS, types)
+    try:
+        async for cluster in states:
+            view = view_of(cluster, name)
+            shown = view.check or view.progress
+            if shown is not None:
+                line.show("compare" if view.check else "copy", shown)
+            if judge(view):
+                return view
+    finally:
+        line.end()
+        await states.aclose()
+    raise AssertionError("the cluster is followed for ever")
+
+
+def in_sync(view: MirrorView) -> bool:
+    """Return whether both sides have all data. Raises `Failure` (6) if a person must act first."""
+    if view.state is MirrorState.SPLIT_BRAIN:
+        raise Failure(f"failed: {'; '.join(view.reasons)}", ExitCode.FAILED, view.next_command)
+    if view.state in (MirrorState.STOPPED, MirrorState.NEW):
+        raise Failure(f"no server serves {view.name} any more", ExitCode.FAILED, view.next_command)
+    return view.state is MirrorState.IN_SYNC

@@ -1,0 +1,352 @@
+"""Creates, changes and recognises users, and the tokens of programs."""
+
+import asyncio
+import hmac
+import re
+import secrets
+from concurrent.futures import ThreadPoolExecutor
+from typing import Annotated, Literal
+
+from argon2 import PasswordHasher
+from argon2.exceptions import InvalidHashError, VerificationError
+from pydantic import Field, StringConstraints, ValidationError
+
+from clusterctl.actions.operations import require
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.client.objects import Ref
+from clusterctl.render.table import clean
+from clusterctl.views.group import iso
+from clusterctl.web.access.audit import Auditor, Kind
+from clusterctl.web.access.known import known_key
+from clusterctl.web.access.roles import Caller, Method, NotFound, NotLoggedIn, Role
+from clusterctl.web.access.vault import Kept, Vault, digest
+from reconciler.ports.store import Delete, Denied, Put
+from specs.document import Model
+from specs.errors import nearest
+from specs.scalars import Name
+
+NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@+-]{0,127}")
+SHORTEST_PASSWORD, LONGEST_PASSWORD = 12, 500
+MOST_ACCOUNTS = 1000
+DAY_S = 86400
+_PREFIX = "cctl_"
+
+HASHER = PasswordHasher(time_cost=2, memory_cost=32 * 1024, parallelism=1)
+_HASHING = ThreadPoolExecutor(1)
+"""One hash at a time: a crowd at the login must not take the memory of the services."""
+
+AccountName = Annotated[str, Field(json_schema_extra={"pattern": f"^{NAME.pattern}$"})]
+Password = Annotated[str, StringConstraints(max_length=LONGEST_PASSWORD)]
+Groups = Annotated[tuple[Name, ...], Field(max_length=200)]
+Login = Literal["password", "pam", "oidc", "certificate"]
+
+
+class Account(Model, extra="ignore"):
+    """A user or a token. With `groups` the role holds for these only."""
+
+    name: str
+    role: Role
+    groups: tuple[str, ...]
+    login: Method
+    created_by: str
+    expires: str | None = None
+
+
+class NewUser(Model):
+    """A user. Only `login: password` takes a password."""
+
+    name: AccountName
+    role: Role = Role.VIEWER
+    groups: Groups = ()
+    login: Login = "password"
+    password: Password | None = None
+
+
+class UserChange(Model):
+    """What is left out stays. A new password ends the user's sessions."""
+
+    role: Role | None = None
+    groups: Groups | None = None
+    password: Password | None = None
+
+
+class NewToken(Model):
+    """A token, and the seconds for which it is valid."""
+
+    name: AccountName
+    role: Role = Role.VIEWER
+    groups: Groups = ()
+    seconds: float = Field(default=90 * DAY_S, ge=1, le=3650 * DAY_S)
+
+
+class StoredAccount(Kept):
+    """access/users/<name> and access/tokens/<name>. Sessions end when `nonce` changes."""
+
+    account: Account
+    secret_hash: str = ""
+    subject: str = ""
+
+    @property
+    def caller(self) -> Caller:
+        one = self.account
+        name = f"token:{one.name}" if one.login is Method.TOKEN else one.name
+        return Caller(name, one.role, one.groups, one.login)
+
+
+class StoredPassword(Kept):
+    """A user's hash, where no agent can read it. `nonce` is that of the account."""
+
+    secret_hash: str
+
+
+def invalid(error: ValidationError) -> Failure:
+    """Name the first wrong field, but not its value, which may be a password."""
+    first = error.errors()[0]
+    field, text = ".".join(map(str, first["loc"])), first["msg"].removeprefix("Value error, ")
+    return Failure(clean(f"{field}: {text}" if field else text), ExitCode.USAGE)
+
+
+async def find_user(vault: Vault, name: str, *, or_old: bool = False) -> StoredAccount | None:
+    if not NAME.fullmatch(name):
+        return None
+    return await vault.get(vault.key("users", name), StoredAccount, or_old=or_old)
+
+
+async def bind_subject(vault: Vault, user: StoredAccount, subject: str) -> None:
+    """Tie an account to who first logs in to it: a provider may give a name to somebody else."""
+    name = user.account.name
+
+    def bound(old: StoredAccount | None) -> StoredAccount:
+        if old is None or old.subject not in ("", subject):
+            text = f"the account {name} belongs to another person or provider"
+            raise NotLoggedIn(text, f"clusterctl user remove {name}")
+        return old.model_copy(update={"subject": subject})
+
+    if user.subject != subject:
+        await vault.change(vault.key("users", name), StoredAccount, bound)
+
+
+async def caller_of_token(vault: Vault, token: str, *, or_old: bool) -> Caller:
+    name = token.removeprefix(_PREFIX).rpartition("_")[0]
+    if NAME.fullmatch(name):
+        found = await vault.get(vault.key("tokens", name), StoredAccount, or_old=or_old)
+        if found is not None and hmac.compare_digest(found.secret_hash, digest(token)):
+            return found.caller
+    raise NotLoggedIn("the token is wrong, revoked or expired", "clusterctl token list")
+
+
+async def hash_of(vault: Vault, name: str, user: StoredAccount | None) -> str:
+    """Return the hash of a user's password; "" if there is none."""
+    if user is not None and user.secret_hash:
+        return user.secret_hash
+    try:
+        found = await vault.get(vault.connection.keys.password(name), StoredPassword, or_old=True)
+    except Denied:
+        if not await vault.is_protected():
+            return ""
+        text = "this server has no administrator's key to check passwords; log in on another one"
+        raise NotLoggedIn(text) from None
+    return found.secret_hash if found and user and found.nonce == user.nonce else ""
+
+
+async def hide_passwords(vault: Vault) -> None:
+    """Move all hashes out of the accounts, which agents can read. Sessions go on."""
+    for key, user in (await vault.all(vault.key("users"), StoredAccount)).items():
+        if user.secret_hash:
+
+            def without(old: StoredAccount | None, user: StoredAccount = user) -> StoredAccount:
+                if old != user:
+                    text = f"user {user.account.name} was changed meanwhile"
+                    raise Failure(text, ExitCode.CONFLICT, "try again")
+                return user.model_copy(update={"secret_hash": ""})
+
+            apart = _password(vault, user.account.name, user.nonce, user.secret_hash)
+            await vault.change(key, StoredAccount, without, [apart])
+
+
+def _password(vault: Vault, name: str, nonce: str, hashed: str) -> Put:
+    record = StoredPassword(nonce=nonce, secret_hash=hashed)
+    return Put(vault.connection.keys.password(name), record.to_bytes())
+
+
+async def matches(hashed: str, password: str) -> bool:
+    """Check a password. Without a hash that takes as long, so that names stay secret."""
+
+    def check() -> bool:
+        if not hashed:
+            HASHER.hash(password)
+            return False
+        try:
+            return HASHER.verify(hashed, password)
+        except (VerificationError, InvalidHashError):
+            return False
+
+    return await asyncio.get_running_loop().run_in_executor(_HASHING, check)
+
+
+def sessions_of(vault: Vault, name: str) -> str:
+    """Return the prefix of a user's sessions."""
+    return vault.key("sessions", digest(name)[:16])
+
+
+class Accounts:
+    """The users and tokens, changed in the name of the auditor's caller."""
+
+    def __init__(self, auditor: Auditor) -> None:
+        self._auditor, self._vault = auditor, auditor.vault
+
+    async def all(self, area: str) -> list[Account]:
+        """Return the "users" or the "tokens", by name."""
+        found = await self._vault.all(self._vault.key(area), StoredAccount)
+        return [found[key].account for key in sorted(found)]
+
+    async def add_user(self, new: NewUser) -> Account:
+        account = await self._account(new, Method(new.login))
+        wants_hash = new.password is not None or account.login is Method.PASSWORD
+        hashed = await _hashed(account, new.password or "") if wants_hash else ""
+        record = self._vault.stamped(StoredAccount(account=account, secret_hash=hashed))
+        along = []
+        if hashed and await self._vault.is_protected():
+            along.append(_password(self._vault, new.name, record.nonce, hashed))
+            record = record.model_copy(update={"secret_hash": ""})
+        await self._add("user", account, record, *along)
+        return account
+
+    async def create_token(self, new: NewToken) -> str:
+        """Return the token. Only its digest is stored."""
+        vault, token = self._vault, f"{_PREFIX}{new.name}_{secrets.token_hex(24)}"
+        expires = iso(vault.connection.clock.wall() + new.seconds)
+        account = await self._account(new, Method.TOKEN, expires)
+        record = StoredAccount(account=account, secret_hash=digest(token))
+        await vault.sweep(vault.key("tokens"))
+        # A short life must not depend on clocks. A long one must survive a restored backup.
+        if new.seconds <= DAY_S:
+            key = vault.key("tokens", new.name)
+            await self._add("token", account, await vault.leased(key, record, new.seconds))
+        else:
+            await self._add("token", account, vault.stamped(record, new.seconds))
+        return token
+
+    async def change_user(self, name: str, change: UserChange) -> Account:
+        before = await self.get("user", name)
+        rights = change.model_dump(exclude_none=True, exclude={"password"})
+        account = before.model_copy(update=rights)
+        await self._check_rights(account, known=before.groups)
+        update: dict[str, object] = {"account": account}
+        along: list[Put | Delete] = []
+        detail = _rights(account)
+        if not StoredAccount(account=account).caller.covers(before.role, before.groups):
+            along.append(self._no_draft(account))
+        if change.password is not None:
+            hashed = await _hashed(account, change.password)
+            nonce = secrets.token_hex(8)
+            update |= {"secret_hash": hashed, "nonce": nonce}
+            if await self._vault.is_protected():
+                update["secret_hash"] = ""
+                along.append(_password(self._vault, name, nonce, hashed))
+            along.append(Delete(sessions_of(self._vault, name), prefix=True))
+            detail += " password=new"
+
+        def changed(old: StoredAccount | None) -> StoredAccount:
+            if old is None or old.account != before:
+                raise Failure(f"user {name} was changed meanwhile", ExitCode.CONFLICT, "try again")
+            return old.model_copy(update=update)
+
+        # Even a viewer may change their own password, and must not push changes out with that.
+        kind: Kind = "change" if self._auditor.caller.may(Role.ADMIN) else "login"
+        along.append(await self._auditor.entry("change", f"user/{name}", detail, kind))
+        await self._vault.change(self._vault.key("users", name), StoredAccount, changed, along)
+        return account
+
+    async def remove(self, kind: str, name: str) -> Account:
+        """Remove a "user" or a "token". Their sessions and streams end."""
+        account = await self.get(kind, name)
+        along: list[Put | Delete] = [await self._auditor.entry("remove", f"{kind}/{name}")]
+        along.append(self._no_draft(account))
+        if kind == "user":
+            along.append(Delete(known_key(self._vault, name)))
+            along.append(Delete(sessions_of(self._vault, name), prefix=True))
+            along.append(Delete(self._vault.connection.keys.password(name)))
+        key = self._vault.key(f"{kind}s", name)
+        await self._vault.change(key, StoredAccount, lambda _: None, along)
+        return account
+
+    async def end_sessions(self, name: str) -> int:
+        """End the sessions of a person, who may have no account, and return their number."""
+        prefix = sessions_of(self._vault, name)
+        count = len(await self._vault.all(prefix, Kept))
+        entry = await self._auditor.entry("logout", f"user/{name}")
+        await self._vault.write(Delete(prefix, prefix=True), entry)
+        return count
+
+    async def _account(
+        self, new: NewUser | NewToken, login: Method, expires: str | None = None
+    ) -> Account:
+        if not NAME.fullmatch(new.name):
+            text = (
+                "a name has up to 128 letters, digits and _.@+- and begins with a letter or digit"
+            )
+            raise Failure(text, ExitCode.USAGE)
+        account = Account(
+            name=new.name,
+            role=new.role,
+            groups=new.groups,
+            login=login,
+            created_by=self._auditor.caller.name,
+            expires=expires,
+        )
+        await self._check_rights(account)
+        return account
+
+    async def _check_rights(self, account: Account, known: tuple[str, ...] = ()) -> None:
+        if account.role is Role.ADMIN and account.groups:
+            text = "an admin can run anything as root, so groups cannot limit one"
+            raise Failure(text, ExitCode.USAGE)
+        if added := set(account.groups) - set(known):
+            objects = (await self._vault.connection.repository.read()).objects
+            for group in sorted(group for group in added if f"Group/{group}" not in objects):
+                await require(self._vault.connection, Ref("Group", group))
+
+    async def _add(
+        self, kind: str, account: Account, record: StoredAccount | Put, *along: Put
+    ) -> None:
+        look = f"clusterctl {kind} list"
+        if len(await self.all(f"{kind}s")) >= MOST_ACCOUNTS:
+            raise Failure(f"the limit of {MOST_ACCOUNTS} is reached", ExitCode.REFUSED, look)
+
+        def created(old: StoredAccount | None) -> StoredAccount | Put:
+            if old is not None:
+                raise Failure(f"{kind}/{account.name} exists already", ExitCode.CONFLICT, look)
+            return record
+
+        entry = await self._auditor.entry("add", f"{kind}/{account.name}", _rights(account))
+        key = self._vault.key(f"{kind}s", account.name)
+        await self._vault.change(
+            key, StoredAccount, created, [entry, self._no_draft(account), *along]
+        )
+
+    def _no_draft(self, account: Account) -> Delete:
+        """A draft holds texts of specs, and goes by name: it must not pass to lesser rights."""
+        name = StoredAccount(account=account).caller.name
+        return Delete(self._vault.key("drafts", digest(name)), prefix=True)
+
+    async def get(self, kind: str, name: str) -> Account:
+        known = {account.name: account for account in await self.all(f"{kind}s")}
+        if name not in known:
+            text = f"there is no {kind}/{name}{nearest(name, known)}"
+            raise NotFound(text, f"clusterctl {kind} list")
+        return known[name]
+
+
+async def _hashed(account: Account, password: str) -> str:
+    if account.login is not Method.PASSWORD:
+        text = f"{account.name} logs in by {account.login}, so the cluster keeps no password"
+        raise Failure(text, ExitCode.USAGE)
+    if len(password) < SHORTEST_PASSWORD:
+        raise Failure(f"a password has at least {SHORTEST_PASSWORD} characters", ExitCode.USAGE)
+    return await asyncio.get_running_loop().run_in_executor(_HASHING, HASHER.hash, password)
+
+
+def _rights(account: Account) -> str:
+    return f"role={account.role} groups={','.join(account.groups) or '*'}"

@@ -1,0 +1,87 @@
+"""Records who did what. A change and its entry are one transaction, wherever that is possible."""
+
+import secrets
+import sys
+from dataclasses import dataclass
+from typing import Literal
+
+from clusterctl.views.group import iso
+from clusterctl.web.access.roles import Caller
+from clusterctl.web.access.vault import Kept, Vault
+from reconciler.ports.store import Put, StoreError
+from specs.document import Model
+
+Kind = Literal["change", "login", "refusal"]
+MOST: dict[Kind, int] = {"change": 10_000, "login": 2000, "refusal": 2000}
+"""Each kind has its own room, so that no stranger can push a change out by failing to log in."""
+
+TRIM_EVERY = 100
+LONGEST_TEXT = 500
+
+
+class AuditEntry(Model, extra="ignore"):
+    """One thing that somebody did, or was refused."""
+
+    at: str
+    kind: Kind
+    who: str
+    method: str
+    client: str
+    server: str
+    action: str
+    target: str
+    detail: str
+
+
+class _Stored(Kept):
+    entry: AuditEntry
+
+
+@dataclass(frozen=True, slots=True)
+class Auditor:
+    """Writes the entries of one caller, who came from `client` to `server`."""
+
+    vault: Vault
+    caller: Caller
+    client: str
+    server: str
+
+    async def entry(
+        self, action: str, target: str = "", detail: str = "", kind: Kind = "change"
+    ) -> Put:
+        """Return the write of an entry, for the transaction that makes the change."""
+        if secrets.randbelow(TRIM_EVERY) == 0:  # by chance, since commands keep no count
+            await self.vault.trim(self.vault.key("audit", kind, ""), MOST[kind])
+        entry = AuditEntry(
+            at=iso(self.vault.connection.clock.wall()) or "",
+            kind=kind,
+            who=self.caller.name[:LONGEST_TEXT],
+            method=self.caller.method,
+            client=self.client,
+            server=self.server,
+            action=action[:LONGEST_TEXT],
+            target=target[:LONGEST_TEXT],
+            detail=detail[:LONGEST_TEXT],
+        )
+        key = self.vault.key("audit", kind, secrets.token_hex(10))
+        return Put(key, _Stored(entry=entry).to_bytes())
+
+    async def note(
+        self, action: str, target: str = "", detail: str = "", kind: Kind = "change"
+    ) -> None:
+        """Write an entry by itself: into the store, or else into this server's log."""
+        put = await self.entry(action, target, detail, kind)
+        try:
+            await self.vault.write(put)
+        except StoreError:
+            log_unstored(put)
+
+
+def log_unstored(entry: Put) -> None:
+    print(entry.value.decode(), file=sys.stderr, flush=True)
+
+
+async def read_audit(vault: Vault, who: str = "") -> list[AuditEntry]:
+    """Return the entries, newest first by the store's order, whatever the clocks said."""
+    found = await vault.all(vault.key("audit"), _Stored)
+    return [one.entry for one in reversed(found.values()) if who in ("", one.entry.who)]

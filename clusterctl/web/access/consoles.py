@@ -1,0 +1,19 @@
+"""Says to which servers a browser may be sent with a link or a ticket. Pure."""
+
+from clusterctl.views.cluster_state import ClusterState
+from specs.listener import ListenerSpec
+
+
+def consoles_of(cluster: ClusterState, name: str, spec: ListenerSpec) -> dict[str, str]:
+    """Return a Listener's URL on each server that has opened it, dead or alive.
+
+    The URLs come from the specs: an agent's key is enough to write any URL into a status.
+    """
+    found = {}
+    for server, one in sorted(cluster.specs.servers.items()) if cluster.specs else ():
+        status = cluster.records.listener_status.get((server, name))
+        address = one.spec.addresses.get(spec.network or "")
+        is_open = status is not None and status.url and not status.read_only
+        if address and is_open and (server in spec.urls or not spec.urls):
+            found[server] = spec.url_of(server, address)
+    return found

@@ -1,0 +1,137 @@
+"""Decides which changes of the specs an editor may make. Pure.
+
+A spec can run a program as root, mount a device, or send any file as a password to any host. Who
+may write such a field is an admin in all but name. So editors have a list of fields that do none of
+that, and a new type or field is for admins until it is listed here.
+"""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from clusterctl.planning.changes import Proposal, short
+from clusterctl.web.access.roles import ANY_GROUP, Caller, Forbidden, Role
+from clusterctl.web.access.visibility import group_of
+from specs.spec_set import LoadedObject, ObjectRef, SpecSet
+
+_FIELDS = {
+    "Group": "servers serverGroups startup failover failback activationRetries "
+    "deactivationRetries restarts",
+    "Resource": "dependsOn startTimeout stopTimeout driftPolicy",
+    "Monitor": "interval timeout retry startDelay delayWarning resetAfter recovery.restarts "
+    "recovery.failovers",
+}
+_WIDER_FIELDS = {
+    "Group": "exclusion with apart after stopAfter",
+    "Resource floating-ip": "type group address interface announceEvery probeWindow",
+    "Monitor ping": "type target activeWith addresses need",
+    "Monitor address": "type target activeWith resource address",
+}
+"""These reach other groups or the network, so they are for editors of the whole cluster."""
+
+_ONLY_RAISED = {"stopTimeout": "stop_timeout", "deactivationRetries": "deactivation_retries"}
+"""A stop that fails resets its server, with everybody's groups on it."""
+_SPARES_THE_SERVER = ("none", "stop-group")
+
+
+def check_changes(caller: Caller, proposal: Proposal) -> None:
+    """Raise `Forbidden` for the first change that the caller may not make."""
+    caller.require(Role.EDITOR, ANY_GROUP)
+    if caller.may(Role.ADMIN):
+        return
+    for ref in sorted({*map(ObjectRef.parse, proposal.texts), *proposal.removed}):
+        if ref.kind not in _FIELDS:
+            raise Forbidden(f"only an admin may change {short(ref)}")
+        for specs in (proposal.old, proposal.new):
+            if ref in specs.objects:
+                group = group_of(specs, short(ref))
+                caller.require(Role.EDITOR, group)
+                if caller.groups and group in _with_server_actions(specs):
+                    text = f"a finalAction of group/{group} acts on the whole server"
+                    raise Forbidden(f"{text}, so this needs an editor of the whole cluster")
+        if (new := proposal.new.objects.get(ref)) is not None:
+            _check_fields(caller, ref, proposal.old.objects.get(ref), new)
+        if caller.groups and _may_break_a_stop(ref, proposal.old, proposal.new):
+            text = f"this change of {short(ref)} can make a stop fail, which resets the server"
+            raise Forbidden(f"{text}, so this needs an editor of the whole cluster")
+    for change in proposal.changes:
+        # Even its default value has an effect, which `_written` does not see.
+        if any(field.path == "spec.proofs" for field in change.fields):
+            raise Forbidden(f"only an admin may change spec.proofs of {short(change.ref)}")
+
+
+def check_given(caller: Caller, given: SpecSet, old: SpecSet) -> None:
+    """Refuse objects of other groups even if unchanged: "no change" would confirm a guess."""
+    for specs in (old, old.merged(given, frozenset())):
+        for ref in given.objects.keys() & specs.objects.keys():
+            caller.require(Role.EDITOR, group_of(specs, short(ref)))
+
+
+def _check_fields(
+    caller: Caller, ref: ObjectRef, old: LoadedObject | None, new: LoadedObject
+) -> None:
+    before, after = (dict(_written(item)) for item in (old, new))
+    allowed = _FIELDS[ref.kind].split()
+    if not caller.groups and (old is None or before.get("type") == after.get("type")):
+        allowed += _WIDER_FIELDS.get(f"{ref.kind} {after.get('type', '')}".strip(), "").split()
+    for path in sorted(before.keys() | after.keys(), key=lambda path: (path != "type", path)):
+        is_allowed = path in allowed or path.partition(".")[0] in allowed
+        if not is_allowed and before.get(path, ...) != after.get(path, ...):
+            raise Forbidden(f"{new.source}:{new.line}: only an admin may change spec.{path}")
+    _check_stop_limits(old, new)
+    if dict(new.files) != dict(old.files if old else {}):
+        raise Forbidden(f"only an admin may change the scripts of {short(ref)}")
+
+
+def _check_stop_limits(old: LoadedObject | None, new: LoadedObject) -> None:
+    spec = vars(new.model)["spec"]
+    for path, name in _ONLY_RAISED.items():
+        if (field := type(spec).model_fields.get(name)) is not None:
+            least = getattr(vars(old.model)["spec"], name) if old else field.default
+            now = getattr(spec, name)
+            # None stands for the limit of a unit or an agent, which is not known here.
+            if now != least and (None in (now, least) or now < least):
+                raise Forbidden(f"{new.source}:{new.line}: only an admin may lower spec.{path}")
+
+
+def _may_break_a_stop(ref: ObjectRef, old: SpecSet, new: SpecSet) -> bool:
+    """Return whether a stop could meet what nobody with a right to fence has set up.
+
+    That is another order, a missing resource, a start that was cut short, or another server.
+    """
+    if ref.kind == "Group" and ref.name in new.groups:
+        before = old.eligible_servers(ref.name) if ref.name in old.groups else ()
+        return not set(new.eligible_servers(ref.name)) <= set(before)
+    if ref.kind != "Resource" or ref.name not in old.resources:
+        return False
+    was = old.resources[ref.name].spec
+    if ref.name not in new.resources:
+        return was.group in new.groups
+    now = new.resources[ref.name].spec
+    # None stands for the limit of a unit or an agent.
+    limits: tuple[Any, Any] = (now.start_timeout, was.start_timeout)
+    is_shorter = limits[0] != limits[1] and (None in limits or limits[0] < limits[1])
+    return is_shorter or now.depends_on != was.depends_on
+
+
+def _with_server_actions(specs: SpecSet) -> set[str | None]:
+    """Return the groups whose failure, which an editor can provoke, may end their server."""
+    actions: dict[str, str] = {
+        f"group/{name}": one.spec.final_action for name, one in specs.groups.items()
+    }
+    for name, monitor in specs.monitors.items():
+        actions[f"monitor/{name}"] = monitor.spec.recovery.final_action
+    return {group_of(specs, one) for one, does in actions.items() if does not in _SPARES_THE_SERVER}
+
+
+def _written(item: LoadedObject | None) -> Iterator[tuple[str, Any]]:
+    """Yield the type, and the fields that differ from their defaults, two levels deep."""
+    if item is None:
+        return
+    data = item.model.model_dump(mode="json", by_alias=True, exclude_defaults=True)
+    if kind := item.model.to_json()["spec"].get("type"):
+        yield "type", kind
+    for name, value in data.get("spec", {}).items():
+        if isinstance(value, Mapping) and value:
+            yield from ((f"{name}.{inner}", one) for inner, one in value.items())
+        else:
+            yield name, value

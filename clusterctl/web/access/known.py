@@ -1,0 +1,45 @@
+"""Remembers from which browsers and addresses a user has logged in, so that guessing by others
+does not lock them out. Being known grants nothing but a separate count of wrong passwords."""
+
+from contextlib import suppress
+
+from clusterctl.client.failure import Failure
+from clusterctl.web.access.vault import Kept, Vault, digest
+from reconciler.ports.store import StoreError
+
+MOST_MARKS, MOST_USERS = 40, 2000
+
+
+class Known(Kept):
+    """access/known/<digest of the name>: digests of browser cookies and addresses, oldest first."""
+
+    marks: tuple[str, ...] = ()
+
+
+def browser_mark(cookie: str) -> str:
+    return digest("browser", cookie)
+
+
+def address_mark(address: str) -> str:
+    return digest("address", address)
+
+
+def known_key(vault: Vault, name: str) -> str:
+    return vault.key("known", digest(name))
+
+
+async def marks_of(vault: Vault, name: str) -> tuple[str, ...]:
+    found = await vault.get(known_key(vault, name), Known, or_old=True)
+    return found.marks if found else ()
+
+
+async def remember(vault: Vault, name: str, mark: str) -> None:
+    """Add a mark after a login, which must not fail for it."""
+
+    def with_mark(old: Known | None) -> Known:
+        others = (one for one in (old.marks if old else ()) if one != mark)
+        return Known(marks=(*others, mark)[-MOST_MARKS:])
+
+    with suppress(StoreError, Failure):
+        if not vault.is_silent and not await vault.change(known_key(vault, name), Known, with_mark):
+            await vault.trim(vault.key("known"), MOST_USERS)

@@ -1,0 +1,76 @@
+"""Defines callers, their rights, and the ways in which a request is turned down. Pure."""
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from specs.login import Role as Role
+
+ANY_GROUP = "*"
+_RANKS = {role: rank for rank, role in enumerate(Role)}
+
+
+class Method(StrEnum):
+    """How a caller was recognised."""
+
+    PASSWORD = "password"  # noqa: S105
+    PAM = "pam"
+    OIDC = "oidc"
+    CERTIFICATE = "certificate"
+    TOKEN = "token"  # noqa: S105
+    LINK = "link"
+    SOCKET = "socket"
+    COMMAND = "command"
+    NONE = "none"
+
+
+class Forbidden(Failure):
+    """The caller may not do this."""
+
+    def __init__(self, message: str, next_command: str = "") -> None:
+        super().__init__(message, ExitCode.NOT_PERMITTED, next_command)
+
+
+class NotLoggedIn(Forbidden):
+    """The caller is not known, or no longer."""
+
+
+class PasswordNeeded(Forbidden):
+    """The caller may do this after proving once more who they are."""
+
+
+class NotFound(Failure):
+    """The object does not exist, or the caller may not know of it."""
+
+    def __init__(self, message: str, next_command: str = "") -> None:
+        super().__init__(message, ExitCode.USAGE, next_command)
+
+
+@dataclass(frozen=True, slots=True)
+class Caller:
+    """A person or a program. With `groups` the role holds for these only."""
+
+    name: str
+    role: Role
+    groups: tuple[str, ...]
+    method: Method
+
+    def may(self, role: Role, group: str | None = None) -> bool:
+        """Return whether the caller has the role for a group; None means the whole cluster."""
+        in_scope = not self.groups or group in (ANY_GROUP, *self.groups)
+        return self.method is not Method.NONE and in_scope and _RANKS[self.role] >= _RANKS[role]
+
+    def covers(self, role: Role, groups: tuple[str, ...]) -> bool:
+        """Return whether the caller may do all that this role may do for these groups."""
+        return all(self.may(role, group) for group in groups or (None,))
+
+    def require(self, role: Role, group: str | None = None) -> None:
+        if not self.may(role, ANY_GROUP):
+            raise Forbidden(f"this needs the role {role}, and {self.name} is {self.role}")
+        if not self.may(role, group):
+            groups = ", ".join(self.groups)
+            raise Forbidden(f"this reaches beyond the groups of {self.name}: {groups}")
+
+
+NOBODY = Caller("", Role.VIEWER, (), Method.NONE)

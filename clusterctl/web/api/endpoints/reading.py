@@ -1,0 +1,193 @@
+"""Answers what `status`, `get`, `why`, `events` and `schema` print as JSON."""
+
+import asyncio
+from typing import Any, Literal
+
+from pydantic import Field, RootModel
+
+from clusterctl.cli.commands import why
+from clusterctl.client.objects import Ref, parse_kind, parse_ref
+from clusterctl.render.events import concerns, severity
+from clusterctl.render.rows import document
+from clusterctl.views.cluster_state import ClusterState
+from clusterctl.views.group import iso
+from clusterctl.web.access.roles import Caller, NotFound, Role
+from clusterctl.web.access.visibility import group_of
+from clusterctl.web.api.actions import require_object
+from clusterctl.web.api.endpoint import Endpoint
+from clusterctl.web.api.live import View
+from clusterctl.web.api.visit import Visit
+from reconciler.decide.records import EventRecord
+from specs.document import Model
+from specs.schema import json_schema
+
+_OPEN_FIELDS = ("type", "group", "target")
+_OPEN_KINDS = ("Cluster", "ServerGroup", "Group", "Operation")
+
+
+class Stale(Model):
+    """Since when the store has not confirmed what is shown, and why."""
+
+    since: str | None
+    reason: str
+
+
+class Seen(Model):
+    """`storeRevision` is where to begin a watch. `stale` is null while the store has a quorum."""
+
+    store_revision: int
+    stale: Stale | None
+
+
+class Status(Seen, extra="allow"):
+    """All of `clusterctl status -o json`. While it is stale, `state` is critical."""
+
+    cluster: str
+    state: Literal["ok", "degraded", "critical"]
+    revision: int
+    coordinator: str | None
+    servers: list[dict[str, Any]]
+    groups: list[dict[str, Any]]
+    attention: list[dict[str, Any]]
+
+
+class Object(Model):
+    """An object as in `clusterctl get -o json`. Only who may edit it gets all of `spec`."""
+
+    api_version: str
+    kind: str
+    metadata: dict[str, Any]
+    spec: dict[str, Any]
+    status: dict[str, Any]
+
+
+class OneObject(Object, Seen):
+    """An object, and for its editors the `yaml` and the script `files` as they were applied."""
+
+    yaml: str | None = None
+    files: dict[str, str] | None = None
+
+
+class Objects(Seen):
+    items: list[Object]
+
+
+class Explanation(Seen, extra="allow"):
+    """All of `clusterctl why -o json`."""
+
+
+class Event(Model):
+    id: str
+    name: str
+    severity: str
+    server: str
+    at: str | None
+    fields: dict[str, Any]
+
+
+class Events(Seen):
+    items: list[Event]
+
+
+class EventQuery(Model):
+    about: str = Field(default="", examples=["group/web"])
+    limit: int = Field(default=1000, ge=1, le=100_000)
+
+
+class Waiting(Model):
+    wait: float = Field(default=0, ge=0, le=60, description="Seconds to wait for its end.")
+
+
+class JsonSchema(RootModel[dict[str, Any]]):
+    pass
+
+
+def seen(view: View) -> dict[str, Any]:
+    stale = {"since": iso(view.stale_since), "reason": view.stale_reason}
+    return {"storeRevision": view.revision, "stale": None if view.stale_since is None else stale}
+
+
+def object_json(caller: Caller, cluster: ClusterState, ref: Ref) -> dict[str, Any]:
+    """Return an object. Commands, variables and scripts often hold what is not for everybody."""
+    found = document(cluster, ref)
+    if ref.kind in _OPEN_KINDS or caller.may(Role.EDITOR, group_of(cluster.specs, ref.short)):
+        return found
+    return {**found, "spec": {k: v for k, v in found["spec"].items() if k in _OPEN_FIELDS}}
+
+
+def event_of(record: EventRecord) -> Event:
+    fields = record.model_dump(include={"id", "name", "server", "fields"})
+    return Event(**fields, severity=severity(record), at=iso(record.at_wall))
+
+
+async def get_status(visit: Visit) -> Status:
+    """Show the whole cluster, and what needs attention."""
+    view, name = await visit.view(), visit.connection.settings.cluster
+    worse: dict[str, Any] = {} if view.stale_since is None else {"state": "critical"}
+    return view.memo(Status, lambda: Status(**view.health.to_json(name) | seen(view) | worse))
+
+
+async def list_objects(visit: Visit, kind: str) -> Objects:
+    """List the objects of a kind, such as groups, servers or operations."""
+    view = await visit.view()
+    refs = view.cluster.refs(parse_kind(kind))
+    items = [Object(**object_json(visit.caller, view.cluster, ref)) for ref in refs]
+    return Objects(items=items, **seen(view))
+
+
+async def get_object(visit: Visit, kind: str, name: str) -> OneObject:
+    """Show one object."""
+    view, ref = await visit.view(), Ref(parse_kind(kind), name)
+    require_object(view.cluster, ref)
+    found = object_json(visit.caller, view.cluster, ref) | seen(view)
+    stored = view.cluster.stored.objects.get(str(ref))
+    if stored is not None and visit.may(Role.EDITOR, group_of(view.cluster.specs, ref.short)):
+        found |= {"yaml": stored.text, "files": stored.files}
+    return OneObject(**found)
+
+
+async def explain_object(visit: Visit, kind: str, name: str) -> Explanation:
+    """Explain the state of a group, resource, server or monitor."""
+    view, ref = await visit.view(), Ref(parse_kind(kind), name)
+    require_object(view.cluster, ref)
+    if ref.kind not in why.KINDS:
+        raise NotFound(f"nothing is decided about {ref.short}")
+    return Explanation(**why.explained(ref, view.cluster, list(view.events)).to_json() | seen(view))
+
+
+async def get_operation(visit: Visit, name: str, query: Waiting) -> OneObject:
+    """Show an operation, at once or when it has ended."""
+
+    def is_known(view: View) -> bool:
+        return name in view.seen_by(visit.caller).cluster.records.operations
+
+    def has_ended(view: View) -> bool:
+        return not is_known(view) or not view.cluster.records.operations[name].is_open
+
+    await visit.view()
+    await visit.site.live.until(is_known, min(query.wait, 0.5))  # another server may have taken it
+    await visit.site.live.until(has_ended, query.wait)
+    return await get_object(visit, "operation", name)
+
+
+async def list_events(visit: Visit, query: EventQuery) -> Events:
+    """List the newest events, oldest first."""
+    view, ref = await visit.view(), parse_ref(query.about) if query.about else None
+    found = [one for one in view.events if ref is None or concerns(one, ref.kind, ref.name)]
+    return Events(items=list(map(event_of, found[-query.limit :])), **seen(view))
+
+
+async def get_schema(visit: Visit, kind: str) -> JsonSchema:
+    """Show the JSON Schema of the specs of a kind."""
+    return JsonSchema(await asyncio.to_thread(json_schema, parse_kind(kind), visit.types))
+
+
+ENDPOINTS = (
+    Endpoint("GET", "/status", get_status),
+    Endpoint("GET", "/objects/{kind}", list_objects),
+    Endpoint("GET", "/objects/{kind}/{name}", get_object),
+    Endpoint("GET", "/objects/{kind}/{name}/why", explain_object),
+    Endpoint("GET", "/operations/{name}", get_operation),
+    Endpoint("GET", "/events", list_events),
+    Endpoint("GET", "/schemas/{kind}", get_schema),
+)

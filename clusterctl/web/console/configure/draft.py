@@ -1,0 +1,94 @@
+"""Keeps the changes that a person has saved but not applied, and their place in the wizard.
+
+Each account has one draft. It lies in the store, so it outlasts sessions and servers. It
+ends when its author loses any of the rights that it was saved with.
+"""
+
+from collections.abc import Callable, Mapping
+from typing import Any, Self
+
+from pydantic import Field
+
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.planning.edits import Content, Edit, Edits
+from clusterctl.web.access.roles import Role
+from clusterctl.web.access.vault import Kept, digest
+from clusterctl.web.api.visit import Visit
+from reconciler.spec_revisions import StoredSet
+
+LARGEST_BYTES = 2**20
+MOST_DRAFTS = 100
+KEEP_S = 90 * 86400.0
+_BYTES_A_CHANGE = 32 * 1024
+"""The store keeps each version for a while, so a large draft may be saved less often."""
+
+
+class Draft(Kept):
+    """`group` is the group of the wizard, and `unprotected` the failed checks that were accepted
+    there. `role` and `groups` are its author's; a draft of an older version has none."""
+
+    edits: dict[str, Edit] = Field(default_factory=dict)
+    step: int = 1
+    group: str = ""
+    unprotected: tuple[str, ...] = ()
+    role: Role | None = None
+    groups: tuple[str, ...] = ()
+
+    def but(self, **changes: Any) -> Self:
+        return self.model_copy(update=changes)
+
+    def with_edits(self, edits: Edits) -> Self:
+        """Add edits. An object that was edited before keeps what it was made from."""
+        found = dict(self.edits)
+        for name, edit in edits.items():
+            found[name] = Edit(old=found.get(name, edit).old, new=edit.new)
+        return self.but(edits={name: one for name, one in found.items() if one.old != one.new})
+
+    def without(self, edits: Edits) -> Self:
+        """Drop these edits, unless another window has changed them since."""
+        return self.but(edits={n: one for n, one in self.edits.items() if edits.get(n) != one})
+
+    def pending(self, stored: StoredSet) -> dict[str, Edit]:
+        """Return the edits whose result the cluster does not have."""
+        edits = sorted(self.edits.items())
+        return {name: one for name, one in edits if one.new != Content.of(stored.objects.get(name))}
+
+    def contents(self, stored: StoredSet) -> Mapping[str, Content]:
+        """Return all objects as they would be after an apply."""
+        found = {name: Content.of(item) for name, item in stored.objects.items()}
+        found |= {name: edit.new for name, edit in self.edits.items()}
+        return {name: one for name, one in sorted(found.items()) if one is not None}
+
+
+def _key(visit: Visit) -> str:
+    return visit.site.vault.key("drafts", digest(visit.caller.name))
+
+
+def _own(visit: Visit, draft: Draft | None) -> Draft:
+    # The rules of a Listener or a provider can take rights away without any change of an account.
+    if draft is None or (draft.role and not visit.caller.covers(draft.role, draft.groups)):
+        return Draft()
+    return draft
+
+
+async def read_draft(visit: Visit, *, or_old: bool) -> Draft:
+    return _own(visit, await visit.site.vault.get(_key(visit), Draft, or_old=or_old))
+
+
+async def change_draft(visit: Visit, change: Callable[[Draft], Draft]) -> None:
+    """Change the caller's newest draft. Raises `Failure` (2) if it would become too large."""
+    vault = visit.site.vault
+
+    def changed(old: Draft | None) -> Draft | None:
+        new = change(_own(visit, old)).but(role=visit.caller.role, groups=visit.caller.groups)
+        if (size := len(new.to_bytes())) > LARGEST_BYTES:
+            text = "a draft holds at most 1 MiB; apply a part of it first"
+            raise Failure(text, ExitCode.USAGE, "clusterctl apply -f PATH")
+        for _ in range(0, size, _BYTES_A_CHANGE):
+            visit.site.changes.take(f"draft of {visit.caller.name}")
+        is_empty = not (new.edits or new.group or new.unprotected or new.step > 1)
+        return None if is_empty else vault.stamped(new, KEEP_S)
+
+    if await vault.change(_key(visit), Draft, changed) is None:
+        await vault.trim(vault.key("drafts"), MOST_DRAFTS)

@@ -1,0 +1,91 @@
+"""Gives pages the cluster at one moment, with what several of them derive from it."""
+
+from collections.abc import Iterable, Mapping
+from functools import cached_property
+from itertools import islice
+
+from clusterctl.client.objects import Ref
+from clusterctl.render.events import concerns
+from clusterctl.views.group import GroupView
+from clusterctl.views.health import WORDS, Attention, Severity
+from clusterctl.views.mirror import MirrorView
+from clusterctl.views.mirrors import mirrors_of
+from clusterctl.views.monitor import MonitorView
+from clusterctl.web.access.roles import NotFound
+from clusterctl.web.access.visibility import group_of
+from clusterctl.web.api.live import View
+from reconciler.decide.records import EventRecord, Operation
+from reconciler.decide.records.maintenance import Pause, pause_name
+from specs.errors import nearest
+from specs.loading.load import TypeCatalogue
+from specs.spec_set import SpecSet
+
+LATEST_EVENTS = 8
+
+
+def missing(kind: str, name: str, known: Iterable[str] = ()) -> NotFound:
+    return NotFound(f"there is no {kind}/{name[:80]}{nearest(name, known)}")
+
+
+class Moment:
+    """One view, which templates know as `now`. All callers of equal rights share it."""
+
+    def __init__(self, view: View, types: TypeCatalogue) -> None:
+        self.state, self.members, self.events = view.cluster, view.members, view.events
+        self.health, self.stale_since, self.types = view.health, view.stale_since, types
+        self.specs = view.cluster.specs or SpecSet.of(())
+        self.event_revisions = view.event_revisions
+        self.alarms = self.health.alarms
+        if self.stale_since and 2 * sum(one.reachable for one in self.members) <= len(self.members):
+            text = "the store has no quorum: nothing starts or moves"
+            self.alarms = (Attention(Severity.CRITICAL, "store", text), *self.alarms)
+        self.verdict = "unknown" if self.stale_since else WORDS[self.health.severity]
+        self._ranks: dict[str, int] = {}
+        for item in self.health.attention:  # the worst comes first; a group is as bad as its parts
+            self._ranks.setdefault(item.subject, -item.severity)
+            if group := group_of(self.specs, item.subject):
+                self._ranks.setdefault(f"group/{group}", -item.severity)
+
+    @classmethod
+    def of(cls, view: View, types: TypeCatalogue) -> "Moment":
+        return view.memo("moment", lambda: cls(view, types))
+
+    def rank(self, kind: str, name: str) -> int:
+        """Return 0 for an object that is well, and less the worse it is."""
+        return self._ranks.get(f"{kind}/{name}", 0)
+
+    @cached_property
+    def groups(self) -> list[GroupView]:
+        """Return the groups, the worst first."""
+        return sorted(self.health.groups, key=lambda group: self.rank("group", group.name))
+
+    @cached_property
+    def mirrors(self) -> Mapping[str, MirrorView]:
+        return {mirror.name: mirror for mirror in mirrors_of(self.state)}
+
+    @cached_property
+    def operations(self) -> list[Operation]:
+        """Return the open operations, then the others; the newest first."""
+        found = self.state.records.operations.values()
+        return sorted(found, key=lambda one: (one.is_open, one.id), reverse=True)
+
+    def find(self, kind: str, name: str) -> Ref:
+        """Raise `NotFound` unless the object exists. A deleted group does while it is owned."""
+        known = [one.name for one in (self.groups if kind == "Group" else self.state.refs(kind))]
+        if name not in known:
+            raise missing(kind.lower(), name, known)
+        return Ref(kind, name)
+
+    def problems(self, *subjects: str) -> list[Attention]:
+        return [item for item in self.health.attention if item.subject in subjects]
+
+    def pause(self, target: str) -> Pause | None:
+        return self.state.records.pauses.get(pause_name(target))
+
+    def monitors_of(self, *targets: str) -> list[MonitorView]:
+        names = (name for name, one in self.specs.monitors.items() if one.spec.target in targets)
+        return [self.state.monitor(name) for name in sorted(names)]
+
+    def latest_events(self, ref: Ref) -> list[EventRecord]:
+        found = (event for event in reversed(self.events) if concerns(event, ref.kind, ref.name))
+        return list(islice(found, LATEST_EVENTS))

@@ -1,0 +1,70 @@
+"""Arranges the picture of a cluster: servers as columns; groups and heartbeat paths as rows."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from clusterctl.views.cordon import cordon_words
+from clusterctl.views.group import GroupView
+from clusterctl.views.liveness import HEARD
+from clusterctl.views.mirror import MirrorView
+from clusterctl.views.server import ONLINE, ServerView
+from clusterctl.web.console.frame.moment import Moment
+from specs.relations import Relations, relations_of
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """A group. `others` are the servers besides its owner that its spec allows."""
+
+    group: GroupView
+    others: Sequence[str]
+    unfit: frozenset[str]
+    mirrors: Sequence[MirrorView]
+
+
+@dataclass(frozen=True, slots=True)
+class Hearing:
+    """Which servers hear one server on one path, and which do not."""
+
+    heard_by: Sequence[str]
+    missed_by: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True)
+class Picture:
+    servers: Sequence[ServerView]
+    drained: frozenset[str]
+    rows: Sequence[Row]
+    paths: Mapping[str, Sequence[Hearing]]
+
+
+def picture_of(now: Moment, groups: Sequence[GroupView]) -> Picture:
+    servers = now.health.servers
+    # What a server in doubt reported last is not what it hears now.
+    reports = {one.name: one.heartbeats or {} for one in servers if one.state == ONLINE}
+    paths = {path for peers in reports.values() for heard in peers.values() for path in heard}
+
+    def hearing(server: str, path: str) -> Hearing:
+        said = {name: peers.get(server, {}).get(path) for name, peers in reports.items()}
+        missed = [name for name, state in said.items() if state not in (HEARD, None)]
+        return Hearing([name for name, state in said.items() if state == HEARD], missed)
+
+    relations = relations_of(now.specs.groups)
+    return Picture(
+        servers,
+        frozenset(one.name for one in servers if cordon_words(one.name, now.state.records)),
+        [_row(now, group, relations) for group in groups],
+        {path: [hearing(one.name, path) for one in servers] for path in sorted(paths)},
+    )
+
+
+def _row(now: Moment, group: GroupView, relations: Relations) -> Row:
+    allowed = now.specs.eligible_servers(group.name) if group.name in now.specs.groups else ()
+    if leader := relations.leader.get(group.name):
+        allowed = tuple(name for name in allowed if name in now.specs.eligible_servers(leader))
+    mirrors = [mirror for mirror in now.mirrors.values() if mirror.group == group.name]
+    unfit = {one.server for one in group.unready}
+    unfit |= {
+        side.server for one in mirrors if one.record for side in one.sides if not side.current
+    }
+    return Row(group, [name for name in allowed if name != group.owner], frozenset(unfit), mirrors)

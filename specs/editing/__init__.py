@@ -1,0 +1,1 @@
+"""Changes YAML text, and keeps the user's comments and layout."""

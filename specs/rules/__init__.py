@@ -1,0 +1,1 @@
+"""Checks that concern several objects. `check.py` runs all of them."""

@@ -1,0 +1,147 @@
+"""Checks the proofs that a group accepts: the conditions for `expired` (time alone), and the risk
+of `none`."""
+
+from collections.abc import Iterable, Iterator
+from enum import Enum, auto
+
+from specs.cluster import ClusterSpec
+from specs.errors import SpecProblem
+from specs.group import GroupSpec
+from specs.loading.yaml_text import Path
+from specs.resource import Resource
+from specs.spec_set import LoadedObject, ObjectRef, SpecSet
+
+WATCHDOG = "watchdog: {timeout: 1s}"
+BY_TIME = "proofs: [released, fenced, confirmed, expired]"
+PAUSABLE = "on a virtual machine, a watchdog is no proof for a group without a disk"
+_MOST_STEPS = 3
+
+
+class Expiry(Enum):
+    """From which servers a group accepts the proof `expired`."""
+
+    NEVER = auto()
+    HARDWARE_WATCHDOG = auto()
+    ANY_WATCHDOG = auto()
+
+
+def expiry_of(spec: GroupSpec, resources: Iterable[Resource]) -> Expiry:
+    """Return from which servers the group with these resources accepts `expired`."""
+    parts = tuple(resources)
+    if unguarded(parts):
+        return Expiry.NEVER
+    if "expired" in spec.proofs:
+        return Expiry.ANY_WATCHDOG
+    is_guarded = any(one.spec.refuses_old_writer for one in parts)
+    is_implied = is_guarded and "proofs" not in spec.model_fields_set
+    return Expiry.HARDWARE_WATCHDOG if is_implied else Expiry.NEVER
+
+
+def survives_a_pause(resources: Iterable[Resource]) -> bool:
+    """Return whether `expired` may come from a virtual machine. One that was paused resumes with
+    all that it ran, and only a disk can refuse it; `unguarded` names those that would not."""
+    return any(one.spec.is_disk for one in resources)
+
+
+def _is_virtual(specs: SpecSet) -> bool:
+    return specs.cluster is not None and specs.cluster.spec.timing.profile == "virtual"
+
+
+def can_promise(cluster: ClusterSpec, expiry: Expiry) -> bool:
+    """Return whether self-fencing can give this expiry in the cluster. With neighbours, no server
+    follows the heartbeats of a majority for long enough."""
+    is_virtual = expiry is Expiry.HARDWARE_WATCHDOG and cluster.timing.profile == "virtual"
+    return expiry is not Expiry.NEVER and not is_virtual and not cluster.heartbeat_neighbours
+
+
+def needs_promise(spec: GroupSpec, expiry: Expiry) -> bool:
+    """Return whether the expiry rests on self-fencing, and not on `onStoreLoss: stop` alone."""
+    return expiry is Expiry.HARDWARE_WATCHDOG or spec.on_store_loss == "keep"
+
+
+def advice_without_bmc(
+    specs: SpecSet, server: str, *, hardware: bool = True, virtual: bool = False
+) -> str:
+    """Return what to write so that all groups of the server fail over without a fence device; ""
+    if they do. `hardware` is False if its watchdog is known to stop with the machine, and
+    `virtual` is True if that is known to be a virtual one."""
+    cluster, missing = specs.cluster.spec if specs.cluster else None, {}
+    for name, group in sorted(specs.groups.items()):
+        if server not in specs.eligible_servers(name) or "none" in group.spec.proofs:
+            continue
+        resources = specs.resources_of(name)
+        if exposed := unguarded(resources):
+            return f"{', '.join(exposed)} needs a fence device with its own power, such as a PDU"
+        if (virtual or _is_virtual(specs)) and not survives_a_pause(resources):
+            return PAUSABLE
+        if specs.servers[server].spec.watchdog is None:
+            missing[f"server/{server}"] = WATCHDOG
+        expiry = expiry_of(group.spec, resources)
+        if expiry is Expiry.ANY_WATCHDOG and not needs_promise(group.spec, expiry):
+            continue
+        is_enough = hardware or expiry is Expiry.ANY_WATCHDOG
+        if cluster is not None and cluster.heartbeat_neighbours:
+            missing[f"group/{name}"] = f"{{onStoreLoss: stop, {BY_TIME}}}"
+        elif not is_enough or (cluster is not None and not can_promise(cluster, expiry)):
+            missing[f"group/{name}"] = BY_TIME
+    steps = [f"add {text} to {where}" for where, text in missing.items()]
+    return "; ".join(steps[:_MOST_STEPS])
+
+
+def unguarded(resources: Iterable[Resource]) -> list[str]:
+    """Return the resources that would accept the writes of a replaced owner."""
+    return [
+        one.metadata.name
+        for one in resources
+        if one.spec.one_writer or ((mirror := one.spec.mirror()) and mirror.asynchronous)
+    ]
+
+
+def check_proofs(specs: SpecSet) -> Iterator[SpecProblem]:
+    """Yield groups that accept `expired` without its conditions, or that give up the protection
+    with `none`."""
+    for name, group in specs.groups.items():
+        item = specs.objects[ObjectRef("Group", name)]
+        if "expired" in group.spec.proofs:
+            yield from _expired(specs, name, item, group.spec)
+        if "none" in group.spec.proofs:
+            yield from _none(specs, name, item, group.spec)
+
+
+def _none(specs: SpecSet, name: str, item: LoadedObject, spec: GroupSpec) -> Iterator[SpecProblem]:
+    path: Path = ("spec", "proofs", spec.proofs.index("none"))
+    exposed = [r.metadata.name for r in specs.resources_of(name) if r.spec.one_writer]
+    if exposed:
+        message = f"'none' would let two servers write to {', '.join(exposed)} and damage the data"
+        yield item.problem(path, message, "E0502")
+    else:
+        message = "'none': this group may run on two servers at once when the network is split"
+        yield item.problem(path, message, "W0607")
+
+
+def _expired(
+    specs: SpecSet, name: str, item: LoadedObject, spec: GroupSpec
+) -> Iterator[SpecProblem]:
+    path: Path = ("spec", "proofs", spec.proofs.index("expired"))
+    resources = specs.resources_of(name)
+    if exposed := unguarded(resources):
+        message = (
+            f"proof 'expired' is not enough for {', '.join(exposed)}: only a proven "
+            "stop keeps a second writer from damaging the data"
+        )
+        # Released versions accepted asynchronous mirrors under `stop`, and such specs stay valid.
+        was_valid = spec.on_store_loss == "stop" and not any(r.spec.one_writer for r in resources)
+        yield item.problem(path, message, "W0605" if was_valid else "E0502")
+    if _is_virtual(specs) and not survives_a_pause(resources):
+        yield item.problem(path, PAUSABLE, "W0605")
+    if spec.on_store_loss == "keep" and specs.cluster and specs.cluster.spec.heartbeat_neighbours:
+        message = "with heartbeatNeighbours, proof 'expired' needs onStoreLoss: stop"
+        yield item.problem(path, message, "E0502")
+    servers = specs.eligible_servers(name)
+    bare = [s for s in servers if specs.servers[s].spec.watchdog is None]
+    if bare and len(bare) == len(servers):
+        message = f"proof 'expired' needs a watchdog, but there is none on {', '.join(bare)}"
+        yield item.problem(path, message, "E0502")
+    elif bare:
+        message = f"no watchdog on {', '.join(bare)}: proof 'expired' will never come from there"
+        yield item.problem(path, message, "W0605")
