@@ -28,7 +28,7 @@ test: setup ## all tests but the long ones
 
 acceptance: setup ## real workloads through faults on labs (ARGS=--table, ARGS="--minutes 60")
 	@sh packaging/tools/setup.sh acceptance
-	@$(PYTHON) -m tests.acceptance $(ARGS)
+	@$(PYTHON) -m tests.system.acceptance $(ARGS)
 
 test-long: setup ## all tests
 	@sh packaging/tools/setup.sh long
@@ -39,14 +39,14 @@ test-pythons: setup ## tests without labs, with each Python from 3.11 on that is
 
 guest-test: setup ## disks on Debian's kernel, in virtual machines
 	@sh packaging/tools/setup.sh guest
-	@$(PYTHON) -m pytest -m guest tests/guests $(ARGS)
+	@$(PYTHON) -m pytest -m guest tests/system/guests $(ARGS)
 
 lint: setup ## style, types, import directions and translations
 	@$(PYTHON) -m ruff check .
 	@$(PYTHON) -m ruff format --check .
 	@$(PYTHON) -m mypy
 	@.venv/bin/lint-imports
-	@$(PYTHON) -m tests.language --check
+	@$(PYTHON) -m tests.clusterctl.language --check
 
 format: setup ## apply the style
 	@$(PYTHON) -m ruff check --fix .
@@ -61,13 +61,13 @@ simulate: setup ## simulated clusters with faults (SEEDS=0:200)
 	@$(PYTHON) -m tests.simulation --seeds $(SEEDS) $(ARGS)
 
 simulate-mirror: setup ## simulated mirrored disks with crashes (SEEDS=0:2000)
-	@$(PYTHON) -m tests.mirror.simulation --seeds $(SEEDS) $(ARGS)
+	@$(PYTHON) -m tests.reconciler.mirror.simulation --seeds $(SEEDS) $(ARGS)
 
 mirror-faults: setup ## real faults on two mirror engines (ARGS="--runs 50 --seed 1")
-	@$(PYTHON) -m tests.mirror.faults $(ARGS)
+	@$(PYTHON) -m tests.reconciler.mirror.faults $(ARGS)
 
 faults: setup ## real faults on a lab, out of a seed (ARGS="--minutes 10 --seed 1 --servers 3")
-	@$(PYTHON) -m tests.faults $(ARGS)
+	@$(PYTHON) -m tests.system.faults $(ARGS)
 
 docs: setup ## write the generated pages under docs/
 	@$(PYTHON) -m reconciler.reference
@@ -75,7 +75,7 @@ docs: setup ## write the generated pages under docs/
 	@$(PYTHON) -m clusterctl.cli.reference > docs/cli.md
 
 translations: setup ## bring the catalogues up to date, and list the texts that lack a translation
-	@$(PYTHON) -m tests.language
+	@$(PYTHON) -m tests.clusterctl.language
 
 lock: ## pin the Python packages with hashes (ARGS=--upgrade)
 	@sh packaging/tools/lock.sh $(ARGS)

@@ -23,8 +23,8 @@ from reconciler.mirror import commands
 from reconciler.mirror.engine import Engine
 from reconciler.ports.host import HostError
 from reconciler.ports.volumes import FileSystem
-from tests.clusterctl.conftest import FakeCluster, cluster
-from tests.resources.places import permit
+from tests.support.cli.fixtures import FakeCluster, cluster
+from tests.support.resources.places import permit
 
 __all__ = ["cluster"]
 

@@ -1,5 +1,5 @@
 #!/bin/sh
-# What tests/guests needs: QEMU, Debian's kernel with its modules, and the programs that run inside,
+# What tests/system/guests needs: QEMU, Debian's kernel with its modules, and the programs that run inside,
 # all unpacked into .tools/guest. Nothing is installed. Called by setup.sh; does nothing when it is
 # all there.
 set -eu

@@ -7,9 +7,9 @@
 #
 #   setup.sh [test|long|guest|data|bench]  test: also the etcd of the other Debian release, and what
 #                               servers of tests boot systemd with; long: and what only the long
-#                               tests need; guest: what tests/guests needs; data: the database of
+#                               tests need; guest: what tests/system/guests needs; data: the database of
 #                               examples/03-postgres-mirror; bench: what only the benchmarks need
-#   setup.sh acceptance         the workloads of tests/acceptance, their clients, and the guest
+#   setup.sh acceptance         the workloads of tests/system/acceptance, their clients, and the guest
 set -eu
 
 root=$(CDPATH='' cd -- "$(dirname -- "$0")/../.." && pwd)

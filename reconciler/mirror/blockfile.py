@@ -1,6 +1,6 @@
 """The port to a file of bytes (data or metadata), and its implementation on a real file.
 
-`tests.mirror.recording` has a second implementation, which forgets what was not flushed.
+`tests.reconciler.mirror.recording` has a second implementation, which forgets what was not flushed.
 """
 
 import ctypes

@@ -1,4 +1,4 @@
-"""The store: a small, strict view of etcd v3. `adapters.etcd` and `adapters.memory` implement it.
+"""The store: a small, strict view of etcd v3. `adapters.etcd` implements it.
 
 Error tree:
 

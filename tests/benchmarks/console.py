@@ -19,7 +19,7 @@ from clusterctl.lab.demo.console import login_link, open_console
 from clusterctl.lab.demo.story import Lab, events_since
 from clusterctl.lab.plan import load
 from tests.benchmarks import machine, place
-from tests.console.chromium import Chromium, link_is, running_chromium
+from tests.support.console.chromium import Chromium, link_is, running_chromium
 
 BROWSERS, SECONDS, MOVE_EVERY_S = 200, 10.0, 3.0
 Run = dict[str, Any]

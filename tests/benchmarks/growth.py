@@ -13,7 +13,7 @@ from reconciler.decide.owner_index import OwnerIndex
 from reconciler.decide.servers.expiry import must_hold
 from reconciler.decide.settled import Settled
 from reconciler.decide.snapshot import Snapshot
-from tests.decide.large import large
+from tests.support.decide.large import large
 
 
 def measure(runs: int, servers: int = 1000, groups: int = 10_000) -> Iterator[dict[str, Any]]:

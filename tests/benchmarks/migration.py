@@ -11,10 +11,10 @@ from typing import Any
 
 from clusterctl.lab.demo.story import Lab
 from tests.benchmarks import machine, place
-from tests.guests import libvirt_lab
-from tests.guests.tiny import boots, put_into_lab
-from tests.integration.groups import document, until
-from tests.integration.lab_under_test import LabUnderTest
+from tests.support.guests import libvirt_lab
+from tests.support.guests.tiny import boots, put_into_lab
+from tests.support.lab.groups import document, until
+from tests.support.lab.lab_under_test import LabUnderTest
 
 QEMU = {
     "memory": "96MiB",

@@ -1,9 +1,9 @@
 """Mirrored disks beside their base line, an ext4 on a loop device with direct I/O on a local file.
 
-Two real engines on this machine (`tests.mirror.pair`), so both copies share its processors and its
-disk; large writes are measured once more with a disk for each (`own_disks`). fio measures base line
-and mirror by turns, and with them what explains a miss: two base lines at once, and an engine
-without its other side. Needs root, /dev/fuse and fio.
+Two real engines on this machine (`tests.support.mirror.pair`), so both copies share its processors
+and its disk; large writes are measured once more with a disk for each (`own_disks`). fio measures
+base line and mirror by turns, and with them what explains a miss: two base lines at once, and an
+engine without its other side. Needs root, /dev/fuse and fio.
 """
 
 import os
@@ -21,7 +21,7 @@ from pathlib import Path
 from typing import Any
 
 from tests.benchmarks import fio, machine, own_disks
-from tests.mirror.pair import Side, pair, reaped, run, usable
+from tests.support.mirror.pair import Side, pair, reaped, run, usable
 
 SIZE = 1 << 30
 COPIED = 256 << 20

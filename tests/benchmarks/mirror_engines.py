@@ -18,7 +18,7 @@ from clusterctl.render.table import table
 from reconciler.drbd import resource_file
 from reconciler.mirror.settings import Settings
 from tests.benchmarks import fio, machine, report
-from tests.guests.guest import Guest, blank_disk, has_kvm, why_not
+from tests.support.guests.guest import Guest, blank_disk, has_kvm, why_not
 
 SIZE = 64 << 20
 FILE_MIB = 32
@@ -129,7 +129,7 @@ def _start_engines(guest: Guest, peer: Guest, role: str) -> None:
         guest.run("tee", files[-1], stdin=_own_settings(own, guest, peer))
         guest.run("tee", f"/run/{drbd}.res", stdin=_drbd_settings(drbd, guest, peer))
     guest.shell("drbdadm create-md --force all; drbdadm up all")
-    guest.python("tests.guests.own_engine", role, *files, timeout_s=BUILD_LIMIT_S)
+    guest.python("tests.system.guests.own_engine", role, *files, timeout_s=BUILD_LIMIT_S)
 
 
 def _own_settings(name: str, guest: Guest, peer: Guest) -> str:

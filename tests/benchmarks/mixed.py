@@ -10,7 +10,7 @@ from typing import Any
 
 from clusterctl.lab.demo.story import Lab
 from tests.benchmarks import machine, place, scale
-from tests.integration.groups import document
+from tests.support.lab.groups import document
 
 DUMMIES, PROGRAMS = 150, 30
 RESOURCES = DUMMIES + PROGRAMS + scale.GROUPS

@@ -9,7 +9,7 @@ from typing import Any
 
 from clusterctl.lab.demo.story import Lab
 from tests.benchmarks import idle, machine, place
-from tests.monitors.watch import document
+from tests.support.monitors.watch import document
 
 DATABASE = Path(__file__).parents[2] / "examples/03-postgres-mirror"
 OWNER, SETTLE_S = "n1", 45.0

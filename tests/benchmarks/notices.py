@@ -15,9 +15,9 @@ from pathlib import Path
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.settings import Choice
 from reconciler.ports.store import Put, Transaction
-from tests.integration.lab_under_test import LabUnderTest, eventually
-from tests.notices.given import document, event
-from tests.notices.test_lab import ctl, notices, shared, sidecars
+from tests.support.lab.lab_under_test import LabUnderTest, eventually
+from tests.support.notices.given import document, event
+from tests.support.notices.lab_setup import ctl, notices, shared, sidecars
 
 RUNS, FLOOD, BATCH, IDLE_S = 10, 10_000, 50, 20
 SCRIPT = r'"#!/bin/sh\ndate +%s.%N >>/srv/times; cat >>/srv/all\n"'

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from tests.mirror.pair import run
+from tests.support.mirror.pair import run
 
 FASTEST_MIB = 400
 _LIMITS = Path("/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device")

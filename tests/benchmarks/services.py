@@ -10,11 +10,11 @@ import tempfile
 import time
 from pathlib import Path
 
-from tests.config_sync.servers import Servers
-from tests.integration.etcd_cluster import EtcdCluster
-from tests.resources.places import permit
-from tests.services.bed import Bed, made_bed, until
-from tests.services.daemons import ADDRESS, bind, bird, dns_name, routed_address
+from tests.support.config_sync.servers import Servers
+from tests.support.lab.etcd_cluster import EtcdCluster
+from tests.support.resources.places import permit
+from tests.support.services.bed import Bed, made_bed, until
+from tests.support.services.daemons import ADDRESS, bind, bird, dns_name, routed_address
 
 RUNS, FILES, IDLE_S = 20, 200, 65.0
 

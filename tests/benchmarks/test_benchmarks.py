@@ -11,7 +11,7 @@ from reconciler.decide.records import EventRecord
 from tests.benchmarks import faults, growth, kept, many_peers, page, report, soak, stalls
 from tests.benchmarks.__main__ import ALL, main
 from tests.benchmarks.machine import Machine
-from tests.integration.lab_under_test import missing
+from tests.support.lab.lab_under_test import missing
 
 
 def runs_of(values: dict[str, float]) -> list[report.Run]:

@@ -7,9 +7,9 @@ from typing import Any
 
 from clusterctl.lab import plan, power
 from clusterctl.lab.demo.story import Lab
-from tests.acceptance.observer import pids_of
-from tests.acceptance.site_columns import interrupt
 from tests.benchmarks import machine, place
+from tests.support.interruptions import interrupt
+from tests.support.processes import pids_of
 
 SERIES = {"default": (100, 3.5), "virtual": (10, 25.0)}
 """By profile: how many faults, and the longest one in seconds."""

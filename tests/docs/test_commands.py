@@ -1,6 +1,6 @@
 """Every command that a page shows exists, with its options and arguments, as the program itself
 reads it; nothing is run here. What can be run is run by test_walk.py, and docs/install.md by
-tests/packaging/test_installed.py."""
+tests/system/packaging/test_installed.py."""
 
 import re
 import subprocess
@@ -11,8 +11,16 @@ import pytest
 
 from clusterctl import app
 from reconciler.events import CATALOGUE
-from tests.docs.blocks import PAGES, ROOT, Block, blocks, inline_commands, invocations, parse
 from tests.docs.script import MARK, expected, script
+from tests.support.docs.blocks import (
+    PAGES,
+    ROOT,
+    Block,
+    blocks,
+    inline_commands,
+    invocations,
+    parse,
+)
 
 
 def name_of(page: Path) -> str:

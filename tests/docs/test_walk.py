@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.docs.blocks import PAGES, ROOT, Block, blocks
 from tests.docs.script import MARK, expected, script
-from tests.integration.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
+from tests.support.docs.blocks import PAGES, ROOT, Block, blocks
+from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
 
 pytestmark = [*needs_lab, pytest.mark.long]
 

@@ -19,11 +19,11 @@ from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from pathlib import Path
 
-from tests.simulation.chaos import run_seed, size_of
 from tests.simulation.guards.table import GUARDS, without
-from tests.simulation.play import Outcome
 from tests.simulation.progress import Finished, Progress
 from tests.simulation.shrink import shrink
+from tests.support.simulator.chaos import run_seed, size_of
+from tests.support.simulator.play import Outcome
 
 FAILED, INTERRUPTED = 1, 130
 TELL_EVERY_S = 60.0

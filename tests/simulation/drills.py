@@ -4,10 +4,10 @@ goes off, and the drained server runs in the end."""
 import asyncio
 
 from reconciler.decide.records import Drill, DrillStep, OperationKind, OperationPhase
-from tests.simulation.cluster import SimCluster
 from tests.simulation.guards.stories import leader
-from tests.simulation.play import until
-from tests.simulation.scenarios import all_up, expect, operation, ownership, runs_on
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import until
+from tests.support.simulator.scenarios import all_up, expect, operation, ownership, runs_on
 
 MINUTES_S = 1200.0
 

@@ -11,11 +11,11 @@ from reconciler.decide.records import OperationKind
 from specs.document import Metadata
 from specs.group import Group
 from specs.resource import Resource
-from tests.simulation.cluster import SimCluster
-from tests.simulation.facts import OnlyNewcomers
-from tests.simulation.play import never, until
-from tests.simulation.scenarios import all_up, expect, ownership, runs_on
-from tests.simulation.specs import SimResource
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.facts import OnlyNewcomers
+from tests.support.simulator.play import never, until
+from tests.support.simulator.scenarios import all_up, expect, ownership, runs_on
+from tests.support.simulator.specs import SimResource
 
 LONG_S = 660.0
 """Twice as long as the longest pause between two tries: what repeats itself is seen."""

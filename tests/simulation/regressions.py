@@ -6,10 +6,10 @@ A seed is bound to the schedule that the generator drew then; what made it matte
 import asyncio
 
 from reconciler.decide.records import Operation, OperationKind, OperationPhase
-from tests.simulation.cluster import SimCluster
 from tests.simulation.guards import stories
-from tests.simulation.play import Story, until
-from tests.simulation.scenarios import (
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import Story, until
+from tests.support.simulator.scenarios import (
     all_up,
     expect,
     operation,

@@ -63,7 +63,7 @@ def main() -> int:
     options = parser.parse_args()
     if options.reworded:
         sys.meta_path.insert(0, _Finder())
-    from tests.simulation.chaos import run_seed
+    from tests.support.simulator.chaos import run_seed
 
     for seed in range(*map(int, options.seeds.split(":"))):
         outcome = run_seed(seed)

@@ -11,9 +11,9 @@ from hypothesis import HealthCheck, Phase, find, settings
 from hypothesis import strategies as st
 from hypothesis.errors import NoSuchExample
 
-from tests.simulation.chaos import run_seed, size_of
-from tests.simulation.faults import Fault, draw
-from tests.simulation.play import Outcome
+from tests.support.simulator.chaos import run_seed, size_of
+from tests.support.simulator.faults import Fault, draw
+from tests.support.simulator.play import Outcome
 
 MOST_RUNS = 200
 STAYS = 9  # of ten numbers: the first tries lack few faults

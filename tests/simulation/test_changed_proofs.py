@@ -2,12 +2,12 @@
 
 import asyncio
 
-from tests.simulation.cluster import SimCluster
-from tests.simulation.faults import change
 from tests.simulation.guards.self_fencing import cut_off_for_good, without_a_bmc
-from tests.simulation.play import play
-from tests.simulation.scenarios import expect, ownership
-from tests.simulation.variants import EVERY_PROOF, Variant
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.faults import change
+from tests.support.simulator.play import play
+from tests.support.simulator.scenarios import expect, ownership
+from tests.support.simulator.variants import EVERY_PROOF, Variant
 
 
 async def added_while_it_runs(cluster: SimCluster) -> None:

@@ -8,7 +8,7 @@ from concurrent.futures import ProcessPoolExecutor
 
 import pytest
 
-from tests.simulation.chaos import run_seed
+from tests.support.simulator.chaos import run_seed
 
 WORKERS = 2
 

@@ -7,8 +7,8 @@ import pytest
 from tests.simulation.guards import switch_stories as stories
 from tests.simulation.guards.clockwork_stories import WATCHED as WITHOUT_TOLERANCE
 from tests.simulation.guards.patience_stories import DEFAULT, WATCHED
-from tests.simulation.play import Story, play
-from tests.simulation.variants import Variant
+from tests.support.simulator.play import Story, play
+from tests.support.simulator.variants import Variant
 
 TOLD: dict[str, tuple[Story, Variant]] = {
     "keep": (stories.switch_dies, replace(WATCHED, stop=())),

@@ -3,8 +3,8 @@
 import pytest
 
 from tests.simulation.drills import STORIES
-from tests.simulation.play import Story, play
 from tests.simulation.seeds import with_seeds
+from tests.support.simulator.play import Story, play
 
 
 @with_seeds([1, 2])

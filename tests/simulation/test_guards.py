@@ -3,8 +3,8 @@
 import pytest
 
 from tests.simulation.guards.table import GUARDS, STORIES, Guard, catch
-from tests.simulation.play import Story, play
-from tests.simulation.variants import Variant
+from tests.support.simulator.play import Story, play
+from tests.support.simulator.variants import Variant
 
 pytestmark = pytest.mark.long  # `make acceptance` runs it, while the labs mostly wait
 

@@ -6,9 +6,9 @@ import random
 import pytest
 
 from reconciler.decide.records import OperationKind
-from tests.simulation.cluster import SimCluster
-from tests.simulation.play import play, until
-from tests.simulation.scenarios import all_up, expect, ownership, runs_on
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import play, until
+from tests.support.simulator.scenarios import all_up, expect, ownership, runs_on
 
 RECOVERY_S = 120.0
 

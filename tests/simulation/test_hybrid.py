@@ -19,12 +19,12 @@ from specs.document import Metadata
 from specs.group import Group
 from specs.resource import STANDBY_SUFFIX, Resource, ResourceSpec
 from specs.server_group import ServerGroup
-from tests.simulation.cluster import SimCluster
-from tests.simulation.facts import Down, Fact, Up
-from tests.simulation.faults import carry_out, draw, end_all
-from tests.simulation.invariants.base import Handler, Invariant
-from tests.simulation.play import Outcome, Story, never, play, until
-from tests.simulation.specs import SimResource
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.facts import Down, Fact, Up
+from tests.support.simulator.faults import carry_out, draw, end_all
+from tests.support.simulator.invariants.base import Handler, Invariant
+from tests.support.simulator.play import Outcome, Story, never, play, until
+from tests.support.simulator.specs import SimResource
 
 SITES = {"left": ("n1", "n2"), "right": ("n3", "n4", "n5")}
 GROUP, DISK = "a", "a-0"

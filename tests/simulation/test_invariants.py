@@ -13,7 +13,7 @@ from reconciler.decide.records import (
     Verdict,
 )
 from reconciler.decide.records.maintenance import Pause
-from tests.simulation.facts import (
+from tests.support.simulator.facts import (
     Applied,
     Copied,
     Deadline,
@@ -38,7 +38,7 @@ from tests.simulation.facts import (
     Up,
     Watched,
 )
-from tests.simulation.invariants import ALL, first_broken
+from tests.support.simulator.invariants import ALL, first_broken
 
 History = list[Fact]
 OWNER = ("run", "groups", "a")

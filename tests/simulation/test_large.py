@@ -1,15 +1,15 @@
 """A hundred servers on the real loops. Heartbeats are the simulator's model, in which all hear all;
-`tests/pulse/test_neighbours.py` shows that pulses with neighbours come to the same."""
+`tests/reconciler/pulse/test_neighbours.py` shows that pulses with neighbours come to the same."""
 
 from unittest.mock import patch
 
 import pytest
 
 from reconciler.pulse.ring import nearest
-from tests.decide.test_neighbours import with_neighbours
-from tests.simulation.cluster import SimCluster
-from tests.simulation.play import play, until
-from tests.simulation.scenarios import all_up, expect, isolate
+from tests.support.decide.neighbours_setup import with_neighbours
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import play, until
+from tests.support.simulator.scenarios import all_up, expect, isolate
 
 NEIGHBOURS = 2
 
@@ -39,5 +39,5 @@ async def _loses_a_neighbourhood(cluster: SimCluster) -> None:
 def test_groups_outlive_the_coordinator_a_neighbourhood_and_a_cut(
     servers: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("tests.simulation.play.LONGEST_CPU_S", 4.0 * servers)
+    monkeypatch.setattr("tests.support.simulator.play.LONGEST_CPU_S", 4.0 * servers)
     assert play(1, _loses_a_neighbourhood, servers).violation is None

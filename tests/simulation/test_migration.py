@@ -7,27 +7,15 @@ from dataclasses import replace
 import pytest
 
 from reconciler.decide.records import OperationKind
-from tests.simulation.chaos import run_seed
-from tests.simulation.cluster import SimCluster
-from tests.simulation.play import Outcome, play, until
-from tests.simulation.scenarios import all_up, ask, converged, expect, runs_on
-from tests.simulation.variants import PLAIN, variant_of
-from tests.simulation.world import NETWORKS
+from tests.simulation.migration_setup import LIVE, a_planned_move
+from tests.support.simulator.chaos import run_seed
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import Outcome, play, until
+from tests.support.simulator.scenarios import all_up, converged
+from tests.support.simulator.variants import variant_of
+from tests.support.simulator.world import NETWORKS
 
-LIVE = replace(PLAIN, live=True)
 MOVE_S = 4.0  # longer than a migration takes
-
-
-async def a_copy_that_nobody_hears_of(cluster: SimCluster) -> None:
-    """It has arrived on n3, but n1 does not know, goes on, and is stopped as usual."""
-    cluster.world.unheard_copies = True
-    await a_planned_move(cluster)
-
-
-async def a_planned_move(cluster: SimCluster) -> None:
-    await all_up(cluster)
-    await ask(cluster, OperationKind.MOVE, "group/a", "n3")
-    expect(runs_on(cluster, "n3"), "a on n3")
 
 
 def test_a_planned_move_goes_on_with_what_was_copied() -> None:

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.simulation import monitors
-from tests.simulation.play import Story, play
 from tests.simulation.seeds import with_seeds
+from tests.support.simulator import monitors
+from tests.support.simulator.play import Story, play
 
 STORIES: tuple[Story, ...] = (
     monitors.sick_on_one_server,

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.simulation.ordinary_life import LONG_STORIES, STORIES
-from tests.simulation.play import Story, play
+from tests.support.simulator.play import Story, play
 
 LONG = [pytest.param(story, marks=pytest.mark.long) for story in LONG_STORIES]
 

@@ -3,8 +3,8 @@
 import pytest
 
 from tests.simulation.guards import patience_stories as stories
-from tests.simulation.play import Story, play
-from tests.simulation.variants import Variant
+from tests.support.simulator.play import Story, play
+from tests.support.simulator.variants import Variant
 
 TOLD: tuple[tuple[Story, Variant], ...] = (
     (stories.every_server_stalls, stories.WATCHED),

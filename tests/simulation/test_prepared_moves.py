@@ -6,10 +6,10 @@ import pytest
 
 from reconciler.decide.operations.prepared_moves import LONGEST_WAIT_S
 from reconciler.decide.records import OperationKind
-from tests.simulation.cluster import SimCluster
-from tests.simulation.play import never, play, until
-from tests.simulation.ports import SimDriver
-from tests.simulation.scenarios import all_up, ownership, runs_on
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import never, play, until
+from tests.support.simulator.ports import SimDriver
+from tests.support.simulator.scenarios import all_up, ownership, runs_on
 
 
 @pytest.mark.parametrize("takes_s", [0.3, 0.7, 1000.0])

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.simulation import play
-from tests.simulation.cluster import SimCluster
 from tests.simulation.progress import Finished, Progress
+from tests.support.simulator import play
+from tests.support.simulator.cluster import SimCluster
 
 PROJECT = Path(__file__).parents[2]
 

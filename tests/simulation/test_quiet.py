@@ -7,7 +7,7 @@ from reconciler.decide.decide import decide, decide_locally
 from reconciler.decide.servers.expiry import must_hold
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops import act
-from tests.simulation.chaos import run_seed
+from tests.support.simulator.chaos import run_seed
 
 SEEDS = [2, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(3, 16))]
 

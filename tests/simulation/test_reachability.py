@@ -8,10 +8,10 @@ import pytest
 from reconciler.loops.links import LinkLoop
 from reconciler.ports.host import HeldAddress
 from specs.resource import Attachment
-from tests.simulation.cluster import SimCluster
-from tests.simulation.play import Story, never, play, until
-from tests.simulation.scenarios import all_up, expect, ownership, runs_on, verdict
-from tests.simulation.specs import SimResource
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import Story, never, play, until
+from tests.support.simulator.scenarios import all_up, expect, ownership, runs_on, verdict
+from tests.support.simulator.specs import SimResource
 
 TOLERANCE_S = 4.0
 

@@ -3,9 +3,9 @@
 import pytest
 
 from reconciler.decide.records.readiness import ServerReadiness
-from tests.simulation.cluster import SimCluster
-from tests.simulation.play import Story, never, play, until
-from tests.simulation.scenarios import all_up, converged, expect, ownership, runs_on
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import Story, never, play, until
+from tests.support.simulator.scenarios import all_up, converged, expect, ownership, runs_on
 
 
 def reports_lacks(cluster: SimCluster, *servers: str) -> bool:

@@ -5,10 +5,10 @@ from dataclasses import replace
 import pytest
 
 from tests.simulation import regressions
-from tests.simulation.chaos import run_seed
-from tests.simulation.play import Story, play
 from tests.simulation.seeds import with_seeds
-from tests.simulation.variants import variant_of
+from tests.support.simulator.chaos import run_seed
+from tests.support.simulator.play import Story, play
+from tests.support.simulator.variants import variant_of
 
 
 @pytest.mark.parametrize(("line", "story", "size"), regressions.STORIES)

@@ -11,10 +11,10 @@ from reconciler.decide.local import rights as leases
 from reconciler.decide.records import OperationKind, StoreLife
 from reconciler.loops import session
 from reconciler.ports.store import Put, Transaction
-from tests.simulation.cluster import SimCluster
-from tests.simulation.play import never, play, until
-from tests.simulation.scenarios import all_up, ask, blocked, converged, expect, runs_on
-from tests.simulation.world import NETWORKS
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import never, play, until
+from tests.support.simulator.scenarios import all_up, ask, blocked, converged, expect, runs_on
+from tests.support.simulator.world import NETWORKS
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(300)]
 

@@ -2,10 +2,10 @@
 
 import pytest
 
-from tests.simulation import scenarios
-from tests.simulation.cluster import SimCluster
-from tests.simulation.play import Story, play, until
 from tests.simulation.seeds import with_seeds
+from tests.support.simulator import scenarios
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import Story, play, until
 
 STORIES: tuple[Story, ...] = (
     scenarios.crash_of_the_owner,

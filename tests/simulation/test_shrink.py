@@ -1,7 +1,7 @@
 """A schedule that fails is made as small as it can be, and a failure is never lost on the way."""
 
-from tests.simulation.faults import Fault
 from tests.simulation.shrink import smallest
+from tests.support.simulator.faults import Fault
 
 FAULTS = tuple(Fault(float(at), "crash_agent", (f"n{at % 3 + 1}",)) for at in range(24))
 

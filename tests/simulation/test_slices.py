@@ -6,7 +6,7 @@ from reconciler.decide.decide import Steps, decide, decide_in_steps
 from reconciler.decide.settled import Settled
 from reconciler.decide.snapshot import Snapshot
 from reconciler.loops import act
-from tests.simulation.chaos import run_seed
+from tests.support.simulator.chaos import run_seed
 
 SEEDS = [4, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(5, 24))]
 

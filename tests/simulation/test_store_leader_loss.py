@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from tests.simulation.cluster import SimCluster
-from tests.simulation.play import Story, play, until
-from tests.simulation.scenarios import all_up, converged, expect, isolate, ownership, rejoin
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import Story, play, until
+from tests.support.simulator.scenarios import all_up, converged, expect, isolate, ownership, rejoin
 
 
 async def head(cluster: SimCluster) -> str:

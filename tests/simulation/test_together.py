@@ -2,10 +2,10 @@
 
 import pytest
 
-from tests.simulation.play import Story, play
 from tests.simulation.seeds import with_seeds
 from tests.simulation.together import STORIES
-from tests.simulation.variants import Variant
+from tests.support.simulator.play import Story, play
+from tests.support.simulator.variants import Variant
 
 
 @with_seeds([1, 2])

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from tests.simulation.chaos import run_seed
-from tests.simulation.virtual_time import SimClock, SimHandle, SimLoop
+from tests.support.simulator.chaos import run_seed
+from tests.support.simulator.virtual_time import SimClock, SimHandle, SimLoop
 
 PROJECT = Path(__file__).parents[2]
 
@@ -156,7 +156,7 @@ def test_the_same_seed_gives_the_same_trace_and_another_seed_another() -> None:
 def test_the_trace_does_not_depend_on_the_hash_seed() -> None:
     """Sets and dictionaries in an unlucky place would show here."""
     script = (
-        "import hashlib; from tests.simulation.chaos import run_seed; "
+        "import hashlib; from tests.support.simulator.chaos import run_seed; "
         "print(hashlib.sha256('\\n'.join(run_seed(7).trace).encode()).hexdigest())"
     )
     digests = {

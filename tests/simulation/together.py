@@ -3,10 +3,10 @@
 import asyncio
 
 from reconciler.decide.records import Operation, OperationKind, OperationPhase, Phase
-from tests.simulation.cluster import SimCluster
-from tests.simulation.play import never, until
-from tests.simulation.scenarios import ask, expect, operation, ownership, runs_on, verdict
-from tests.simulation.variants import Variant
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import never, until
+from tests.support.simulator.scenarios import ask, expect, operation, ownership, runs_on, verdict
+from tests.support.simulator.variants import Variant
 
 WITH, APART, AFTER = (Variant(relation=name) for name in ("with", "apart", "after"))
 

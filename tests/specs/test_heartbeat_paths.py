@@ -3,8 +3,7 @@
 import pytest
 
 from specs.errors import Severity, SpecErrors
-from tests.specs.sets import CLUSTER
-from tests.specs.test_check import SOUND, checked, only
+from tests.specs.sets import CLUSTER, SOUND, checked, only
 
 
 def with_path(path: str) -> tuple[str, ...]:

@@ -5,8 +5,9 @@ import pytest
 from specs.errors import SpecProblem
 from specs.loading.load import Source, load
 from specs.rules.check import check
-from tests.resources.places import REGISTRY
 from tests.specs.sets import CLUSTER, joined, server
+from tests.support.resources.places import REGISTRY
+from tests.support.specs.hybrid_disks_setup import disk
 
 SERVERS = [server(number).split("  fencing:")[0] for number in (1, 2, 3, 4)]
 
@@ -22,22 +23,6 @@ spec: {{servers: [{", ".join(servers)}]}}
 
 def group(name: str = "db", spec: str = "{serverGroups: [left, right]}") -> str:
     return f"apiVersion: clusterctl/v1\nkind: Group\nmetadata: {{name: {name}}}\nspec: {spec}\n"
-
-
-def disk(right: str = "right", name: str = "data", group: str = "db", more: str = "") -> str:
-    return f"""\
-apiVersion: clusterctl/v1
-kind: Resource
-metadata: {{name: {name}}}
-spec:
-  group: {group}
-  type: hybrid-disk
-  sides:
-    - {{serverGroup: left, device: /dev/disk/by-id/{name}-1}}
-    - {{serverGroup: {right}, device: /dev/disk/by-id/{name}-2}}
-  size: 1GiB
-  mountPoint: /srv/{name}
-{more}"""
 
 
 LEFT, RIGHT = server_group("left", "n1", "n2"), server_group("right", "n3", "n4")

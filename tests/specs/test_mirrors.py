@@ -5,8 +5,8 @@ import pytest
 from specs.errors import SpecProblem
 from specs.loading.load import Source, load
 from specs.rules.check import check
-from tests.resources.places import REGISTRY
 from tests.specs.sets import CLUSTER, GROUP, joined, server
+from tests.support.resources.places import REGISTRY
 
 MIRROR = """\
 apiVersion: clusterctl/v1

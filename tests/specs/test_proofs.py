@@ -1,7 +1,7 @@
 """`expired` is refused where time alone proves nothing."""
 
 from specs.errors import Severity
-from tests.specs.test_check import SOUND, checked, only, replaced, server
+from tests.specs.sets import SOUND, checked, only, replaced, server
 
 STOP = "  onStoreLoss: stop\n  proofs: [released, fenced, expired]\n"
 WATCHDOG = "  watchdog: {timeout: 1s}\n"

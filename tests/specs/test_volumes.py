@@ -8,8 +8,8 @@ from specs.loading.load import Source, load
 from specs.rules.check import check
 from specs.rules.volume_rules import check_moves
 from specs.spec_set import SpecSet
-from tests.resources.places import REGISTRY
 from tests.specs.sets import CLUSTER, GROUP, joined, server
+from tests.support.resources.places import REGISTRY
 
 SERVERS = [server(number).split("  fencing:")[0] for number in (1, 2, 3)]
 PAIR = GROUP.replace("[n1, n2, n3]", "[n1, n2]")

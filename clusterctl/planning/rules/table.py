@@ -1,6 +1,6 @@
 """Lists the admission rules. Every entrance runs every rule, unless its row gives a reason.
 
-A new rule also gets a bad spec in `tests/configure/test_admission.py`.
+A new rule also gets a bad spec in `tests/clusterctl/web/configure/test_admission.py`.
 """
 
 from clusterctl.planning.rules.agent_rules import check_agents

@@ -4,12 +4,12 @@ BMC that lies about it makes no two owners that serve. See `stories`."""
 import asyncio
 
 from reconciler.decide.records import OperationKind
-from tests.simulation import monitors
-from tests.simulation.cluster import SimCluster
 from tests.simulation.guards.clockwork_stories import deaf_to_all
 from tests.simulation.guards.stories import HEARTBEATS, cut_between, happened, others
-from tests.simulation.play import never, until
-from tests.simulation.scenarios import (
+from tests.support.simulator import monitors
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import never, until
+from tests.support.simulator.scenarios import (
     all_up,
     expect,
     isolate,
@@ -17,7 +17,7 @@ from tests.simulation.scenarios import (
     rejoin,
     runs_on,
 )
-from tests.simulation.variants import Variant
+from tests.support.simulator.variants import Variant
 
 DECEIVED = Variant(deceives=True)
 

@@ -152,7 +152,9 @@ def no_freeze(patch: Patch) -> None:
 
 def no_belief_in_the_others(patch: Patch) -> None:
     """Who hears everybody, and is heard by nobody, is alone, too."""
-    patch.setattr("tests.simulation.freezing.is_linked", lambda w, me: w.ears.hears_majority(me))
+    patch.setattr(
+        "tests.support.simulator.freezing.is_linked", lambda w, me: w.ears.hears_majority(me)
+    )
 
 
 def no_confirmation(patch: Patch) -> None:

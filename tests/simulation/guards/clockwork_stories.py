@@ -5,14 +5,14 @@ import asyncio
 from dataclasses import replace
 
 from reconciler.decide.records import OperationKind, OperationPhase
-from tests.simulation import restoring
-from tests.simulation.cluster import SimCluster
-from tests.simulation.devices import SPARES
-from tests.simulation.ears import NETWORKS
-from tests.simulation.facts import Exclusive
 from tests.simulation.guards.stories import at_note, happened, others
-from tests.simulation.play import never, until
-from tests.simulation.scenarios import (
+from tests.support.simulator import restoring
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.devices import SPARES
+from tests.support.simulator.ears import NETWORKS
+from tests.support.simulator.facts import Exclusive
+from tests.support.simulator.play import never, until
+from tests.support.simulator.scenarios import (
     all_up,
     ask,
     expect,
@@ -22,8 +22,8 @@ from tests.simulation.scenarios import (
     rejoin,
     runs_on,
 )
-from tests.simulation.specs import make_specs
-from tests.simulation.variants import Variant
+from tests.support.simulator.specs import make_specs
+from tests.support.simulator.variants import Variant
 
 WATCHED = Variant(stop=("a", "b"), expires=True, watchdog_s=1.0)
 STOPPING = Variant(stop=("a", "b"))

@@ -11,9 +11,9 @@ from reconciler.decide.records import FenceOutcome
 from reconciler.loops import act, fence, group_runner, session
 from reconciler.ports.driver import Permit, ResourceError
 from reconciler.ports.store import LeaseProof, Transaction
-from tests.simulation.devices import SimDevice
-from tests.simulation.ports import SimLocalState
-from tests.simulation.store import SimStore
+from tests.support.simulator.devices import SimDevice
+from tests.support.simulator.ports import SimLocalState
+from tests.support.simulator.store import SimStore
 
 Patch = pytest.MonkeyPatch
 

@@ -4,12 +4,12 @@ place, and not without theirs (`table.py`)."""
 import asyncio
 
 from reconciler.decide.records import FenceIntent
-from tests.simulation.cluster import SimCluster
-from tests.simulation.devices import MINUTES_S
 from tests.simulation.guards.stories import happened, leader, others
-from tests.simulation.play import until
-from tests.simulation.scenarios import all_up, expect, isolate, ownership, runs_on
-from tests.simulation.variants import Variant
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.devices import MINUTES_S
+from tests.support.simulator.play import until
+from tests.support.simulator.scenarios import all_up, expect, isolate, ownership, runs_on
+from tests.support.simulator.variants import Variant
 
 CLOUD = Variant(fence_s=60.0)
 """Devices may take a minute."""

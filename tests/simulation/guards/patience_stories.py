@@ -5,16 +5,16 @@ from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 
-from tests.simulation import faults, monitors
-from tests.simulation.cluster import SimCluster
-from tests.simulation.ears import NETWORKS
 from tests.simulation.guards.alone_stories import expect_no_restart
 from tests.simulation.guards.fence_stories import moved, slot
 from tests.simulation.guards.stories import HEARTBEATS, cut_between, happened, others
-from tests.simulation.play import never, until
-from tests.simulation.scenarios import all_up, expect, isolate, rejoin
-from tests.simulation.specs import make_specs
-from tests.simulation.variants import Variant
+from tests.support.simulator import faults, monitors
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.ears import NETWORKS
+from tests.support.simulator.play import never, until
+from tests.support.simulator.scenarios import all_up, expect, isolate, rejoin
+from tests.support.simulator.specs import make_specs
+from tests.support.simulator.variants import Variant
 
 DEFAULT = Variant(tolerance_s=4.0)
 VIRTUAL = Variant(tolerance_s=30.0)

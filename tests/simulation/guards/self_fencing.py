@@ -10,16 +10,24 @@ from reconciler.decide.records import OperationKind
 from reconciler.decide.servers import expiry
 from reconciler.pulse import deadman, witnesses
 from reconciler.pulse.watch import DeadMan
-from tests.simulation.cluster import SimCluster
-from tests.simulation.ears import NETWORKS
 from tests.simulation.guards.clockwork import no_freeze
 from tests.simulation.guards.clockwork_stories import deaf_to_all, moved_by_time
 from tests.simulation.guards.stories import at_note, happened
-from tests.simulation.play import never, until
-from tests.simulation.scenarios import all_up, ask, expect, isolate, ownership, rejoin, runs_on
-from tests.simulation.specs import make_specs
-from tests.simulation.test_holding import hold
-from tests.simulation.variants import Variant
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.ears import NETWORKS
+from tests.support.simulator.holding_setup import hold
+from tests.support.simulator.play import never, until
+from tests.support.simulator.scenarios import (
+    all_up,
+    ask,
+    expect,
+    isolate,
+    ownership,
+    rejoin,
+    runs_on,
+)
+from tests.support.simulator.specs import make_specs
+from tests.support.simulator.variants import Variant
 
 Patch = pytest.MonkeyPatch
 PROMISING = Variant(promises=True, watchdog_s=1.0)

@@ -5,11 +5,11 @@ import asyncio
 from contextvars import Context
 
 from reconciler.decide.records import OperationKind, OperationPhase
-from tests.simulation import monitors
-from tests.simulation.cluster import SimCluster
-from tests.simulation.ears import NETWORKS, path_of_heartbeats
-from tests.simulation.play import never, until
-from tests.simulation.scenarios import (
+from tests.support.simulator import monitors
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.ears import NETWORKS, path_of_heartbeats
+from tests.support.simulator.play import never, until
+from tests.support.simulator.scenarios import (
     all_up,
     ask,
     blocked,
@@ -20,7 +20,7 @@ from tests.simulation.scenarios import (
     rejoin,
     runs_on,
 )
-from tests.simulation.virtual_time import SimClock
+from tests.support.simulator.virtual_time import SimClock
 
 HEARTBEATS = tuple(path_of_heartbeats(network) for network in NETWORKS)
 

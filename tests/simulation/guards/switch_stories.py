@@ -3,11 +3,11 @@
 import asyncio
 from itertools import combinations
 
-from tests.simulation.cluster import SimCluster
 from tests.simulation.guards.alone_stories import expect_no_restart
 from tests.simulation.guards.stories import HEARTBEATS, cut_between, happened, others
-from tests.simulation.play import until
-from tests.simulation.scenarios import all_up, expect
+from tests.support.simulator.cluster import SimCluster
+from tests.support.simulator.play import until
+from tests.support.simulator.scenarios import all_up, expect
 
 GAP_S = 8.0
 

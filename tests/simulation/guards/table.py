@@ -6,17 +6,18 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.simulation import ordinary_life, scenarios, together
-from tests.simulation.chaos import run_seed
+from tests.simulation import ordinary_life, together
 from tests.simulation.guards import alone_stories as alone
 from tests.simulation.guards import clockwork, decisions, effects, patience, self_fencing, stories
 from tests.simulation.guards import clockwork_stories as own
 from tests.simulation.guards import fence_stories as fences
 from tests.simulation.guards import patience_stories as stalls
-from tests.simulation.play import Story, play
-from tests.simulation.test_holding import held_and_cut_off
-from tests.simulation.test_migration import LIVE, a_copy_that_nobody_hears_of
-from tests.simulation.variants import PLAIN, Variant
+from tests.simulation.migration_setup import LIVE, a_copy_that_nobody_hears_of
+from tests.support.simulator import scenarios
+from tests.support.simulator.chaos import run_seed
+from tests.support.simulator.holding_setup import held_and_cut_off
+from tests.support.simulator.play import Story, play
+from tests.support.simulator.variants import PLAIN, Variant
 
 Switch = Callable[[pytest.MonkeyPatch], None]
 

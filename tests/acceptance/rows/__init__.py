@@ -1,6 +1,0 @@
-"""The rows of the table: workloads as users get them."""
-
-from tests.acceptance.rows.mirrored import MIRRORED
-from tests.acceptance.rows.services import SERVICES
-
-ROWS = {row.name: row for row in (*MIRRORED, *SERVICES)}

@@ -1,0 +1,55 @@
+"""`status` raises one alarm for one cause, and none for what is as it was specified."""
+
+import json
+
+from reconciler.decide.records import (
+    FenceOutcome,
+    FenceRecord,
+    Operation,
+    OperationKind,
+    Ownership,
+    Phase,
+    Verdict,
+)
+from reconciler.ports.store import NoLeader
+from tests.support.cli.fixtures import KEYS, FakeCluster
+
+
+def test_a_server_that_blocks_several_groups_is_one_alarm(cluster: FakeCluster) -> None:
+    cluster.online().remove(KEYS.session("n1"))
+    for server in ("n1", "n2", "n3"):
+        cluster.remove(KEYS.server_status(server))
+    cluster.put(KEYS.group("jobs"), Ownership(group="jobs", epoch=1, owner="n1", boot_id="boot-n1"))
+    failed = {"outcome": FenceOutcome.FAILED, "executor": "n2", "detail": "no BMC"}
+    cluster.put(KEYS.fence("n1"), FenceRecord(server="n1", covers=("boot-n1",), **failed))
+    shown = cluster.run("status").out
+    assert "server/n1: is not proven stopped (no BMC); blocked: jobs, web" in shown
+    assert shown.count("no BMC") == shown.count("fence confirm n1") == 1
+    for_scripts = json.loads(cluster.run("status", "-o", "json").out)["attention"]
+    assert {"group/web", "group/jobs"} <= {item["object"] for item in for_scripts}
+
+
+def test_a_group_with_manual_startup_is_no_problem(cluster: FakeCluster) -> None:
+    cluster.online().remove(KEYS.group("web"))
+    waits = Verdict(group="web", phase=Phase.OFFLINE, next_command="clusterctl start group/web")
+    cluster.put(KEYS.verdict("web"), waits)
+    assert cluster.run("status", "--check").code == 0
+
+
+def test_a_failure_is_said_once(cluster: FakeCluster) -> None:
+    cluster.online().put(KEYS.group("web"), Ownership(group="web", epoch=3, cause="it broke"))
+    failed = Verdict(group="web", phase=Phase.FAILED, reasons=("it broke",))
+    cluster.put(KEYS.verdict("web"), failed)
+    assert cluster.run("status", "--check").out == "CRITICAL - demo: group/web failed: it broke\n"
+
+
+def test_a_request_that_waits_is_shown(cluster: FakeCluster) -> None:
+    asked = {"who": "ann", "result": "waits for group db"}
+    start = Operation(id="01", kind=OperationKind.START, target="group/web", **asked)
+    cluster.online().put(KEYS.operation("01"), start)
+    assert "the start that ann asked for waits for group db" in cluster.run("status").out
+
+
+def test_a_lost_quorum_is_critical(cluster: FakeCluster) -> None:
+    cluster.store_errors.append(NoLeader("no leader"))
+    assert cluster.run("status", "--check").code == 2

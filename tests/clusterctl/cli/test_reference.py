@@ -1,0 +1,17 @@
+"""The page of commands is what the commands say of themselves."""
+
+from pathlib import Path
+
+from clusterctl.cli.reference import reference
+from clusterctl.client.exit_codes import ExitCode
+
+PAGE = Path(__file__).parents[3] / "docs" / "cli.md"
+
+
+def test_the_page_is_up_to_date() -> None:
+    assert PAGE.read_text() == reference(), "python -m clusterctl.cli.reference > docs/cli.md"
+
+
+def test_every_exit_code_is_explained() -> None:
+    for code in ExitCode:
+        assert f"\n| {int(code)} | " in reference()

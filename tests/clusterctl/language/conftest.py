@@ -1,0 +1,3 @@
+from tests.support.cli.fixtures import cluster
+
+__all__ = ["cluster"]

@@ -1,3 +1,0 @@
-from tests.clusterctl.conftest import cluster
-
-__all__ = ["cluster"]

@@ -1,0 +1,229 @@
+"""`fence drill`: a drained server goes off and on again; nobody whom anybody needs."""
+
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from reconciler.decide.actions import PowerOn
+from reconciler.decide.fencing.power_on import MOST_TRIES
+from reconciler.decide.operations.drill_requests import IDLE_S, RETURN_S
+from reconciler.decide.records import (
+    Cordon,
+    Drill,
+    DrillStep,
+    FenceOutcome,
+    FenceReason,
+    OperationKind,
+    OperationPhase,
+)
+from reconciler.decide.snapshot import LocalFence
+from tests.support.decide.build import KEYS, Scene, boot, intent, result, written
+
+DONE, FAILED, RUNNING = OperationPhase.DONE, OperationPhase.FAILED, OperationPhase.RUNNING
+GUID = "guid-n3"
+
+
+def drained(scene: Scene | None = None, server: str = "n3") -> Scene:
+    return (scene or Scene()).put("cordons", server, Cordon(server=server))
+
+
+def asked(scene: Scene, server: str = "n3", id: str = "01") -> Scene:  # noqa: A002
+    return scene.operation(OperationKind.FENCE_DRILL, f"server/{server}", id)
+
+
+def begun(scene: Scene | None = None) -> Scene:
+    """The first decision has recorded the drill; the next one fences."""
+    made = asked(drained(scene))
+    return made.store(made.decide())
+
+
+def fenced(scene: Scene, **more: Any) -> Scene:
+    """The executor has written its result and closed the slot."""
+    scene.fence_slot = None
+    return scene.fenced("n3", age=0.0, **{"attempt": 1, "guid": GUID, **more})
+
+
+def off(scene: Scene | None = None) -> Scene:
+    made = fenced(begun(scene).silence("n3"), power_on_due=True)
+    return made.store(made.decide())
+
+
+def back(scene: Scene) -> Scene:
+    return scene.hear("n3", boot_id="n3-boot-2").session("n3", "n3-boot-2", age=0.0)
+
+
+def drill(scene: Scene) -> Drill:
+    found = scene.snapshot().drills["n3"].record
+    assert isinstance(found, Drill)
+    return found
+
+
+# -- whether it may begin ----------------------------------------------------------------------
+
+
+def refused(scene: Scene) -> str:
+    found = result(asked(scene).decide())
+    assert found is not None
+    assert found[0] is FAILED
+    return found[1]
+
+
+@pytest.mark.parametrize(
+    ("scene", "reason"),
+    [
+        (Scene(), "n3 is not drained: clusterctl drain n3"),
+        (Scene().put("cordons", "n3", Cordon(server="n3", boot_id=boot("n3"))), "being shut down"),
+        (drained().own("n3"), "n3 still owns web: clusterctl drain n3"),
+        (drained(Scene().server("n3", levels=0)), "n3 has no fence device"),
+        (drained().no_session("n3").silence("n3"), "n3 is not online"),
+        (drained().slot("n2"), "n2 is being fenced: clusterctl fence status"),
+        (drained().members_answer("n1", "n3"), "would lose the store's quorum"),
+        (
+            drained(Scene(servers=("n1", "n2", "n3", "n4")).no_session("n4").silence("n4")),
+            "without n3 only 2 of 4 servers would be online",
+        ),
+    ],
+)
+def test_whoever_is_needed_is_not_drilled(scene: Scene, reason: str) -> None:
+    assert reason in refused(scene)
+
+
+def test_two_servers_asked_for_at_once_are_not_drilled_together() -> None:
+    scene = asked(asked(drained(drained(), "n2"), "n2", "01"), "n3", "02")
+    scene.store(scene.decide())
+    assert (result(scene.decide(), "02") or ("", ""))[1].startswith(
+        "a fence drill of n2 is in progress"
+    )
+
+
+def test_members_that_were_not_asked_yet_are_waited_for() -> None:
+    scene = asked(drained()).members_answer()
+    wish = scene.tables["operations"]["01"]
+    scene.tables["operations"]["01"] = replace(wish, seen_at=scene.now)
+    assert result(scene.decide()) is None
+    assert any(type(effect).__name__ == "AskMembers" for effect in scene.decide().effects)
+
+
+# -- off ---------------------------------------------------------------------------------------
+
+
+def test_a_drill_fences_as_usual_once_it_is_recorded() -> None:
+    decision = begun().decide()
+    found = intent(decision)
+    assert found is not None
+    assert (found.victim, found.reason, found.attempt) == ("n3", FenceReason.DRILL, 1)
+    write = next(w for w in decision.writes if w.key == KEYS.fence_slot)
+    assert {key for key, _ in write.depends} == {KEYS.drill("n3"), KEYS.cordon("n3")}
+
+
+def test_failures_of_an_earlier_drill_hold_up_nothing() -> None:
+    scene = Scene().fenced("n3", FenceOutcome.FAILED, attempt=12, age=0.1)
+    found = intent(begun(scene).decide())
+    assert found is not None
+    assert found.attempt == 1
+
+
+def test_who_takes_groups_again_is_not_switched_off() -> None:
+    scene = begun()
+    del scene.tables["cordons"]["n3"]
+    decision = scene.decide()
+    assert intent(decision) is None
+    assert result(decision) == (
+        FAILED,
+        "switching off failed: n3 is not drained: clusterctl drain n3",
+    )
+
+
+def test_a_device_that_fails_from_everywhere_ends_it_and_the_server_runs_on() -> None:
+    scene = fenced(begun(), outcome=FenceOutcome.FAILED, detail="no answer", attempt=1)
+    second = intent(scene.decide())
+    assert second is not None
+    assert second.executor == "n2"
+    decision = fenced(scene, outcome=FenceOutcome.FAILED, detail="no answer", attempt=2).decide()
+    assert result(decision) == (FAILED, "switching off failed: no answer")
+    assert decision.after_commit == ()
+    scene.store(decision)
+    assert (drill(scene).passed, drill(scene).step) == (False, DrillStep.OFF)
+    assert intent(scene.decide()) is None
+
+
+def test_a_server_that_went_off_without_a_proof_is_switched_on_again() -> None:
+    scene = begun().silence("n3")
+    fenced(scene, outcome=FenceOutcome.FAILED, detail="reads on", attempt=2)
+    scene.store(scene.decide())
+    assert PowerOn("n3", 0.0) in scene.at(1).decide().after_commit
+    assert result(back(scene).decide()) == (FAILED, "switching off failed: reads on")
+
+
+def test_a_drill_that_nobody_can_carry_out_ends() -> None:
+    scene = begun().members_answer("n1")
+    assert intent(scene.decide()) is None
+    assert scene.decide().wake_at is not None
+    found = result(scene.at(IDLE_S).members_answer("n1").decide())
+    assert found is not None
+    assert found[0] is FAILED
+    assert "would lose the store's quorum" in found[1]
+
+
+# -- and on again ------------------------------------------------------------------------------
+
+
+def test_it_comes_back_on_even_if_a_fenced_server_would_stay_off() -> None:
+    scene = fenced(begun(Scene().server("n3", after="stay-off")).silence("n3"), power_on_due=True)
+    assert scene.at(1).decide().after_commit == (PowerOn("n3", 0.0),)
+
+
+def test_the_executor_says_that_the_power_is_due() -> None:
+    scene = begun(Scene().server("n3", after="stay-off"))
+    scene.store(scene.decide())
+    found = scene.fence_slot
+    assert found is not None
+    scene.local_fences[found.record.nonce] = LocalFence(FenceOutcome.CONFIRMED_OFF, "off")
+    record = written(scene.silence("n3").decide(), KEYS.fence("n3"))
+    assert record.power_on_due
+
+
+def test_the_drill_passes_once_the_agent_is_back() -> None:
+    scene = off()
+    assert result(scene.decide()) is None
+    decision = back(scene.at(20.0)).decide()
+    found = result(decision)
+    assert found is not None
+    assert found[0] is DONE
+    assert "was switched off by fence level 0 and was back after 20 s" in found[1]
+    scene.store(decision)
+    assert drill(scene).passed
+
+
+def test_a_server_that_does_not_come_back_fails_at_that_step() -> None:
+    scene = off()
+    scene.fenced("n3", power_on_tries=1, age=0.0, guid=GUID)
+    found = result(scene.at(RETURN_S).silence("n3").decide())
+    assert found is not None
+    assert found[1].startswith("coming back failed: n3 did not come back within 15 min")
+
+
+def test_a_device_that_cannot_switch_on_fails_at_that_step() -> None:
+    scene = off()
+    scene.fenced("n3", power_on_tries=MOST_TRIES, age=0.0)
+    found = result(scene.decide())
+    assert found is not None
+    assert found[1].startswith("switching on failed: no fence device could")
+
+
+def test_who_wants_it_off_meanwhile_has_his_way() -> None:
+    scene = off().operation(OperationKind.FENCE, "server/n3", "02", RUNNING)
+    scene.tables["fences"]["n3"] = replace(scene.tables["fences"]["n3"], mod_revision=1)
+    decision = scene.decide()
+    assert decision.after_commit == ()
+    assert "an operator asked to fence n3" in (result(decision) or ("", ""))[1]
+
+
+def test_a_drill_under_way_cannot_be_taken_back() -> None:
+    scene = begun().operation(OperationKind.CANCEL, "operation/01", "02")
+    found = result(scene.decide(), "02")
+    assert found == (
+        FAILED,
+        "the fence drill of n3 has already begun; it ends by switching n3 on again",
+    )

@@ -1,0 +1,96 @@
+"""When an attempt to switch a server off is abandoned.
+
+It ends when it is not needed any more, unless its command may already have been sent. It always
+ends when its own server has lost the right to fence.
+"""
+
+import asyncio
+from collections.abc import Callable
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from reconciler.decide.records import FenceIntent
+from reconciler.loops.right_to_fence import RightToFence
+from reconciler.ports.power import FenceError
+from tests.support.decide.build import Scene, agent
+
+DEADLINE_S = 10.0
+
+
+class Executor:
+    """n1 fences n3, which was silent. `scene` is what n1 sees."""
+
+    def __init__(self) -> None:
+        self.scene = Scene().silence("n3").slot("n3")
+        self.ended = asyncio.Event()
+        self.state: Any = SimpleNamespace(
+            me="n1",
+            specs=self.scene.snapshot().specs,
+            own_session=SimpleNamespace(incarnation=agent("n1")),
+            proof_at=self.scene.now,
+            clock=SimpleNamespace(now=lambda: self.scene.now, sleep=lambda _: asyncio.sleep(0)),
+            peers=SimpleNamespace(view=lambda: self.scene.snapshot().peers),
+            snapshot=self.scene.snapshot,
+        )
+        assert self.scene.fence_slot is not None
+        intent: FenceIntent = self.scene.fence_slot.record
+        self.right = RightToFence(self.state, intent)
+
+    async def device(self, *, sends: bool, then: Callable[[], object]) -> str:
+        """Open a session without an end. If `sends`, the command is sent before."""
+        if sends:
+            self.right.check()
+        then()
+        try:
+            for _ in range(50):
+                await asyncio.sleep(0)
+            return "off"
+        finally:
+            self.ended.set()
+
+    async def run(self, *, sends: bool, then: Callable[[], object] = lambda: None) -> str:
+        async with asyncio.timeout(DEADLINE_S):
+            return await self.right.while_it_lasts(self.device(sends=sends, then=then))
+
+
+async def test_a_fence_goes_on_while_it_is_needed() -> None:
+    assert await Executor().run(sends=True) == "off"
+
+
+async def test_a_server_that_is_well_again_does_not_wait_for_a_dead_device() -> None:
+    fence = Executor()
+    with pytest.raises(FenceError, match="n3 is heard again"):
+        await fence.run(sends=False, then=lambda: fence.scene.hear("n3"))
+    assert fence.ended.is_set()
+    with pytest.raises(FenceError, match="heard again"):
+        fence.right.check()
+
+
+async def test_after_the_command_only_the_device_tells_what_came_of_it() -> None:
+    fence = Executor()
+    assert await fence.run(sends=True, then=lambda: fence.scene.hear("n3")) == "off"
+
+
+@pytest.mark.parametrize("sends", [True, False])
+@pytest.mark.parametrize("how", ["gone", "another", "old proof"])
+async def test_without_its_session_this_server_ends_what_it_began(how: str, sends: bool) -> None:
+    """Once the session is gone, others take the fence slot for free.
+
+    So no fence agent may still run.
+    """
+    fence = Executor()
+
+    def lose() -> None:
+        if how == "old proof":
+            fence.state.proof_at -= 6.1
+        else:
+            new = SimpleNamespace(incarnation="new")
+            fence.state.own_session = None if how == "gone" else new
+
+    with pytest.raises(FenceError, match="n1 lost its session"):
+        await fence.run(sends=sends, then=lose)
+    assert fence.ended.is_set()
+    with pytest.raises(FenceError, match="n1 lost its session"):
+        fence.right.check()

@@ -1,0 +1,103 @@
+"""The stored status converges after writes whose outcome is unknown."""
+
+from unittest.mock import Mock
+
+import pytest
+
+from reconciler.decide.records import GroupStatus, MonitorStatus, Ownership, Phase
+from reconciler.loops.status import LATE_WRITE_S, StatusLoop
+from reconciler.ports.store import Delete, Indeterminate, Transaction
+from tests.support.decide.build import KEYS
+from tests.support.loops.act_setup import World
+
+KEY = KEYS.monitor_status("n1", "web")
+
+
+class Server(World):
+    def __init__(self):
+        super().__init__()
+        self.state = self.agent("n1")
+        self.state.snapshot = lambda: None
+        self.loop = StatusLoop(self.state, dict, {}, "test")
+
+    async def publish(self, reason):
+        self.state.monitors.clear()
+        if reason is not None:
+            self.state.monitors["web"] = MonitorStatus(monitor="web", server="n1", reason=reason)
+        await self.loop._publish()
+
+    async def time_out(self, reason):
+        """Return the transaction that got no answer."""
+        sent = []
+
+        async def unanswered(transaction, **_):
+            sent.append(transaction)
+            raise Indeterminate("timeout")
+
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(self.state.store, "commit", unanswered)
+            with pytest.raises(Indeterminate):
+                await self.publish(reason)
+        return sent[0]
+
+    def stored(self):
+        item = self.memory.get(KEY)
+        return item and MonitorStatus.from_bytes(item.value).reason
+
+
+CHANGES = pytest.mark.parametrize(
+    ("normal", "temporary"), [("heard", "silent"), (None, "silent"), ("heard", None)]
+)
+
+
+@CHANGES
+async def test_an_unanswered_write_is_corrected_at_once(normal, temporary):
+    server = Server()
+    await server.publish(normal)
+    server.memory.commit(await server.time_out(temporary))
+    assert server.stored() == temporary
+    await server.publish(normal)
+    assert server.stored() == normal
+
+
+@CHANGES
+async def test_a_write_that_arrives_after_its_correction_does_not_stay(
+    normal, temporary, monkeypatch
+):
+    server = Server()
+    await server.publish(normal)
+    late = await server.time_out(temporary)
+    await server.publish(normal)
+    server.memory.commit(late)
+    later = server.clock.now() + LATE_WRITE_S
+    monkeypatch.setattr(server.clock, "now", lambda: later)
+    await server.publish(normal)
+    assert server.stored() == normal
+
+
+async def test_a_restored_store_gets_the_unchanged_status():
+    server = Server()
+    await server.publish("heard")
+    server.memory.commit(Transaction((), (Delete(KEY),)))
+    server.state.cache.store_id = "restored"
+    await server.publish("heard")
+    assert server.stored() == "heard"
+
+
+async def test_a_new_boot_keeps_the_report_of_a_failed_stop_until_its_epoch_ends():
+    server = Server()
+    state, key = server.state, KEYS.group_status("n1", "db")
+    stopped = GroupStatus(group="db", server="n1", epoch=1, phase=Phase.OFFLINE)
+    loop = StatusLoop(state, lambda: {"db": Mock(status=lambda: stopped)}, {}, "test")
+    state.cache.group_status["n1", "db"] = stopped.model_copy(update={"stuck": "it hangs"})
+
+    def is_written(epoch, boot_id):
+        record = Ownership(group="db", owner="n1", epoch=epoch, boot_id=boot_id)
+        state.cache.maps["groups"]["db"] = Mock(record=record)
+        return key in loop._wanted()
+
+    assert not is_written(2, "earlier"), "the stored status has not been read yet"
+    state.cache.status_synced.set()
+    assert not is_written(1, "earlier")
+    assert is_written(2, "earlier")
+    assert is_written(2, state.boot_id)

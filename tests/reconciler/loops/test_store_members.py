@@ -1,0 +1,80 @@
+"""What agents learn of the store's members, and what etcd refuses them."""
+
+from types import SimpleNamespace
+from typing import Any
+
+from reconciler.decide.actions import AskMembers, MoveStoreLeader
+from reconciler.loops.fence import FenceLoop
+from reconciler.ports.store import Denied, MemberHealth
+from tests.support.decide.build import Scene
+from tests.support.resources.places import Recorder
+
+
+class Store:
+    """A store that hides who its members are, and refuses to move its leader."""
+
+    async def members(self, *, timeout_s: float) -> tuple[MemberHealth, ...]:
+        del timeout_s
+        url = "https://{}:2379"
+        hosts = ["10.0.0.1", "10.9.9.9"]
+        return tuple(MemberHealth(h, url.format(h), True, False, 1.0) for h in hosts)
+
+    async def move_leader(self, server: str) -> None:
+        raise Denied(f"move the lead to {server}: permission denied")
+
+
+def loop(events: Recorder) -> FenceLoop:
+    async def sleep(_: float) -> None:
+        return
+
+    state: Any = SimpleNamespace(
+        specs=Scene().snapshot().specs,
+        store=Store(),
+        events=events,
+        clock=SimpleNamespace(sleep=sleep, now=lambda: 1.0),
+        jitter=lambda s: s,
+        wake=lambda: None,
+    )
+    return FenceLoop(state, None, None)  # type: ignore[arg-type]
+
+
+async def test_members_whose_names_are_hidden_are_known_by_their_addresses() -> None:
+    fences = loop(Recorder())
+    await fences._ask_members()
+    assert [m.server for m in fences._state.store_members] == ["n1", "10.9.9.9"]
+
+
+async def test_a_nameless_member_on_two_networks_has_one_vote() -> None:
+    async def members(*, timeout_s: float) -> list[MemberHealth]:
+        seen = (("10.0.0.1", False), ("n1", True), ("10.0.0.1", False))
+        return [MemberHealth(host, f"https://{host}:2379", up, False, 1.0) for host, up in seen]
+
+    fences: Any = loop(Recorder())
+    fences._state.store.members = members
+    assert [(m.server, m.answered_at) for m in await fences._members(1.0)] == [("n1", 1.0)]
+
+
+async def test_a_refused_move_of_the_lead_is_told_once() -> None:
+    events = Recorder()
+    fences, effect = loop(events), MoveStoreLeader("n2")
+    assert fences._name(effect) is not None
+    await fences._perform(effect)
+    assert [name for name, _ in events.events] == ["store_leader_kept"]
+    assert fences._name(effect) is None
+
+
+async def test_a_member_behind_a_shared_address_says_nothing_of_its_server() -> None:
+    async def members(*, timeout_s: float) -> list[MemberHealth]:
+        hosts = {"n1": "10.0.0.1", "n2": "localhost", "n3": "10.0.0.1"}
+        return [MemberHealth(n, f"https://{h}:2379", True, False, 1.0) for n, h in hosts.items()]
+
+    fences: Any = loop(Recorder())
+    fences._state.store.members = members
+    assert [m.is_at_server for m in await fences._members(1.0)] == [True, False, False]
+
+
+async def test_members_that_all_answered_may_be_asked_again_at_once() -> None:
+    fences = loop(Recorder())
+    for _ in range(2):
+        assert fences._name(AskMembers()) is not None
+        await fences._perform(AskMembers())

@@ -1,0 +1,156 @@
+"""A server that is reset to a snapshot, with data and metadata, does not pass as up to date."""
+
+import os
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+from unittest.mock import AsyncMock
+
+import pytest
+
+from reconciler.adapters.linux import bound_mirrors, mirror_checkpoints
+from reconciler.adapters.linux.bound_mirrors import BoundMirrors
+from reconciler.adapters.linux.mirror_engines import LinuxMirrorEngines
+from reconciler.loops.mirror_checkpoints import MirrorCheckpointLoop
+from reconciler.mirror.header import Header
+from reconciler.ports.host import HostError
+from reconciler.ports.mirrors import EngineView, MirrorPlan
+from tests.reconciler.mirror.bindings_setup import SIZE, built, plan, state_directory
+from tests.reconciler.mirror.seal_setup import device, needs_engines
+from tests.support.loops.act_setup import World
+
+__all__ = ["state_directory"]
+
+
+class Server:
+    """An agent with a stand-in for the engine. `metadata` is that of the running engine."""
+
+    def __init__(self, folder: Path, engine: str, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.folder, self.world = folder, World()
+        self.plan = replace(plan(folder), engine=engine)
+        self.binding = built(plan(folder))
+        self.serves, self.writes = False, 0
+        self.abort = AsyncMock()
+        for name, call in {
+            "ensure": AsyncMock(side_effect=self._start),
+            "quit": AsyncMock(side_effect=lambda _: setattr(self, "metadata", "")),
+            "view": AsyncMock(side_effect=self._view),
+            "abort": self.abort,
+        }.items():
+            monkeypatch.setattr(LinuxMirrorEngines, name, call)
+        self.boot()
+
+    def _start(self, wanted: MirrorPlan) -> None:
+        self.metadata = wanted.metadata
+
+    def _view(self, name: str) -> EngineView | None:
+        header = Header(name, SIZE, "g1", fresh=False)
+        return EngineView(self.serves, 0, "", False, "", header, "boot") if self.metadata else None
+
+    def boot(self) -> None:
+        self.metadata = ""
+        self.mirrors = BoundMirrors(self.folder, None, "boot")
+        self.loop = MirrorCheckpointLoop(self.world.agent("n1"), self.mirrors)
+
+    async def has_its_lineage(self) -> bool:
+        await self.loop.step()
+        await self.mirrors.ensure(self.plan)
+        return self.metadata == self.binding.metadata
+
+    async def write(self) -> None:
+        self.writes += 1
+        os.utime(self.plan.data, (self.writes, self.writes))
+        await self.loop.step()
+
+    def snapshot(self) -> Callable[[], object]:
+        saved = self.binding.checkpoint.read_bytes()
+        return lambda: self.binding.checkpoint.write_bytes(saved)
+
+
+@pytest.fixture(params=["own", "drbd"])
+async def server(
+    request: pytest.FixtureRequest, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> Server:
+    found = Server(tmp_path, request.param, monkeypatch)
+    assert await found.has_its_lineage()
+    await found.write()
+    return found
+
+
+@pytest.mark.parametrize("written", [False, True])
+async def test_a_snapshot_that_lacks_writes_ends_the_lineage(server: Server, written: bool) -> None:
+    revert = server.snapshot()
+    await (server.write() if written else server.loop.step())
+    revert()
+    for _ in range(2):
+        server.boot()
+        assert await server.has_its_lineage() is not written
+
+
+async def test_reboots_and_a_new_store_keep_the_lineage(server: Server) -> None:
+    for world in (server.world, World()):
+        server.world = world
+        server.boot()
+        assert await server.has_its_lineage()
+        await server.write()
+
+
+async def test_no_engine_starts_before_the_store_has_answered(
+    server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(bound_mirrors, "STORE_TIMEOUT_S", 0.0)
+    server.boot()
+    with pytest.raises(HostError, match="store has not confirmed"):
+        await server.mirrors.ensure(server.plan)
+    assert not server.metadata
+
+
+async def test_a_snapshot_with_memory_is_noticed_under_a_running_engine(server: Server) -> None:
+    revert, memory = server.snapshot(), dict(vars(server.loop))
+    await server.write()
+    await server.write()
+    revert()
+    vars(server.loop).update(memory)
+    server.mirrors.use_checkpoints(memory["_counts"])
+    await server.write()  # its write to the store is refused
+    await server.loop.step()
+    with pytest.raises(HostError, match="reset to a snapshot"):
+        await server.mirrors.prepare("a", "g1")
+    server.serves = True
+    with pytest.raises(HostError, match="reset to a snapshot"):
+        await server.mirrors.ensure(server.plan)
+    assert server.abort.await_count == 1
+    server.serves = False
+    assert not await server.has_its_lineage()
+
+
+async def test_a_counter_that_could_not_be_saved_is_not_published(
+    server: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def full(*_: object, **__: object) -> None:
+        raise OSError(28, "No space left on device")
+
+    monkeypatch.setattr(mirror_checkpoints, "replace_file", full)
+    await server.write()
+    server.boot()
+    assert await server.has_its_lineage()
+
+
+def test_a_counter_does_not_catch_up_while_the_store_is_unreachable(tmp_path: Path) -> None:
+    binding = built(plan(tmp_path))
+    for second in range(3):
+        os.utime(binding.data, (second, second))
+        assert mirror_checkpoints.advance(binding, {}).count == 1
+
+
+@needs_engines
+@pytest.mark.integration
+def test_the_counter_of_a_device_rises_only_after_a_write(tmp_path: Path) -> None:
+    with device(tmp_path / "image") as path:
+        binding = replace(built(plan(tmp_path)), data=path)
+        first = mirror_checkpoints.advance(binding, {})
+        assert mirror_checkpoints.advance(binding, {first.id: 1}).count == 1
+        with Path(path).open("r+b", buffering=0) as disk:
+            disk.write(b"row")
+            os.fsync(disk.fileno())
+        assert mirror_checkpoints.advance(binding, {first.id: 1}).count == 2

@@ -1,0 +1,236 @@
+"""A lab with workloads, as the events see it: what an administrator can do, and waiting."""
+
+import contextlib
+import json
+import re
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from pathlib import Path
+from typing import Any
+
+from clusterctl.lab import inside, plan, power
+from tests.system.acceptance import observer
+from tests.system.acceptance.evidence import Due, Intended, Log, Read, Running, Write, select
+from tests.system.acceptance.judge import judge
+from tests.system.acceptance.rows.row import Row
+
+DEADLINE_S = 240.0
+"""For every wait. It is far above any normal duration, and below a pause or backoff of minutes."""
+STEADY_WRITES = 5
+SERVERS = ("n1", "n2", "n3")
+PAIR = SERVERS[:2]
+"""The servers that run groups. The third one only votes."""
+_RUN_EACH = """
+import json, sys
+for words in json.loads(sys.argv[1]):
+    from clusterctl import app
+    if code := app.run(words):
+        sys.exit(code)
+"""
+
+
+class Failed(Exception):
+    """A requirement was violated, or a step could not be carried out."""
+
+
+def other(server: str) -> str:
+    return PAIR[1 - PAIR.index(server)]
+
+
+class Cluster:
+    def __init__(self, directory: Path, rows: Sequence[Row], source: Path) -> None:
+        self.directory, self.rows = directory, rows
+        self.source = source
+        """The tree whose `clusterctl` the administrator uses."""
+        self.shared = directory / "shared"
+        self.log = Log(self.shared / "evidence.jsonl")
+        self.specs: dict[str, str] = {}
+        self.suffix = ""
+        """What renames have added to the name of each row."""
+        self._began = time.monotonic()
+
+    @property
+    def plan(self) -> plan.Plan:
+        return plan.load(self.directory)
+
+    @property
+    def mirrors(self) -> list[str]:
+        return [f"{self.group(row)}-disk" for row in self.rows if row.mirror_mib]
+
+    def group(self, row: Row) -> str:
+        return row.name + self.suffix
+
+    def say(self, text: str) -> None:
+        print(f"{time.strftime('%T')} {time.monotonic() - self._began:4.0f}s {text}", flush=True)
+
+    def ctl(self, *words: str, check: bool = True) -> subprocess.CompletedProcess[str]:
+        return self.ctl_each([words], check=check)
+
+    def ctl_each(
+        self, lines: Sequence[Sequence[str]], *, check: bool = True
+    ) -> subprocess.CompletedProcess[str]:
+        """Run command lines until one fails, in one process: starting it is their main cost."""
+        for words in lines:
+            self.say(f"  clusterctl {' '.join(words)}"[:150])
+        done = subprocess.run(
+            [sys.executable, "-c", _RUN_EACH, json.dumps(lines)],
+            cwd=self.source,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=2 * DEADLINE_S,
+            check=False,
+        )
+        if check and done.returncode:
+            raise Failed(
+                f"clusterctl {lines[0][0]}: exit {done.returncode}\n{done.stdout}{done.stderr}"
+            )
+        return done
+
+    def shell(self, node: str, script: str) -> None:
+        if not script:
+            return
+        self.say(f"  {node}# {' '.join(script.split())}"[:150])
+        lab = self.plan
+        # The output goes to a file, because a daemon that the script starts would hold a pipe open.
+        argv = ["sh", "-ec", f"exec >/srv/output 2>&1\n{script}"]
+        if code := inside.run_on(lab, lab.node(node), argv, timeout_s=DEADLINE_S).returncode:
+            raise Failed(f"{node}: exit {code} of {script}\n{(self.shared / 'output').read_text()}")
+
+    def apply(self, text: str, *options: str) -> None:
+        path = self.shared / "specs.yaml"
+        path.write_text(text)
+        self.ctl("apply", "-f", str(path), "--source", "acceptance", *options)
+
+    def all_specs(self) -> str:
+        """Return the specs with today's names. Paths, ports and scripts never change."""
+        texts = []
+        for name, text in self.specs.items():
+            reference = rf"(?:(?<=name: )|(?<=group: )){name}\b|(?:(?<=[ \[])|(?<=resource/))"
+            own = "|".join(re.findall(rf"name: {name}(-[-\w]+)", text))
+            texts.append(re.sub(rf"{reference}{name}(?=(?:{own})\b)", name + self.suffix, text))
+        return "---\n".join(texts)
+
+    def press(self, action: str, *servers: str) -> None:
+        self.say(f"  {action}: {', '.join(servers)}")
+        inside.press(self.plan, [self.plan.server(name) for name in servers], action)
+
+    def intend_shutdown(self, server: str, *, forced: bool) -> None:
+        self.log.append(Intended(server, time.monotonic(), forced))
+
+    def boot_id(self, server: str) -> str:
+        state = power.read(self.plan.node_directory(server))
+        return state.boot_id if state.running else ""
+
+    def status(self) -> dict[str, Any]:
+        """Return the observer's latest `status -o json`, with its time as `at`."""
+        path = self.shared / observer.STATUS_FILE
+        latest = json.loads(path.read_text()) if path.exists() else {}
+        return {"at": 0.0, "groups": [], "servers": [], "attention": [], **latest}
+
+    def owner(self, row: Row) -> str:
+        """Return the server that last answered the client."""
+        writes = select(self.log.records(), Write, row.name)
+        return next(write.server for write in reversed(writes) if write.server)
+
+    def move(self, rows: Iterable[Row], server: str) -> None:
+        moving = [row for row in rows if self.owner(row) != server]
+        self.ctl_each([("move", self.group(row), "--to", server, "--no-wait") for row in moving])
+        self.wait(
+            lambda: [
+                f"{row.name} is not on {server}" for row in moving if self.owner(row) != server
+            ]
+        )
+
+    @contextlib.contextmanager
+    def undisturbed(self) -> Iterator[None]:
+        """Require that no workload is restarted or moved by the block, or by its effects."""
+        names = [row.name for row in self.rows]
+        before = observer.scan(self.plan, names)
+        yield
+        self.settle()
+        survivors = {row for row, _, _ in before & observer.scan(self.plan, names)}
+        if restarted := sorted(set(names) - survivors):
+            raise Failed(f"restarted without need: {', '.join(restarted)}")
+
+    def wait(self, obstacles: Callable[[], Sequence[str]]) -> None:
+        deadline = time.monotonic() + DEADLINE_S
+        reported = time.monotonic()
+        while remaining := obstacles():
+            if time.monotonic() > deadline:
+                raise Failed(f"after {DEADLINE_S:.0f} s: {'; '.join(remaining)}")
+            if time.monotonic() > reported + 20:
+                self.say(f"  waiting: {'; '.join(remaining)}"[:600])
+                reported = time.monotonic()
+                self.check()
+            time.sleep(0.5)
+
+    def serves(self) -> None:
+        """Do nothing until every row takes writes and was read back; then ask the judge."""
+        since, start = time.monotonic(), len(self.log.records())
+        self.log.read_request.touch()
+        waiting = {row.name for row in self.rows}
+
+        def obstacles() -> list[str]:
+            records = [record for record in self.log.records()[start:] if record.at >= since]
+            samples, found = select(records, Running), []
+            for name in sorted(waiting):
+                writes = select(records, Write, name)[-STEADY_WRITES:]
+                errors = [write.error for write in writes if write.error]
+                if errors or len(writes) < STEADY_WRITES or not select(records, Read, name):
+                    found.append(f"{name} does not serve {errors[-1:]}")
+                elif not samples or writes[-1].server not in samples[-1].servers.get(name, ()):
+                    # Otherwise a wrong `process` pattern would pass as "never two writers".
+                    found.append(f"the observer finds no process of {name}")
+                else:
+                    waiting.remove(name)
+                    until = max(writes[-1].until, select(records, Read, name)[0].at)
+                    self.log.append(Due(name, since, until))
+            return found
+
+        try:
+            self.wait(obstacles)
+        finally:
+            if time.monotonic() > since + DEADLINE_S:
+                for name in waiting:
+                    self.log.append(Due(name, since, time.monotonic()))
+        self.check()
+
+    def settle(self) -> None:
+        """Do nothing until the cluster is fully redundant again and every row serves."""
+        self.serves()
+        since = time.monotonic()
+        self.wait(lambda: self._degradations(since))
+        self.serves()
+
+    def _degradations(self, since: float) -> list[str]:
+        status = self.status()
+        if status["at"] < since or "error" in status:
+            return [f"no status {status.get('error', '')}"]
+        boots = {
+            one["name"]: one["bootId"] for one in status["servers"] if one["state"] == "online"
+        }
+        green = observer.green_rows(status)
+        found = [
+            f"{name} is not online" for name in SERVERS if boots.get(name) != self.boot_id(name)
+        ]
+        found += [f"{row.name} is not green" for row in self.rows if row.name not in green]
+        members = status["store"]["members"]
+        found += [f"no store on {one['server']}" for one in members if not one["reachable"]]
+        return found and found + [f"{one['object']}: {one['text']}" for one in status["attention"]]
+
+    def violations(self) -> list[str]:
+        records = list(self.log.records())
+        for server in SERVERS:
+            history = (self.plan.node_directory(server) / "power-history.jsonl").read_text()
+            records += observer.shutdowns(server, map(json.loads, history.splitlines()))
+        return [
+            f"{one.kind}: {one.subject} at {one.at - self._began:.0f}s: {one.detail}"
+            for one in judge(records, {row.name: row.detection_s for row in self.rows})
+        ]
+
+    def check(self) -> None:
+        if self.violations():
+            raise Failed("the judge found violations")

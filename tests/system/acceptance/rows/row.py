@@ -1,0 +1,56 @@
+"""What the suite must know of a workload."""
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.system.acceptance.programs.protocols import Connection, Http
+
+EXISTING = range(1, 21)
+"""The numbers that each service holds before the client starts."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Row:
+    """One workload. Scripts run under `sh -e`, and /srv is storage that all servers share."""
+
+    name: str
+    """One word. It names the group, and the names of its resources begin with it."""
+    host: int
+    """The last byte of its address."""
+    port: int
+    protocol: type[Connection] = Http
+    process: str
+    """A regular expression for the start of the command line of the process that serves."""
+    recipe: tuple[str, ...] = ()
+    """The recipe of `clusterctl create` and its own options."""
+    mirror_mib: int = 0
+    more_specs: str = ""
+    """YAML that follows what the recipe prints."""
+    build: Callable[[Path], None] | None = None
+    """Puts files into the shared storage."""
+    install: str = ""
+    """The recipe's first steps, on both servers."""
+    before: tuple[str, str] | None = None
+    """A node, and the script that creates the existing data there before the first `apply`."""
+    after: str = ""
+    """Creates the existing data on the owner, for rows that let the recipe format the disk."""
+    upgrade: str = ""
+    """What an upgrade of its package runs."""
+    by_hand: tuple[str, str]
+    """What an administrator does during a pause: first on the owner, then on the standby."""
+    detection_s: float = 45.0
+    """How long `status` may stay green: three probes of a recipe's monitor, with their timeouts."""
+
+    @property
+    def address(self) -> str:
+        return f"10.77.2.{self.host}"
+
+
+def write_file(path: str, text: str) -> str:
+    return f"cat >{path} <<'END'\n{text.strip()}\nEND\n"
+
+
+def reconfigure(package: str) -> str:
+    """Run the package's real maintainer scripts, as an upgrade does."""
+    return f"DEBIAN_FRONTEND=noninteractive dpkg-reconfigure {package}"

@@ -1,0 +1,64 @@
+"""The table is complete, and the runner reports what its jobs did."""
+
+import sys
+from itertools import islice
+from pathlib import Path
+
+import pytest
+
+from clusterctl.recipes._answers import all_recipes
+from tests.system.acceptance.cluster import Cluster
+from tests.system.acceptance.columns import COLUMNS
+from tests.system.acceptance.jobs import Job, run_all
+from tests.system.acceptance.rows import ROWS
+from tests.system.acceptance.scenario import random_steps
+from tests.system.acceptance.selection import DEFAULT, TABLE
+
+
+def test_each_recipe_has_a_row() -> None:
+    assert {row.recipe[0] for row in ROWS.values() if row.recipe} == set(all_recipes())
+
+
+def test_all_rows_fit_into_one_lab() -> None:
+    assert len({row.host for row in ROWS.values()}) == len(ROWS)
+    assert len({row.port for row in ROWS.values()}) == len(ROWS)
+    assert all(name.isalnum() for name in ROWS)
+
+
+def test_the_default_covers_each_row_and_each_column() -> None:
+    assert {row for lab in DEFAULT for row in lab.rows} == set(ROWS)
+    assert {column for lab in DEFAULT for column in lab.columns} == set(COLUMNS)
+
+
+def test_the_table_has_every_cell() -> None:
+    cells = {(row, column) for lab in TABLE for row in lab.rows for column in lab.columns}
+    assert cells == {(row, column) for row in ROWS for column in COLUMNS}
+
+
+def test_the_seed_decides_the_sequence() -> None:
+    first, again, other = (list(islice(random_steps(seed, [*ROWS]), 99)) for seed in (1, 1, 2))
+    assert first == again != other
+    assert {event for event, _, _ in first} >= set(COLUMNS)
+
+
+def test_a_rename_changes_names_and_nothing_else(tmp_path: Path) -> None:
+    text = """
+        metadata: {name: NAME}
+        metadata: {name: NAME-disk}
+        spec: {group: NAME, type: nfs, dependsOn: [NAME-disk], target: resource/NAME-disk}
+        spec: {file: /var/nfs.img, mountPoint: /srv/nfs, command: [nfs-ganesha, nfs]}
+    """
+    cluster = Cluster(tmp_path, (), tmp_path)
+    cluster.specs, cluster.suffix = {"nfs": text.replace("NAME", "nfs")}, "-r4"
+    assert cluster.all_specs() == text.replace("NAME", "nfs-r4")
+
+
+def test_jobs_that_fail_hang_or_skip_everything_are_reported(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    good = Job(tmp_path / "good", ("true",))
+    bad = Job(tmp_path / "bad", (sys.executable, "-c", "raise SystemExit('the reason')"))
+    hung = Job(tmp_path / "hung", ("sleep", "600"), timeout_s=0)
+    skipped = Job(tmp_path / "skipped", ("echo", "3 skipped in 0.1s"))
+    assert run_all([bad, good, hung, skipped], 1) == [bad, hung, skipped]
+    assert "the reason" in capsys.readouterr().out

@@ -1,0 +1,123 @@
+"""Commands of a page, typed as the page has them on the servers of installed_servers.py."""
+
+import re
+from pathlib import Path
+
+from tests.system.packaging.installed_servers import (
+    BMC_PASSWORD,
+    NAMES,
+    InstalledServers,
+    eventually,
+)
+
+INSTALL = (Path(__file__).parents[3] / "docs/install.md").read_text(encoding="utf-8")
+SERVICE = "http://10.77.2.100:8080/"
+
+
+def lines_to_type(text: str) -> list[tuple[str, str]]:
+    """Return (where, command) of each line to type in the `console` blocks of a page."""
+    blocks = re.findall(r"^```console\n(.*?)^```", text, flags=re.MULTILINE | re.DOTALL)
+    lines = [line for block in blocks for line in block.splitlines()]
+    return [(match[1], match[2]) for line in lines if (match := re.match(r"(\w+)[#$] (.*)", line))]
+
+
+class Walk:
+    """Runs commands as the page has them and keeps account of them."""
+
+    def __init__(self, servers: InstalledServers, page: str = INSTALL) -> None:
+        self.servers = servers
+        self.lines = lines_to_type(page)
+        self.open = list(self.lines)
+
+    def __call__(self, where: str, command: str, text: str = "") -> str:
+        """Run a line of the page; its output."""
+        assert (where, command) in self.lines, f"not on the page: {where}# {command}"
+        names = NAMES if where == "each" else (where,)
+        output = [self.on(name, command, text) for name in names]
+        self.open = [each for each in self.open if each != (where, command)]
+        return "".join(output)
+
+    def on(self, name: str, command: str, text: str = "") -> str:
+        """Run something on one server in /root; its output."""
+        return self.servers.run(name, "sh", "-c", f"cd /root; {command}", text=text).stdout
+
+
+def answer(servers: InstalledServers) -> str:
+    """Which server answers a client, or nothing."""
+    done = servers.outside("curl", "-s", "--max-time", "1", SERVICE, check=False)
+    return done.stdout.strip()
+
+
+def pid_of(servers: InstalledServers, name: str, words: str) -> str:
+    """Pids on a server whose command line contains `words`."""
+    return servers.run(name, "pgrep", "-f", words, check=False).stdout.strip()
+
+
+def cgroup(servers: InstalledServers, name: str, pid: str) -> str:
+    return servers.run(name, "grep", "^0::", f"/proc/{pid}/cgroup").stdout
+
+
+def main_pid(servers: InstalledServers, name: str, unit: str) -> str:
+    return servers.run(name, "systemctl", "show", "-P", "MainPID", unit).stdout.strip()
+
+
+def has_started(servers: InstalledServers, name: str) -> bool:
+    return not servers.run(name, "systemctl", "list-jobs", "--no-legend", "clusterctl-*").stdout
+
+
+def make_cluster(walk: Walk) -> None:
+    servers = walk.servers
+    (init,) = [line for where, line in walk.lines if "cluster init" in line]
+    servers.run("n1", "systemctl", "unmask", "etcd.service")
+    servers.run("n1", "systemctl", "start", "etcd.service")
+    refused = servers.run("n1", *init.split(), check=False)
+    assert refused.returncode != 0
+    assert "systemctl disable --now etcd.service" in refused.stderr
+    servers.run("n1", "systemctl", "disable", "--now", "etcd.service")
+    servers.run("n1", "systemctl", "mask", "etcd.service")
+    walk("n1", init)
+    for name in ("n2", "n3"):
+        token = walk("n1", "clusterctl cluster token")
+        number = name[1:]
+        addresses = f"--address 10.77.1.1{number} --address 10.77.2.1{number}"
+        walk(name, f"clusterctl cluster join - --server {name} {addresses}", token)
+    for name in NAMES:  # `init` and `join` start the units without waiting for them
+        eventually(
+            lambda name=name: has_started(servers, name), f"the units of {name} have started"
+        )
+    active = walk("each", "systemctl is-active clusterctl-etcd clusterctl-agent")
+    assert active.split() == ["active"] * 6
+    for name in NAMES:
+        assert walk.on(name, "systemctl is-active clusterctl-enrolment") == "active\n"
+    for words, priority in (("bin/etcd --", 5), ("bin/reconciler", 10), ("reconciler.pulse", 50)):
+        (pid,) = pid_of(servers, "n1", words).split()
+        policy = servers.run("n1", "chrt", "-p", pid).stdout
+        assert "SCHED_RR" in policy
+        assert f"priority: {priority}\n" in policy
+
+
+def first_group(walk: Walk) -> None:
+    servers = walk.servers
+    for name in NAMES:
+        servers.put(name, "/etc/clusterctl/secrets/bmc", f"{BMC_PASSWORD}\n", 0o644)
+    walk("each", "chmod 600 /etc/clusterctl/secrets/bmc")
+    (specs,) = re.findall(r"^```yaml\n(.*?)^```", INSTALL, flags=re.MULTILINE | re.DOTALL)
+    servers.put("n1", "/root/cluster.yaml", specs)
+    walk("n1", "clusterctl apply cluster.yaml")
+    walk("n1", "clusterctl fence test")
+    walk("n1", "clusterctl apply /usr/share/doc/clusterctl/examples/01-web/web.yaml")
+    walk("n1", "clusterctl wait group/web --for online --timeout 60s")
+    assert "web" in walk("n1", "clusterctl status")
+    eventually(lambda: answer(servers) == "n1", "n1 answers the client")
+
+
+def healthy(walk: Walk, name: str = "n1") -> str:
+    """ "ok" when `clusterctl status --check` on that server finds nothing to say."""
+    done = walk.servers.run(name, "clusterctl", "status", "--check", check=False)
+    return "ok" if done.returncode == 0 else done.stdout
+
+
+def boot_id(servers: InstalledServers, name: str) -> str:
+    if not servers.init(name):
+        return ""
+    return servers.run(name, "cat", "/run/clusterctl/boot-id", check=False).stdout
