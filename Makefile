@@ -72,7 +72,7 @@ faults: setup ## real faults on a lab, out of a seed (ARGS="--minutes 10 --seed 
 docs: setup ## write the generated pages under docs/
 	@$(PYTHON) -m reconciler.reference
 	@$(PYTHON) -m reconciler.events
-	@$(PYTHON) -m clusterctl.cli.reference > docs/cli.md
+	@$(PYTHON) -m clusterctl.cli.reference > docs/reference/cli.md
 
 translations: setup ## bring the catalogues up to date, and list the texts that lack a translation
 	@$(PYTHON) -m tests.clusterctl.language

@@ -1,4 +1,4 @@
-"""Writes docs/reference/ from the models: `python -m reconciler.reference [--check]`.
+"""Writes docs/reference/fields/ from the models: `python -m reconciler.reference [--check]`.
 
 One page for each kind and each type, from the same source as `clusterctl explain`. With `--check`
 nothing is written, and the exit code is 1 when a page is not what the models say.
@@ -21,7 +21,7 @@ from specs.resource import ResourceSpec
 from specs.schema import explain, topics
 from specs.spec_set import KINDS
 
-DIRECTORY = Path("docs/reference")
+DIRECTORY = Path("docs/reference/fields")
 COMMAND = "python -m reconciler.reference"
 _HEADER = "| Field | Type | Default | A change disturbs | Meaning |\n|---|---|---|---|---|\n"
 _FAMILIES: dict[str, TypeFamily] = {"resource": "resource", "monitor": "monitor", "fence": "fence"}

@@ -1,4 +1,4 @@
-"""Spec revisions on a store: apply, read, history, rollback (docs/concepts.md).
+"""Spec revisions on a store: apply, read, history, rollback (docs/concepts/objects.md).
 
 Objects and manifest chunks are stored under their SHA-256 and never change. A revision names its
 chunks; `spec/head` names the revision. What an apply writes stays invisible until the one

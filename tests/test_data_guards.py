@@ -1,4 +1,5 @@
-"""Commands, recipes and the package leave existing data alone. See docs/data-safety.md."""
+"""Commands, recipes and the package leave existing data alone. See
+docs/internals/data-safety.md."""
 
 import os
 import subprocess

@@ -8,7 +8,7 @@ import click
 
 from clusterctl.recipes._recipe import Basics, Cook, Parsed, Piece, Recipe
 
-EXISTING_DATABASE = "To keep them, follow docs/existing-database.md before the first apply."
+EXISTING_DATABASE = "To keep them, follow docs/guides/existing-database.md before the first apply."
 
 # For a start script that has set `disks`. Its arguments are a name for the message, and a path.
 REQUIRE_ON_DISK = """\

@@ -10,7 +10,7 @@
 #       echo "listen_addresses = '*'" >/etc/postgresql/17/main/conf.d/cluster.conf
 #       echo 'host all all 10.77.2.0/24 scram-sha-256' >>/etc/postgresql/17/main/pg_hba.conf
 # - The disk hides the databases that are in /var/lib/postgresql now. To keep them, follow
-#   docs/existing-database.md before the first apply.
+#   docs/guides/existing-database.md before the first apply.
 
 # The preferred server comes first.
 apiVersion: clusterctl/v1

@@ -1,4 +1,4 @@
-# A script gets every warning and error. docs/notices.md has mail, chat, SNMP, syslog and lamps.
+# A script gets every warning and error. docs/guides/notifications.md has mail, chat, SNMP, syslog and lamps.
 apiVersion: clusterctl/v1
 kind: Notifier
 metadata: {name: logbook}

@@ -1,9 +1,10 @@
-"""Writes docs/resource-agents.md: which installed OCF agents work without another cluster manager.
+"""Writes docs/reference/resource-agents.md: which installed OCF agents work without another cluster
+manager.
 
-As root: `.venv/bin/python packaging/tools/agent_table.py > docs/resource-agents.md`. It runs
-`meta-data` and `validate-all` of each agent as the product does, without parameters, in namespaces
-of its own: without a network, and with files that cannot be changed. Agents that speak to a cloud
-are not run: some ask its metadata service before anything else.
+As root: `.venv/bin/python packaging/tools/agent_table.py > docs/reference/resource-agents.md`. It
+runs `meta-data` and `validate-all` of each agent as the product does, without parameters, in
+namespaces of its own: without a network, and with files that cannot be changed. Agents that speak
+to a cloud are not run: some ask its metadata service before anything else.
 """
 
 import asyncio

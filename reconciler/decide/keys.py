@@ -1,4 +1,5 @@
-"""Builds every key of the store. No other module does (docs/concepts.md tells who writes which)."""
+"""Builds every key of the store. No other module does (docs/concepts/objects.md tells who writes
+which)."""
 
 from dataclasses import dataclass
 

@@ -1,7 +1,7 @@
 """The catalogue of event names: fields, severity, meaning, and what to do. Plain data, no I/O.
 
-The journal takes severities from here; `python -m reconciler.events` writes docs/events.md. A test
-holds catalogue, sources and page together.
+The journal takes severities from here; `python -m reconciler.events` writes
+docs/reference/events.md. A test holds catalogue, sources and page together.
 """
 
 from collections.abc import Mapping

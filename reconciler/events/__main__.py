@@ -1,4 +1,4 @@
-"""Writes docs/events.md from the catalogue: `python -m reconciler.events [--check]`.
+"""Writes docs/reference/events.md from the catalogue: `python -m reconciler.events [--check]`.
 
 With `--check` nothing is written, and the exit code is 1 when the page is not what the catalogue
 says.
@@ -11,7 +11,7 @@ from pathlib import Path
 from reconciler.events.catalogue import SECTIONS
 from reconciler.events.entry import EventType
 
-PAGE = Path("docs/events.md")
+PAGE = Path("docs/reference/events.md")
 COMMAND = "python -m reconciler.events"
 _INTRO = f"""\
 # Events
@@ -32,7 +32,7 @@ below); `repeated` says how many were left out since.
 
 
 def page() -> str:
-    """docs/events.md."""
+    """docs/reference/events.md."""
     parts = [_INTRO]
     for title, entries in SECTIONS.items():
         parts.append(
@@ -50,7 +50,7 @@ def _row(entry: EventType) -> str:
 
 
 def main(arguments: list[str] | None = None) -> int:
-    parser = argparse.ArgumentParser(prog=COMMAND, description="Writes docs/events.md.")
+    parser = argparse.ArgumentParser(prog=COMMAND, description="Writes docs/reference/events.md.")
     parser.add_argument("--check", action="store_true", help="write nothing; 1 when stale")
     parser.add_argument("--file", type=Path, default=PAGE)
     chosen = parser.parse_args(arguments)

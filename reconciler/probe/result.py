@@ -12,7 +12,7 @@ Settings = Mapping[str, Any]
 
 
 class Result(StrEnum):
-    """What a probe found. `docs/monitors.md` explains each."""
+    """What a probe found. `docs/guides/monitors.md` explains each."""
 
     OK = "ok"
     DOWN = "down"

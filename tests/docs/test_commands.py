@@ -1,5 +1,5 @@
 """Every command that a page shows exists, with its options and arguments, as the program itself
-reads it; nothing is run here. What can be run is run by test_walk.py, and docs/install.md by
+reads it; nothing is run here. What can be run is run by test_walk.py, and docs/start/install.md by
 tests/system/packaging/test_installed.py."""
 
 import re

@@ -1,4 +1,4 @@
-"""Every row of docs/data-safety.md names code and a test that exist."""
+"""Every row of docs/internals/data-safety.md names code and a test that exist."""
 
 import re
 from pathlib import Path
@@ -7,7 +7,7 @@ ROOT = Path(__file__).parents[2]
 
 
 def test_every_row_names_real_code_and_a_real_test() -> None:
-    lines = (ROOT / "docs/data-safety.md").read_text().splitlines()
+    lines = (ROOT / "docs/internals/data-safety.md").read_text().splitlines()
     rows = [line for line in lines if line.startswith("| ") and not line.startswith("| Path |")]
     assert rows
     for row in rows:

@@ -51,7 +51,7 @@ def imported(*, by_drivers: bool = False) -> set[str]:
 
 def explained() -> set[str]:
     """Names in the first cell of the page's tables, up to those that are not used."""
-    page = (ROOT / "docs/dependencies.md").read_text(encoding="utf-8")
+    page = (ROOT / "docs/internals/dependencies.md").read_text(encoding="utf-8")
     used = page.partition("## Not used")[0]
     cells = re.findall(r"^\| (`[^|]*`) \|", used, flags=re.MULTILINE)
     return {name for cell in cells for name in re.findall(r"`([^`]+)`", cell)}

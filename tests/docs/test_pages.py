@@ -17,7 +17,7 @@ from specs.rules.timing_rules import timing_sums
 from tests.support.resources.places import REGISTRY
 
 ROOT = Path(__file__).parents[2]
-PAGES = [*sorted((ROOT / "docs").glob("*.md")), ROOT / "README.md", ROOT / "CHANGELOG.md"]
+PAGES = [*sorted((ROOT / "docs").rglob("*.md")), ROOT / "README.md", ROOT / "CHANGELOG.md"]
 WRITTEN = [page for page in PAGES if page.name != "cli.md"]  # that one is made of the commands
 WORDS = {word for words in COMMANDS.values() for word in words}
 
@@ -61,7 +61,7 @@ def keys_by_the_code() -> set[str]:
 
 def test_the_table_of_keys_is_the_code() -> None:
     row = r"^\| `((?:/clusterctl|spec|run|config|status|events|tokens|access)/[^`]*)` \|"
-    rows = re.findall(row, text_of("docs/concepts.md"), re.MULTILINE)
+    rows = re.findall(row, text_of("docs/concepts/objects.md"), re.MULTILINE)
     assert set(rows) == keys_by_the_code()
     assert len(rows) == len(set(rows))
 
@@ -81,11 +81,11 @@ def profile_row(name: str, timing: Timing) -> str:
 
 @pytest.mark.parametrize("profile", sorted(PROFILES))
 def test_the_table_of_profiles_is_the_code(profile: str) -> None:
-    assert profile_row(profile, PROFILES[profile]) in text_of("docs/safety.md")
+    assert profile_row(profile, PROFILES[profile]) in text_of("docs/internals/safety-argument.md")
 
 
 def test_the_sums_that_are_shown_are_those_that_are_checked() -> None:
-    page = text_of("docs/safety.md")
+    page = text_of("docs/internals/safety-argument.md")
     assert [line for line in timing_sums(PROFILES["default"]) if line not in page] == []
     longer = timing_sums(PROFILES["default"], watchdog=1.0)[1]
     assert re.findall(r"= ([\d.]+s) <=.* = ([\d.]+s)$", longer) == [("17.5s", "21.6s")]
@@ -98,7 +98,11 @@ def test_the_sums_that_are_shown_are_those_that_are_checked() -> None:
 
 def test_what_shows_a_row_of_safety_exists() -> None:
     """Tests, stories of the simulator, golden decisions."""
-    rows = [row for row in text_of("docs/safety.md").splitlines() if row.count("|") == 5]
+    rows = [
+        row
+        for row in text_of("docs/internals/safety-argument.md").splitlines()
+        if row.count("|") == 5
+    ]
     named = {name for row in rows for name in re.findall(r"`([a-z_]+)`", row.split("|")[4])}
     tests = "".join(page.read_text(encoding="utf-8") for page in (ROOT / "tests").rglob("*.py"))
     known = set(re.findall(r"def ([a-z_]+)\(", tests))
@@ -115,7 +119,7 @@ def test_the_first_yaml_is_valid() -> None:
 
 
 def test_the_tours_are_short_and_go_back_to_no_file() -> None:
-    page = text_of("docs/architecture.md")
+    page = text_of("docs/internals/architecture.md")
     tours = page.split("## Two tours")[1].split("\n## ")[0].split("\n**")[1:]
     assert len(tours) == 2
     for tour in tours:
@@ -126,7 +130,7 @@ def test_the_tours_are_short_and_go_back_to_no_file() -> None:
 
 def test_the_places_that_architecture_names_exist() -> None:
     """Files, and what is said to be in them: `name` in `file`, or beside each other in a table."""
-    page = text_of("docs/architecture.md").partition("## Where to put a change")[2]
+    page = text_of("docs/internals/architecture.md").partition("## Where to put a change")[2]
     files = re.findall(r"`([a-z_/]+/[a-z_]+\.py)`", page)
     assert [name for name in files if not (ROOT / name).is_file()] == []
     places = re.findall(r"((?:`\w+`(?:, | and )?)+)(?:\s+in\s+| \| )`([a-z_/]+\.py)`", page)
@@ -145,7 +149,7 @@ def test_every_table_row_has_the_columns_of_its_header() -> None:
 
 
 def test_the_tree_of_architecture_is_the_tree() -> None:
-    page = text_of("docs/architecture.md")
+    page = text_of("docs/internals/architecture.md")
     tree = page.partition("```text\nspecs/")[2].partition("```")[0]
     missing = []
     folder = ""

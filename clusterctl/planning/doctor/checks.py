@@ -173,7 +173,10 @@ def _store_members(context: CheckContext) -> Iterator[Check]:
         if reasons := outdated(member, context.timing):
             yield Check("store-member", name, Result.WARN, f"etcd: {'; '.join(reasons)}", refresh)
         elif member.ignores_members_only:
-            text = "etcd ignores the restriction of its peer port: see Ports in docs/store.md"
+            text = (
+                "etcd ignores the restriction of its peer port: see Ports in "
+                "docs/operating/store.md"
+            )
             yield Check("store-member", name, Result.WARN, text)
         else:
             text = f"etcd is up to date; heartbeat {member.heartbeat_ms} ms"

@@ -16,7 +16,7 @@ class Wanted(StrEnum):
 
 
 class Proof(StrEnum):
-    """Why no other server can run the group any more (docs/safety.md)."""
+    """Why no other server can run the group any more (docs/internals/safety-argument.md)."""
 
     NEVER_OWNED = "never-owned"
     RELEASED = "released"

@@ -1,7 +1,7 @@
 """Proof `expired`: the time has passed by which a server must have stopped a group by itself.
 
 It rests on the owner's own clockwork, and needs that its session is gone without a successor. There
-are two ways, and docs/safety.md has the argument:
+are two ways, and docs/internals/safety-argument.md has the argument:
 
 * the group was granted under `onStoreLoss: stop` to a boot with an armed watchdog, and the owner
   holds no group that it keeps. Its pulse stopped the group D after its last proof, or the watchdog

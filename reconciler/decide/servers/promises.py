@@ -1,4 +1,5 @@
-"""Self-fencing: a server's promise to be stopped or reset when it is cut off (docs/safety.md).
+"""Self-fencing: a server's promise to be stopped or reset when it is cut off
+(docs/internals/safety-argument.md).
 
 Invariant: while a promise of this boot is stored or on its way, whatever runs here runs under a
 pulse that keeps it, with deadlines no longer than the promised ones. `expiry` makes a proof of it.

@@ -1,4 +1,4 @@
-"""A working day in a real lab. With WRITE_TOUR=1 its transcript becomes docs/tour.md."""
+"""A working day in a real lab. With WRITE_TOUR=1 its transcript becomes docs/start/tour.md."""
 
 import os
 import re
@@ -15,14 +15,15 @@ from tests.support.lab.lab_under_test import SOURCE, LabUnderTest, eventually, n
 
 pytestmark = [pytest.mark.timeout(900), *needs_lab, pytest.mark.long]
 
-PAGE = SOURCE / "docs/tour.md"
+PAGE = SOURCE / "docs/start/tour.md"
 ASK = "clusterctl lab exec client -- curl -s http://10.77.2.100:8080"
 OPENING = """\
 # A working day
 
-Three servers run a web server like that of [example 01](../examples/01-web/README.md), and a syncer
-[follows](gitops.md) the branch `main`. This is the transcript of a run in a [lab](lab.md), with the
-names of its folder and its machine replaced. Times in it are no benchmark. To write it anew:
+Three servers run a web server like that of [example 01](../../examples/01-web/README.md), and a
+syncer [follows](../guides/gitops.md) the branch `main`. This is the transcript of a run in a
+[lab](lab.md), with the names of its folder and its machine replaced. Times in it are no benchmark.
+To write it again:
 `WRITE_TOUR=1 make test-long ARGS=tests/clusterctl/actions/test_tour.py`.
 """
 
@@ -123,7 +124,10 @@ def failover(day: Day) -> None:
 
 
 def maintenance(day: Day) -> None:
-    text = "During a [pause](maintenance.md#pause) nothing is repaired. `resume` looks first."
+    text = (
+        "During a [pause](../operating/maintenance.md#pause) nothing is repaired. "
+        "`resume` looks first."
+    )
     day.section("Work on the network", text)
     day.type("clusterctl pause group/web --for 30m --reason 'new network driver'")
     device = day.run("clusterctl lab exec n2 -- ip -o address show to 10.77.2.100").split()[1]

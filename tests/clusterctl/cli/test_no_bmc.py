@@ -1,4 +1,5 @@
-"""Without a BMC: what `apply`, `doctor` and `simulate` say, and the YAML of docs/fencing.md."""
+"""Without a BMC: what `apply`, `doctor` and `simulate` say, and the YAML of
+docs/guides/fencing.md."""
 
 import re
 from pathlib import Path
@@ -27,7 +28,7 @@ from tests.support.cli.fixtures import FakeCluster
 from tests.support.forecast.simulate_setup import simulate
 from tests.support.forecast.site import site, spec
 
-PAGE = (Path(__file__).parents[3] / "docs/fencing.md").read_text()
+PAGE = (Path(__file__).parents[3] / "docs/guides/fencing.md").read_text()
 MIRROR = "type: mirror-disk, file: /data.img, size: 1GiB, mountPoint: /srv"
 SHARED = "type: shared-disk, device: /dev/disk/by-id/wwn-0x5, mountPoint: /srv"
 SIDES = "[{serverGroup: a, device: /dev/disk/by-id/a}, {serverGroup: b, device: /dev/disk/by-id/b}]"

@@ -5,11 +5,13 @@ from pathlib import Path
 from clusterctl.cli.reference import reference
 from clusterctl.client.exit_codes import ExitCode
 
-PAGE = Path(__file__).parents[3] / "docs" / "cli.md"
+PAGE = Path(__file__).parents[3] / "docs/reference/cli.md"
 
 
 def test_the_page_is_up_to_date() -> None:
-    assert PAGE.read_text() == reference(), "python -m clusterctl.cli.reference > docs/cli.md"
+    assert PAGE.read_text() == reference(), (
+        "python -m clusterctl.cli.reference > docs/reference/cli.md"
+    )
 
 
 def test_every_exit_code_is_explained() -> None:

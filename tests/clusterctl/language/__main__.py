@@ -25,7 +25,8 @@ def main(*, check: bool) -> int:
     print(f"{len(texts)} texts, {left} translations to write or correct")
     if left:
         print(
-            "next: make translations, and fill in the entries marked TRANSLATE (docs/languages.md)"
+            "next: make translations, and fill in the entries marked TRANSLATE "
+            "(docs/guides/languages.md)"
         )
     return 1 if left else 0
 

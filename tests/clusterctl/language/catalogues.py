@@ -14,7 +14,7 @@ from tests.clusterctl.language.extract import Text
 TAGS = [tag for tag in LANGUAGES if tag != ENGLISH]
 Texts = Mapping[str, tuple[str, Text]]
 
-_HEADER = "Machine-translated. No native speaker has reviewed it. See docs/languages.md."
+_HEADER = "Machine-translated. No native speaker has reviewed it. See docs/guides/languages.md."
 _BRACES = re.compile(r"\{[^{}]*\}|[{}]")
 # Fields, code, options and commands.
 _KEPT = re.compile(

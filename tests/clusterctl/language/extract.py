@@ -10,7 +10,8 @@ from typing import NamedTuple
 ROOT = Path(__file__).parents[3]
 UNSEEN = "tests/clusterctl/language/unseen.txt"
 
-# In these files every string that reads like a sentence is a text. docs/languages.md follows this.
+# In these files every string that reads like a sentence is a text.
+# docs/guides/languages.md follows this.
 SENTENCES = re.compile(
     r"clusterctl/(?!lab/(?!forecast/|examples)|notices/|report/|recipes/|web/(?!access/)|language/"
     r"|quick_status/|actions/action_plan|cli/(reference|terminal|translated_help)"

@@ -51,7 +51,9 @@ def test_a_mistake_is_refused_at_its_line(
 
 
 def test_the_yaml_of_the_pages_applies_and_its_trouble_is_shown(cluster: FakeCluster) -> None:
-    pages = "".join((ROOT / f"docs/{name}.md").read_text() for name in ("notices", "metrics"))
+    pages = "".join(
+        (ROOT / f"docs/guides/{name}.md").read_text() for name in ("notifications", "metrics")
+    )
     text = "---\n".join(re.findall(r"```yaml\n(.*?)```", pages, re.DOTALL))
     assert cluster.applied().run("apply", "-f", cluster.file("x.yaml", text)).code == 0
     cluster.online().put(KEYS.delivery("ops"), Delivery(failures=1, error="n1: no", waiting=4))
@@ -79,7 +81,7 @@ def test_new_kinds_wait_until_no_agent_of_the_first_release_runs(cluster: FakeCl
 
 
 def test_page_rules_and_dashboard_name_the_metrics_that_exist() -> None:
-    page = (ROOT / "docs/metrics.md").read_text()
+    page = (ROOT / "docs/guides/metrics.md").read_text()
     assert "".join(f"| `{name}` | {a} | {b} |\n" for name, (a, b) in METRICS.items()) in page
     shipped = "".join(file.read_text() for file in (ROOT / "packaging/monitoring").iterdir())
     assert set(re.findall(r"clusterctl_(\w+)", shipped)) <= set(METRICS)

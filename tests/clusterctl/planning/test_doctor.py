@@ -159,7 +159,7 @@ def test_a_peer_port_that_is_open_despite_its_settings_is_named(healthy: FakeClu
     healthy.put(KEYS.server_facts("n2"), facts("n2", store_member=member))
     check = found(healthy, "store-member", "n2")
     assert check["result"] == "WARN"
-    assert "docs/store.md" in str(check)
+    assert "docs/operating/store.md" in str(check)
 
 
 def test_a_member_is_judged_by_its_own_settings(healthy: FakeCluster) -> None:

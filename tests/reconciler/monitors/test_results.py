@@ -68,6 +68,10 @@ def test_references_are_checked(spec: Spec, code: str) -> None:
 
 
 def test_the_page_has_every_result_with_its_reaction() -> None:
-    page = (Path(__file__).parents[3] / "docs/monitors.md").read_text().partition("`onResult`")[0]
+    page = (
+        (Path(__file__).parents[3] / "docs/guides/monitors.md")
+        .read_text()
+        .partition("`onResult`")[0]
+    )
     rows = re.findall(r"^\| `([a-z-]+)` \|.*\| ?(\w*) \|$", page, re.MULTILINE)
     assert dict(rows) == {result: REACTIONS.get(result, "") for result in Result}

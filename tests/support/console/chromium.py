@@ -97,6 +97,6 @@ async def screenshot(page: Any, name: str, size: tuple[int, int] = DESK) -> None
 
 
 def _keep_if_shown(file: str, image: bytes) -> None:
-    if any(f"images/{file}" in page.read_text() for page in ROOT.glob("docs/*.md")):
+    if any(f"images/{file}" in page.read_text() for page in ROOT.glob("docs/*/*.md")):
         (ROOT / "docs/images").mkdir(exist_ok=True)
         (ROOT / "docs/images" / file).write_bytes(image)

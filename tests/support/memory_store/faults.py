@@ -67,17 +67,17 @@ class Faults(Protocol):
 class NoFaults:
     """Everything works at once."""
 
-    def fate(self, operation: str, key: str) -> Fate:  # noqa: ARG002
+    def fate(self, operation: str, key: str) -> Fate:
         return FINE
 
-    def watch_delay_s(self, prefix: str) -> float:  # noqa: ARG002
+    def watch_delay_s(self, prefix: str) -> float:
         return 0.0
 
-    def watch_cut(self, prefix: str) -> str | None:  # noqa: ARG002
+    def watch_cut(self, prefix: str) -> str | None:
         return None
 
-    def member_reachable(self, server: str) -> bool:  # noqa: ARG002
+    def member_reachable(self, server: str) -> bool:
         return True
 
-    def lease_lag_s(self, lease: int) -> float:  # noqa: ARG002
+    def lease_lag_s(self, lease: int) -> float:
         return 0.0

@@ -63,7 +63,7 @@ class MemoryStore:
         prefix: str,
         *,
         timeout_s: float = 5.0,
-        page_keys: int = 0,  # noqa: ARG002 - memory needs no pages
+        page_keys: int = 0,
     ) -> Listing:
         return await self._read("list", prefix, lambda: self._state.list(prefix), timeout_s)
 
@@ -130,7 +130,7 @@ class MemoryStore:
             self._state, self._clock, self._faults, prefix, self._watch_timing, start=start
         )
 
-    async def members(self, *, timeout_s: float = 1.0) -> tuple[MemberHealth, ...]:  # noqa: ARG002
+    async def members(self, *, timeout_s: float = 1.0) -> tuple[MemberHealth, ...]:
         leader = self._state.leader or self._servers[0]
         found = []
         for server in self._servers:
@@ -141,7 +141,7 @@ class MemoryStore:
             )
         return tuple(found)
 
-    async def move_leader(self, server: str, *, timeout_s: float = 2.0) -> None:  # noqa: ARG002 - at once
+    async def move_leader(self, server: str, *, timeout_s: float = 2.0) -> None:
         if server not in self._servers or not self._faults.member_reachable(server):
             raise Unavailable(f"no member of {server} answers")
         self._state.leader = server

@@ -1,4 +1,4 @@
-"""Run workloads through events on real labs; see docs/acceptance.md.
+"""Run workloads through events on real labs; see docs/internals/acceptance.md.
 
 Without options: a fixed selection of the table, the rolling upgrade, and the regression tests.
 """

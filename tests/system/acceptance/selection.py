@@ -35,21 +35,33 @@ DEFAULT = (
 # process, such as "tests/system/faults/test_power.py" or "tests/reconciler/mirror -m long".
 LONG_TESTS: tuple[str, ...] = (
     "tests/simulation -m long -k 'guards or history or ordinary_life or regressions or quiet'",
-    "tests/system/integration/test_service_sets.py"
-    " tests/system/integration/test_disk_release.py -m long",
-    "tests/system/integration/test_share_release.py"
-    " -k 'a_copy_that_stays or a_separate_mount_stays'",
-    "tests/reconciler/monitors/real/test_harmlessness.py"
-    " tests/reconciler/monitors/real/test_database_files.py",
+    (
+        "tests/system/integration/test_service_sets.py"
+        " tests/system/integration/test_disk_release.py -m long"
+    ),
+    (
+        "tests/system/integration/test_share_release.py"
+        " -k 'a_copy_that_stays or a_separate_mount_stays'"
+    ),
+    (
+        "tests/reconciler/monitors/real/test_harmlessness.py"
+        " tests/reconciler/monitors/real/test_database_files.py"
+    ),
     "tests/reconciler/mirror/test_consent_lab.py",
     "tests/system/integration/test_first_server_lab.py",
     "tests/system/integration/test_recover_lab.py",
-    "tests/system/integration/test_member_restart.py"
-    " tests/reconciler/config_sync/test_real_store.py -m long",
+    (
+        "tests/system/integration/test_member_restart.py"
+        " tests/reconciler/config_sync/test_real_store.py -m long"
+    ),
     "tests/clusterctl/actions -m long -k stories",
-    "tests/clusterctl --ignore tests/clusterctl/web --ignore tests/clusterctl/actions"
-    " --ignore tests/clusterctl/notices --ignore tests/clusterctl/forecast"
-    " -m 'long and not integration' -k 'not random'",
-    "tests/clusterctl/web/configure tests/clusterctl/web/api/test_rest.py"
-    " -m 'long and not integration' -k 'not browser'",
+    (
+        "tests/clusterctl --ignore tests/clusterctl/web --ignore tests/clusterctl/actions"
+        " --ignore tests/clusterctl/notices --ignore tests/clusterctl/forecast"
+        " -m 'long and not integration' -k 'not random'"
+    ),
+    (
+        "tests/clusterctl/web/configure tests/clusterctl/web/api/test_rest.py"
+        " -m 'long and not integration' -k 'not browser'"
+    ),
 )

@@ -1,5 +1,5 @@
-"""The commands of docs/existing-database.md bring real databases in, and the recipes then keep
-their configuration equal and report a server that refuses its clients."""
+"""The commands of docs/guides/existing-database.md bring real databases in, and the recipes then
+keep their configuration equal and report a server that refuses its clients."""
 
 import json
 import re
@@ -82,7 +82,7 @@ def ctl(*words: str) -> str:
 
 def follow_the_page(lab: LabUnderTest) -> str:
     said = ""
-    for block in blocks(ROOT / "docs/existing-database.md"):
+    for block in blocks(ROOT / "docs/guides/existing-database.md"):
         script = block.text
         for pattern, value in IN_THE_LAB.items():
             script = re.sub(pattern, value, script)

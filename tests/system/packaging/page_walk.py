@@ -10,7 +10,7 @@ from tests.system.packaging.installed_servers import (
     eventually,
 )
 
-INSTALL = (Path(__file__).parents[3] / "docs/install.md").read_text(encoding="utf-8")
+INSTALL = (Path(__file__).parents[3] / "docs/start/install.md").read_text(encoding="utf-8")
 SERVICE = "http://10.77.2.100:8080/"
 
 

@@ -1,5 +1,5 @@
-"""The package on three servers that boot their own systemd, along docs/install.md: every command of
-that page runs here, and the test fails for one that was not run."""
+"""The package on three servers that boot their own systemd, along docs/start/install.md: every
+command of that page runs here, and the test fails for one that was not run."""
 
 import json
 import re

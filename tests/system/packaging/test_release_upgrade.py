@@ -1,6 +1,7 @@
 """Three servers go from Debian 12 to 13, one at a time, while a client uses the group.
 
-Once by hand along docs/operations.md, and once by `update run` along docs/maintenance.md.
+Once by hand along docs/operating/runbook.md, and once by `update run` along
+docs/operating/maintenance.md.
 """
 
 import json
@@ -36,9 +37,11 @@ pytestmark = [
     pytest.mark.timeout(3600),
 ]
 
-PAGE = (Path(__file__).parents[3] / "docs/operations.md").read_text(encoding="utf-8")
+PAGE = (Path(__file__).parents[3] / "docs/operating/runbook.md").read_text(encoding="utf-8")
 SECTION = PAGE.partition("### From Debian 12 to 13\n")[2].partition("\n### ")[0]
-MAINTENANCE = (Path(__file__).parents[3] / "docs/maintenance.md").read_text(encoding="utf-8")
+MAINTENANCE = (Path(__file__).parents[3] / "docs/operating/maintenance.md").read_text(
+    encoding="utf-8"
+)
 UPDATE = MAINTENANCE.partition("### A new release of Debian\n")[2].partition("\n## ")[0]
 APT_TIMEOUT_S = 600.0
 LONGEST_OUTAGE_S = 20.0

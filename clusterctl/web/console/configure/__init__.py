@@ -1,4 +1,4 @@
-"""Changes the specs in a browser (docs/console-configure.md).
+"""Changes the specs in a browser (docs/guides/console-configure.md).
 
 Begin with `draft.py`: the changes that a person has saved but not applied. `form.py` makes forms
 out of the JSON Schema, and `writing.py` puts what was typed into the YAML. `routes.py` lists the
