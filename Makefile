@@ -7,7 +7,7 @@ ARGS ?=
 export PATH := $(CURDIR)/.tools/usr/bin:$(CURDIR)/.venv/bin:$(PATH):/usr/sbin:/sbin
 
 .DEFAULT_GOAL := help
-.PHONY: help setup demo demo-data test acceptance test-long test-pythons lint format guest-test bench simulate simulate-mirror mirror-faults faults docs translations lock deb clean
+.PHONY: help setup demo demo-data test acceptance test-long test-pythons lint release-check format guest-test bench simulate simulate-mirror mirror-faults faults docs translations lock deb clean
 
 help: ## show this list
 	@sed -n 's/^\([a-z-]*\):.*## /\1\t/p' Makefile
@@ -47,6 +47,9 @@ lint: setup ## style, types, import directions and translations
 	@$(PYTHON) -m mypy
 	@.venv/bin/lint-imports
 	@$(PYTHON) -m tests.clusterctl.language --check
+
+release-check: lint ## what a release needs in addition: complete translations
+	@$(PYTHON) -m tests.clusterctl.language --check --complete
 
 format: setup ## apply the style
 	@$(PYTHON) -m ruff check --fix .

@@ -13,6 +13,8 @@ from clusterctl.language.sentences import Translator
 
 FOLDER = Path(__file__).with_name("catalogues")
 _ENTRY = re.compile(r'^msgid (".+")\nmsgstr (".+")$', re.MULTILINE)
+# A fuzzy entry translates an earlier wording, which may have meant something else.
+_FUZZY = re.compile(r"^#,.*\bfuzzy\b.*(?:\n.+)*", re.MULTILINE)
 
 
 def path_of(tag: str) -> Path:
@@ -22,7 +24,7 @@ def path_of(tag: str) -> Path:
 @functools.cache
 def translations(tag: str) -> Mapping[str, str]:
     """Return the translation of each English text that is not to stay as it is."""
-    unwrapped = path_of(tag).read_text(encoding="utf-8").replace('"\n"', "")
+    unwrapped = _FUZZY.sub("", path_of(tag).read_text(encoding="utf-8")).replace('"\n"', "")
     # PO quotes a string as JSON does.
     pairs = ",".join(f"{english}:{other}" for english, other in _ENTRY.findall(unwrapped))
     found: dict[str, str] = json.loads(f"{{{pairs}}}")

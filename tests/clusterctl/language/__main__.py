@@ -1,8 +1,10 @@
-"""`make translations`: gives new texts an empty entry, removes stale ones, lists what is left.
+"""`make translations`: adds entries for new texts, removes stale ones, and lists what is left.
 
-With `--check`, as in `make lint`, it changes nothing.
+`--check` (`make lint`) changes nothing, and fails only for a wrong translation. `--check
+--complete` (`make release-check`) also fails for a missing or stale one.
 """
 
+import argparse
 import sys
 
 from clusterctl.language.catalogue import path_of
@@ -10,26 +12,25 @@ from tests.clusterctl.language import catalogues
 from tests.clusterctl.language.extract import ROOT, all_texts
 
 
-def main(*, check: bool) -> int:
+def main(*, check: bool, complete: bool) -> int:
     texts = all_texts()
-    left = 0
+    failed = open_entries = 0
     for path in map(path_of, catalogues.TAGS):
-        name, known = path.relative_to(ROOT), catalogues.read(path)
         if not check:
-            for english in sorted(known.keys() - texts.keys()):
-                print(f"{name}: removed: {english!r}, which was {known.pop(english)!r}")
-            catalogues.write(path, texts, known)
-        for problem in catalogues.problems(texts, known):
-            print(f"{name}: {problem}")
-            left += 1
-    print(f"{len(texts)} texts, {left} translations to write or correct")
-    if left:
-        print(
-            "next: make translations, and fill in the entries marked TRANSLATE "
-            "(docs/guides/languages.md)"
-        )
-    return 1 if left else 0
+            catalogues.update(path, texts)
+        for kind, detail in catalogues.problems(texts, catalogues.read(path)):
+            open_entries += 1
+            if kind == "wrong" or complete or not check:
+                print(f"{path.relative_to(ROOT)}: {kind}: {detail}")
+                failed += 1
+    print(f"{len(texts)} texts, {open_entries} catalogue entries to update")
+    if failed:
+        print("next: make translations, and fill in the entries marked TRANSLATE")
+    return 1 if failed else 0
 
 
 if __name__ == "__main__":
-    sys.exit(main(check="--check" in sys.argv))
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--check", action="store_true")
+    parser.add_argument("--complete", action="store_true")
+    sys.exit(main(**vars(parser.parse_args())))

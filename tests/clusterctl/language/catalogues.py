@@ -1,6 +1,7 @@
 """Compares the PO files with the texts of the source, and writes them."""
 
 import ast
+import difflib
 import re
 from collections.abc import Iterator, Mapping
 from pathlib import Path
@@ -28,13 +29,31 @@ def read(path: Path) -> dict[str, str]:
     return {entry.msgid: entry.msgstr for entry in entries}
 
 
-def problems(texts: Texts, translations: Mapping[str, str]) -> Iterator[str]:
+def problems(texts: Texts, translations: Mapping[str, str]) -> Iterator[tuple[str, str]]:
+    """Yield the kind of each problem (missing, wrong or stale) and its description."""
     for english, (file, _) in texts.items():
         if english not in translations:
-            yield f"missing: {english!r} ({file})"
+            yield "missing", f"{english!r} ({file})"
         elif lost := lost_parts(english, translations[english]):
-            yield f"wrong: {english!r} and its translation differ in {', '.join(sorted(lost))}"
-    yield from (f"stale: {english!r}" for english in translations if english not in texts)
+            yield "wrong", f"{english!r} and its translation differ in {', '.join(sorted(lost))}"
+    yield from (("stale", repr(english)) for english in translations if english not in texts)
+
+
+def update(path: Path, texts: Texts) -> None:
+    """Rewrite a catalogue for `texts`. A reworded text keeps its translation as a fuzzy entry."""
+    known = read(path)
+    fuzzy = polib.pofile(path.read_text(encoding="utf-8")).fuzzy_entries()
+    drafts = {one.msgid: (one.previous_msgid or one.msgid, one.msgstr) for one in fuzzy}
+    earlier = drafts | {english: (english, other) for english, other in known.items()}
+    stale = {_words(english): pair for english, pair in earlier.items() if english not in texts}
+    for english in texts.keys() - earlier.keys():
+        for near in difflib.get_close_matches(_words(english), stale, n=1, cutoff=0.5):
+            drafts[english] = stale[near]
+    write(path, texts, known, drafts)
+
+
+def _words(text: str) -> tuple[str, ...]:
+    return tuple(re.findall(r"\w+", text.lower()))
 
 
 def lost_parts(english: str, translation: str) -> set[str]:
@@ -44,10 +63,13 @@ def lost_parts(english: str, translation: str) -> set[str]:
     return made_up | {part for part in _KEPT.findall(english) if part not in plain}
 
 
-def write(path: Path, texts: Texts, translations: Mapping[str, str]) -> None:
+def write(
+    path: Path, texts: Texts, translations: Mapping[str, str], drafts: Mapping[str, tuple[str, str]]
+) -> None:
     """Write an entry for each text, sorted so that moving code changes nothing.
 
-    A text without a translation gets an empty one, and a note on what its fields hold.
+    A text without a translation gets a note on what its fields hold, and its entry in `drafts`, if
+    any: the former English text and the translation of that.
     """
     catalogue = polib.POFile(wrapwidth=0)
     catalogue.header = _HEADER
@@ -63,5 +85,8 @@ def write(path: Path, texts: Texts, translations: Mapping[str, str]) -> None:
         if not entry.msgstr:
             fields = (f"{{{n}}} is {ast.unparse(field)}" for n, field in enumerate(text.fields))
             entry.comment = "\n".join([f"TRANSLATE, from {file}", *fields])
+            if english in drafts:
+                entry.previous_msgid, entry.msgstr = drafts[english]
+                entry.flags.append("fuzzy")
         catalogue.append(entry)
     catalogue.save(str(path))

@@ -2,9 +2,11 @@
 
 from pathlib import Path
 
+import polib
 import pytest
 
 from clusterctl.language import catalogue
+from tests.clusterctl.language import __main__ as tool
 from tests.clusterctl.language import catalogues
 from tests.clusterctl.language.extract import Text, texts_of
 
@@ -41,7 +43,7 @@ def test_texts_are_found_in_modules_and_pages() -> None:
 )
 def test_faults_of_a_catalogue_are_named(known: dict[str, str], expected: list[str]) -> None:
     texts = {"use {0} --yes": ("x.py", Text("use {0} --yes"))}
-    assert [one.partition(":")[0] for one in catalogues.problems(texts, known)] == expected
+    assert [kind for kind, _ in catalogues.problems(texts, known)] == expected
 
 
 def test_commands_read_what_the_tool_and_an_editor_write(
@@ -49,8 +51,38 @@ def test_commands_read_what_the_tool_and_an_editor_write(
 ) -> None:
     monkeypatch.setattr(catalogue, "FOLDER", tmp_path)
     path, known = catalogue.path_of("xx"), {'a "b"\n\\r': '"c"\nd'}
-    catalogues.write(path, {text: ("x.py", Text(text)) for text in (*known, "new")}, known)
+    catalogues.write(path, {text: ("x.py", Text(text)) for text in (*known, "new")}, known, {})
     written = path.read_text()
     assert '#. TRANSLATE, from x.py\nmsgid "new"\nmsgstr ""' in written
     path.write_text(written + '\nmsgid ""\n"long "\n"text"\nmsgstr ""\n"wrap"\n"ped"\n')
     assert catalogue.translations("xx") == catalogues.read(path) == known | {"long text": "wrapped"}
+
+
+def texts(*english):
+    return {text: ("x.py", Text(text)) for text in english}
+
+
+def test_a_reworded_text_keeps_its_translation_as_a_draft_that_users_never_see(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setattr(catalogue, "FOLDER", tmp_path)
+    path, old = catalogue.path_of("fuzzy"), "the server {0} is away"
+    known = {old: "A {0}", "zero": "Z", "something else entirely": "B"}
+    catalogues.write(path, texts(*known), known, {})
+    for new in ("the server {0} is unreachable", "server {0} is unreachable"):
+        for _ in range(2):
+            catalogues.update(path, texts(new, "unrelated", "zero"))
+            (draft,) = polib.pofile(str(path)).fuzzy_entries()
+            assert (draft.previous_msgid, draft.msgid, draft.msgstr) == (old, new, "A {0}")
+    assert catalogue.translations("fuzzy") == catalogues.read(path) == {"zero": "Z"}
+
+
+@pytest.mark.parametrize(
+    ("known", "lint", "release"),
+    [({"use {0}": "{0}"}, 0, 0), ({"take {0}": "{0}"}, 0, 1), ({"use {0}": "x"}, 1, 1)],
+)
+def test_only_a_release_needs_complete_catalogues(monkeypatch, known, lint, release):
+    monkeypatch.setattr(tool, "all_texts", lambda: texts("use {0}"))
+    monkeypatch.setattr(catalogues, "read", lambda _: known)
+    assert tool.main(check=True, complete=False) == lint
+    assert tool.main(check=True, complete=True) == release

@@ -12,13 +12,16 @@ import pytest
 from clusterctl.app import cli
 from clusterctl.cli.global_options import ClusterCommand
 from clusterctl.cli.terminal import VARIABLE, chosen_language, in_chosen_language
-from clusterctl.language import translated, use_language
+from clusterctl.language import catalogue, translated, use_language
+from clusterctl.language.sentences import FIELD, Translator
 from clusterctl.quick_status import service
 from clusterctl.quick_status.client import TERMINAL_VARIABLES
 from clusterctl.render.columns import width
 from clusterctl.render.table import table
 from reconciler.plugin import Registry
 from specs.schema import json_schema, topics
+from tests.clusterctl.language import catalogues
+from tests.clusterctl.language.extract import all_texts
 from tests.support.cli.fixtures import SPECS, FakeCluster
 
 
@@ -150,7 +153,13 @@ def help_texts(command: click.Command) -> Iterator[str]:
 
 
 @pytest.mark.long
-def test_extraction_misses_no_help_and_no_description_of_the_running_program() -> None:
+def test_extraction_misses_no_help_and_no_description_of_the_running_program(monkeypatch) -> None:
+    # Between releases, a text that was extracted need not be translated yet.
+    translator = Translator(
+        {text: "译" + FIELD.sub(r"{\1:raw}", text) for text in all_texts()}
+        | catalogues.read(catalogue.path_of("zh-Hans"))
+    )
+    monkeypatch.setattr(catalogue, "translator", lambda _: translator)
     types, texts = Registry.discover(), set(help_texts(cli))
     for schema in (json_schema(topic, types) for topic in topics(types)):
         for model in (schema, *schema.get("$defs", {}).values()):
