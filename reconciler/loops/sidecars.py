@@ -8,13 +8,12 @@ answers their questions.
 import asyncio
 import socket
 import subprocess
-import sys
 import threading
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import ExitStack, asynccontextmanager, suppress
 from typing import Any
 
-from reconciler import json_lines
+from reconciler import children, json_lines
 from reconciler.adapters.journal import Journal
 from reconciler.config import AgentConfig
 from reconciler.decide.local.serving import is_being_adopted, valid_without_agent, why_not_serving
@@ -138,7 +137,7 @@ class Sidecars:
             with theirs:
                 # Not asyncio's: that kills the process when the agent ends.
                 process = subprocess.Popen(  # noqa: ASYNC220
-                    (sys.executable, "-m", module),
+                    children.command(module, site=True),
                     stdin=theirs.fileno(),
                     start_new_session=True,
                     pass_fds=() if fd is None else (fd,),

@@ -9,11 +9,10 @@ import itertools
 import os
 import socket
 import subprocess
-import sys
 import time
 from contextlib import suppress
 
-from reconciler import json_lines
+from reconciler import children, json_lines
 from reconciler.probe.answer import Answer, unknown
 from reconciler.probe.result import Result, Settings, found
 
@@ -45,7 +44,7 @@ class _Worker:
         self._channel, theirs = socket.socketpair()
         with theirs:
             self._process = subprocess.Popen(
-                [sys.executable, "-P", "-m", "reconciler.probe.clients", client],
+                children.command("reconciler.probe.clients", client, site=True, safe_path=True),
                 stdin=theirs.fileno(),
                 env={**environment, **os.environ, "MALLOC_ARENA_MAX": "1"},
             )

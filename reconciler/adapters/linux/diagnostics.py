@@ -3,12 +3,10 @@
 import asyncio
 import os
 import signal
-import sys
 from collections.abc import AsyncGenerator, Mapping
 from contextlib import suppress
-from pathlib import Path
 
-from reconciler import json_lines
+from reconciler import children, json_lines
 from reconciler.config import AgentConfig
 from reconciler.decide.records.logs import LogBatch, LogQuery
 from reconciler.ports.host import HostError, Network
@@ -16,7 +14,6 @@ from specs.resource import Resource
 
 _LONGEST_ANSWER = 2**20
 _END_S = 2.0
-_ROOT = Path(__file__).parents[3]
 
 
 async def answers(
@@ -35,10 +32,10 @@ async def answers(
         "units": _units(query, resources),
     }
     process = await asyncio.create_subprocess_exec(
-        *(sys.executable, "-S", "-P", "-m", "reconciler.diagnostics"),
+        *children.command("reconciler.diagnostics", safe_path=True),
         stdin=asyncio.subprocess.PIPE,
         stdout=asyncio.subprocess.PIPE,
-        env={"PATH": os.environ.get("PATH", os.defpath), "PYTHONPATH": str(_ROOT)},
+        env=children.environment(),
         limit=_LONGEST_ANSWER,
         start_new_session=True,
     )

@@ -5,12 +5,11 @@ and the agent continues.
 """
 
 import json
-import os
-import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
+from reconciler import children
 from reconciler.adapters.linux.atomic_file import json_files, read_json, write_json
 from reconciler.adapters.linux.command import run
 from reconciler.cluster_identity import cluster_identity
@@ -21,7 +20,6 @@ from reconciler.ports.host import DiskGone, HostError
 
 ANSWER_TIMEOUT_S = 15.0
 _FIELDS = tuple(Claim.__dataclass_fields__)
-_CODE = Path(__file__).resolve().parents[3]
 
 
 class LinuxDisks:
@@ -119,9 +117,8 @@ class LinuxDisks:
 
 async def _ask(*words: str) -> dict[str, Any]:
     """Return the answer. Raises `HostError` with the error of the device or of the process."""
-    environment = {"PYTHONPATH": str(_CODE), "PATH": os.environ.get("PATH", os.defpath)}
-    command = [sys.executable, "-S", "-m", "reconciler.disks", *words]
-    code, output = await run(command, ANSWER_TIMEOUT_S, environment, limit=1 << 16)
+    command = children.command("reconciler.disks", *words)
+    code, output = await run(command, ANSWER_TIMEOUT_S, children.environment(), limit=1 << 16)
     try:
         said: dict[str, Any] = json.loads(output)
     except ValueError:

@@ -13,14 +13,13 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
-from reconciler import json_lines
+from reconciler import children, json_lines
 from reconciler.ports.host import HostError
 from reconciler.runner.record import Process, identify
 
 DEATH_TIMEOUT_S = 5.0
 LINE_LIMIT = 1 << 20
 _CONTROL = 3
-_CODE = Path(__file__).resolve().parents[3]
 
 
 class Gone(HostError):
@@ -180,8 +179,8 @@ class ForkServer:
         try:
             self._pid = os.posix_spawn(
                 sys.executable,
-                [sys.executable, "-S", "-m", "reconciler.runner"],
-                {"PYTHONPATH": str(_CODE), "PATH": os.defpath},
+                children.command("reconciler.runner"),
+                children.environment(os.defpath),
                 file_actions=actions,
                 setsid=True,
                 setsigmask=(),

@@ -18,7 +18,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-from reconciler import json_lines
+from reconciler import children, json_lines
 from reconciler.files import replace_file
 from reconciler.mirror.added_range import AddedRange
 from reconciler.mirror.header import Header
@@ -34,8 +34,6 @@ STOP_TIMEOUT_S = 10.0
 LOG_BYTES = 4 << 20
 EXIT_TAKEN = 3
 """The exit code of an engine whose metadata another engine holds."""
-
-_CODE = Path(__file__).resolve().parents[3]
 
 
 class LinuxMirrors:
@@ -123,12 +121,12 @@ class LinuxMirrors:
         with log_path.open("ab") as log:
             self._children.append(
                 child := subprocess.Popen(
-                    [sys.executable, "-S", "-m", "reconciler.mirror", str(settings)],
+                    children.command("reconciler.mirror", str(settings)),
                     stdin=subprocess.DEVNULL,
                     stdout=subprocess.DEVNULL,
                     stderr=log,
                     cwd="/",
-                    env={"PYTHONPATH": str(_CODE), "PATH": os.environ.get("PATH", os.defpath)},
+                    env=children.environment(),
                     start_new_session=True,
                 )
             )

@@ -1,15 +1,14 @@
 """Flushes file systems, and runs `reconciler.disks.release` to free them from other namespaces."""
 
 import json
-import sys
 from contextlib import suppress
-from pathlib import Path
 
+from reconciler import children
 from reconciler.adapters.linux.command import OUTPUT_LIMIT, run
 from reconciler.ports.host import HostError
 from specs.program import DEFAULT_PATH
 
-_ENVIRONMENT = {"PYTHONPATH": str(Path(__file__).resolve().parents[3]), "PATH": DEFAULT_PATH}
+_ENVIRONMENT = children.environment(DEFAULT_PATH)
 
 
 async def flush(directory: str, timeout_s: float) -> None:
@@ -23,8 +22,8 @@ async def flush(directory: str, timeout_s: float) -> None:
     await run(["sync", "--file-system", directory], timeout_s, _ENVIRONMENT)
 
 
-def command(**request: object) -> tuple[str, ...]:
-    return (sys.executable, "-S", "-m", "reconciler.disks.release", json.dumps(request))
+def command(**request: object) -> list[str]:
+    return children.command("reconciler.disks.release", json.dumps(request))
 
 
 async def release(timeout_s: float, **request: object) -> str:

@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-from reconciler import json_lines
+from reconciler import children, json_lines
 from reconciler.ports.probes import ProbesHung, ProbeUnavailable, Sample
 from reconciler.probe.command import CGROUP_PREFIX
 from reconciler.runner import cgroup
@@ -27,7 +27,6 @@ server."""
 
 LINE_LIMIT = 2 * 1024 * 1024
 _CONTROL = 3
-_CODE = Path(__file__).resolve().parents[3]
 
 
 class LinuxProbes:
@@ -150,8 +149,8 @@ def _sample(said: Mapping[str, Any]) -> Sample:
 def _spawn(control: int) -> int:
     return os.posix_spawn(
         sys.executable,
-        [sys.executable, "-S", "-m", "reconciler.probe"],
-        {"PYTHONPATH": str(_CODE), "PATH": os.defpath},
+        children.command("reconciler.probe"),
+        children.environment(os.defpath),
         file_actions=[
             (os.POSIX_SPAWN_DUP2, control, _CONTROL),
             (os.POSIX_SPAWN_OPEN, 0, os.devnull, os.O_RDONLY, 0),

@@ -3,11 +3,10 @@
 import asyncio
 import errno
 import os
-import sys
 from collections.abc import Sequence
 from dataclasses import asdict
-from pathlib import Path
 
+from reconciler import children
 from reconciler.adapters.linux import mount_release, mount_table
 from reconciler.adapters.linux.command import failed, run
 from reconciler.disks import namespaces
@@ -19,7 +18,7 @@ LOOK_S = 10.0
 _ENVIRONMENT = {
     "PATH": DEFAULT_PATH,
     "LC_ALL": "C",
-    "PYTHONPATH": str(Path(__file__).resolve().parents[3]),
+    "PYTHONPATH": children.SOURCE_ROOT,
 }
 _DEAD = (os.strerror(errno.ENOTCONN), os.strerror(errno.ESTALE))
 _COPIES_STAY = "its copies in other mount namespaces do not go away"
@@ -120,7 +119,7 @@ class LinuxRemoteMounts:
         clock = asyncio.get_running_loop().time
         deadline = clock() + limit_s
         grace = f"{limit_s * 0.15:.3f}"
-        ender = (sys.executable, "-m", f"{__package__}.mount_users", directory, grace)
+        ender = children.command(f"{__package__}.mount_users", directory, grace, site=True)
         # The copies go first: our own mount is needed to flush what their users have written.
         remover = mount_release.command(directory=directory, grace_s=limit_s * 0.15, binds=True)
         removed = await self._step(remover, limit_s * 0.6)

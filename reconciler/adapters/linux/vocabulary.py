@@ -1,9 +1,8 @@
 """Runs `reconciler.vocabulary`."""
 
 import os
-import sys
-from pathlib import Path
 
+from reconciler import children
 from reconciler.adapters.linux.command import run
 from reconciler.ports.host import HostError
 
@@ -13,8 +12,8 @@ TIMEOUT_S = 300.0
 
 async def describe_vocabulary() -> bytes:
     """Return the `PublishedVocabulary` of the installed files. Raises `HostError`."""
-    command = (sys.executable, "-P", "-m", "reconciler.vocabulary")
-    environment = {**os.environ, "PYTHONPATH": str(Path(__file__).parents[3])}
+    command = children.command("reconciler.vocabulary", site=True, safe_path=True)
+    environment = {**os.environ, "PYTHONPATH": children.SOURCE_ROOT}
     code, output = await run(command, TIMEOUT_S, environment, limit=1 << 20)
     last = output.rpartition("\n")[2]  # A type may print something when it is imported.
     if code:

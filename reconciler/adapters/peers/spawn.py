@@ -7,7 +7,7 @@ import struct
 import sys
 from pathlib import Path
 
-import reconciler
+from reconciler import children
 
 _PEER_CREDENTIALS = 12
 MAX_MESSAGE = 256 * 1024
@@ -19,9 +19,7 @@ def spawn_pulse(socket_path: Path, state_path: Path | None, log_path: Path | Non
     It has its own session, and inherits nothing but the log. It exits by itself if another pulse
     holds the socket. Raises `OSError`.
     """
-    # -S excludes site-packages, -P the current directory. So the process loads only trusted code,
-    # and starts in about 30 ms.
-    argv = [sys.executable, "-S", "-P", "-m", "reconciler.pulse", "--socket", str(socket_path)]
+    argv = children.command("reconciler.pulse", "--socket", str(socket_path), safe_path=True)
     if state_path is not None:
         argv += ["--state", str(state_path)]
     log = str(log_path) if log_path is not None else None
@@ -32,14 +30,10 @@ def spawn_pulse(socket_path: Path, state_path: Path | None, log_path: Path | Non
     ]
     if log is not None:
         actions.append((os.POSIX_SPAWN_OPEN, 2, log, append, 0o600))
-    environment = {
-        "PATH": os.environ.get("PATH", os.defpath),
-        "PYTHONPATH": str(Path(reconciler.__file__).parent.parent),
-    }
     return os.posix_spawn(
         sys.executable,
         argv,
-        environment,
+        children.environment(),
         file_actions=actions,
         setsid=True,
         setsigmask=[],
