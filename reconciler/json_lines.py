@@ -5,11 +5,14 @@ connection may be of different releases.
 """
 
 import json
-from collections.abc import Mapping
+import os
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING:
-    from asyncio import StreamReader
+    from asyncio import StreamReader, StreamWriter
+    from socket import socket
 
 
 def encode(message: Mapping[str, Any]) -> bytes:
@@ -39,6 +42,25 @@ class LineBuffer:
             raise ValueError(f"a line is longer than {self._limit} bytes")
         return lines
 
+    def read(self, connection: "socket") -> list[bytes] | None:
+        """Read once from a non-blocking socket, and return the completed lines.
+
+        Return None if the connection must be closed: it ended, failed, or sent too long a line.
+        """
+        try:
+            data = connection.recv(65536)
+            return self.feed(data) if data else None
+        except BlockingIOError:
+            return []
+        except (OSError, ValueError):
+            return None
+
+
+def try_send(connection: "socket", message: Mapping[str, Any]) -> None:
+    """Send a message once. A client that has gone, or does not read, misses it."""
+    with suppress(OSError):
+        connection.send(encode(message))
+
 
 async def receive(reader: "StreamReader") -> dict[str, Any]:
     """Return the next message. Raises `ConnectionError` when the connection ended, maybe within a
@@ -47,3 +69,39 @@ async def receive(reader: "StreamReader") -> dict[str, Any]:
     if not line.endswith(b"\n"):
         raise ConnectionError("the other side closed the connection")
     return decode(line)
+
+
+class Stream:
+    """An asyncio connection. Any failure to send or receive raises what `gone` returns."""
+
+    def __init__(
+        self, reader: "StreamReader", writer: "StreamWriter", gone: Callable[[], Exception]
+    ) -> None:
+        self._reader, self._writer, self._gone = reader, writer, gone
+
+    async def send(self, message: Mapping[str, Any]) -> None:
+        try:
+            self._writer.write(encode(message))
+            await self._writer.drain()
+        except OSError:
+            raise self._gone() from None
+
+    async def receive(self) -> dict[str, Any]:
+        try:
+            return await receive(self._reader)
+        except (OSError, ValueError):
+            raise self._gone() from None
+
+
+@contextmanager
+def short_path(path: "str | os.PathLike[str]") -> Iterator[str]:
+    """Yield an alias of a Unix socket's path that fits into the kernel's limit of 107 bytes.
+
+    Raises `OSError` if the socket's directory cannot be opened.
+    """
+    directory, name = os.path.split(path)
+    handle = os.open(directory, os.O_PATH | os.O_DIRECTORY)
+    try:
+        yield f"/proc/self/fd/{handle}/{name}"
+    finally:
+        os.close(handle)

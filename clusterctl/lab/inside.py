@@ -205,19 +205,16 @@ def _wait_for_systemd(lab: plan.Plan, nodes: Sequence[plan.Node]) -> None:
 
 def ask_daemon(lab: plan.Plan, question: Mapping[str, Any]) -> dict[str, Any]:
     """Ask the lab's daemon a question and return its answer. Raise `LabError` if there is none."""
-    directory = os.open(lab.directory, os.O_PATH | os.O_CLOEXEC)
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
             connection.settimeout(CONTROL_TIMEOUT_S)
-            # a socket's path may have 107 characters only, the lab's directory may have more
-            connection.connect(f"/proc/self/fd/{directory}/control.sock")
+            with json_lines.short_path(lab.directory / "control.sock") as path:
+                connection.connect(path)
             connection.sendall(json_lines.encode(question))
             with connection.makefile("rb") as lines:
                 answer = json_lines.decode(lines.readline(ANSWER_LIMIT))
     except (OSError, ValueError) as error:
         raise plan.LabError(f"the lab's daemon does not answer ({error})") from error
-    finally:
-        os.close(directory)
     if "error" in answer:
         raise plan.LabError(str(answer["error"]))
     return answer

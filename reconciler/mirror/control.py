@@ -36,8 +36,7 @@ class Client:
 
     def tell(self, line: dict[str, Any]) -> None:
         """Send a line if possible. A client that does not read misses it."""
-        with suppress(OSError):
-            self.socket.send(json_lines.encode(line))
+        json_lines.try_send(self.socket, line)
 
 
 class Control:
@@ -53,12 +52,8 @@ class Control:
         with suppress(FileNotFoundError):
             os.unlink(path)
         self._listener = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
-        directory = os.open(os.path.dirname(path), os.O_PATH | os.O_CLOEXEC)
-        try:
-            # a socket's path may have 107 characters only, the directory may have more
-            self._listener.bind(f"/proc/self/fd/{directory}/{os.path.basename(path)}")
-        finally:
-            os.close(directory)
+        with json_lines.short_path(path) as alias:
+            self._listener.bind(alias)
         os.chmod(path, 0o600)
         self._listener.listen(16)
         self._listener.setblocking(False)
@@ -75,17 +70,8 @@ class Control:
 
     def _readable(self, fd: int) -> None:
         client = self.clients[fd]
-        try:
-            data = client.socket.recv(65536)
-        except BlockingIOError:
-            return
-        except OSError:
-            data = b""
-        try:
-            lines = client.lines.feed(data)
-        except ValueError:
-            data = b""
-        if not data:
+        lines = client.lines.read(client.socket)
+        if lines is None:
             self._poll.unregister(fd)
             client.socket.close()
             del self.clients[fd]

@@ -17,7 +17,7 @@ from typing import Any, NoReturn
 from reconciler import json_lines
 from reconciler.runner import cgroup, launch
 from reconciler.runner import record as records
-from reconciler.runner.holder import CLIENT_LIMIT, Holder, send
+from reconciler.runner.holder import CLIENT_LIMIT, Holder
 from reconciler.runner.output import CHUNK, OutputLog
 
 CONTROL = 3
@@ -91,9 +91,9 @@ def _start_on_go(holder: Holder, control: socket.socket, words: Iterator[dict[st
         late = time.monotonic() - float(next(words)["go"])
         if late <= GO_FRESH_S:
             break
-        send(control, {"late": late})
+        json_lines.try_send(control, {"late": late})
     holder.start()
-    send(control, {"started": holder.record.main.pid if holder.record.main else 0})
+    json_lines.try_send(control, {"started": holder.record.main.pid if holder.record.main else 0})
 
 
 def _detach() -> int:
@@ -124,15 +124,15 @@ def main() -> NoReturn:
         words = _words(control)
         while "load" in (word := next(words)):
             launch.read_ahead(*word["load"])
-            send(control, {"loaded": True})
+            json_lines.try_send(control, {"loaded": True})
         job = word["job"]
         try:
             holder = _prepare(job, wake)
             me = holder.record.holder
-            send(control, {"ready": True, "pid": me.pid, "start": me.start})
+            json_lines.try_send(control, {"ready": True, "pid": me.pid, "start": me.start})
             _start_on_go(holder, control, words)
         except (Refused, launch.LaunchError, OSError) as error:
-            send(control, {"error": str(error)})
+            json_lines.try_send(control, {"error": str(error)})
             raise SystemExit(1) from None
         finally:
             if holder is not None and holder.record.main is None:

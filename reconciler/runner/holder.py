@@ -175,17 +175,8 @@ class Holder:
             self.log.write(os.read(self.output[0], CHUNK))
 
     def _receive(self, client: Client) -> None:
-        try:
-            data = client.connection.recv(CHUNK)
-        except BlockingIOError:
-            return
-        except OSError:
-            data = b""
-        try:
-            lines = client.lines.feed(data)
-        except ValueError:
-            data = b""
-        if not data:
+        lines = client.lines.read(client.connection)
+        if lines is None:
             self.clients.remove(client)
             client.connection.close()
             return
@@ -193,7 +184,7 @@ class Holder:
             try:
                 self._obey(client, json_lines.decode(line))
             except (ValueError, KeyError, TypeError) as error:
-                send(client.connection, {"error": f"not understood: {error}"})
+                json_lines.try_send(client.connection, {"error": f"not understood: {error}"})
 
     def _obey(self, client: Client, request: dict[str, Any]) -> None:
         if request["do"] == "watch":
@@ -201,10 +192,10 @@ class Holder:
             self._tell_watchers()
         elif request["do"] == "stop":
             if self.record.epoch > int(request["epoch"]):
-                send(client.connection, {"newer": self.record.epoch})
+                json_lines.try_send(client.connection, {"newer": self.record.epoch})
                 return
             client.waits_for_stop = True
-            send(client.connection, {"accepted": True})
+            json_lines.try_send(client.connection, {"accepted": True})
             self._begin_stop(request)
 
     def _begin_stop(self, request: dict[str, Any]) -> None:
@@ -326,13 +317,13 @@ class Holder:
         for client in self.clients:
             if client.seen is not None and client.seen != self.record.state:
                 client.seen = None
-                send(client.connection, {"state": self.record.state})
+                json_lines.try_send(client.connection, {"state": self.record.state})
 
     def _answer(self, answer: dict[str, Any]) -> None:
         for client in self.clients:
             if client.waits_for_stop:
                 client.waits_for_stop = False
-                send(client.connection, answer)
+                json_lines.try_send(client.connection, answer)
 
     def _forget(self) -> None:
         with suppress(FileNotFoundError):
@@ -361,8 +352,3 @@ def _has_children() -> bool:
     except ChildProcessError:
         return False
     return True
-
-
-def send(connection: socket.socket, message: dict[str, Any]) -> None:
-    with suppress(OSError):  # the client is gone
-        connection.send(json_lines.encode(message))

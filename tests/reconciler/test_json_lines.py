@@ -1,6 +1,8 @@
 """One message a line, however it was cut on its way; no reader keeps more than its limit."""
 
 import asyncio
+import socket
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -54,3 +56,35 @@ async def test_a_stream_refuses_what_is_longer_than_its_limit() -> None:
     reader.feed_data(b'"' + b"x" * 300 + b'"\n')
     with pytest.raises(ValueError, match=r"limit"):
         await json_lines.receive(reader)
+
+
+def test_a_read_distinguishes_no_data_from_the_end() -> None:
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        ours.setblocking(False)
+        buffer = json_lines.LineBuffer(100)
+        assert buffer.read(ours) == []
+        json_lines.try_send(theirs, {"a": 1})
+        assert buffer.read(ours) == [b'{"a": 1}']
+        theirs.sendall(b"x" * 101)
+        assert buffer.read(ours) is None
+        theirs.close()
+        assert json_lines.LineBuffer(100).read(ours) is None
+
+
+async def test_a_stream_below_a_long_path_raises_the_callers_error(tmp_path: Path) -> None:
+    path = tmp_path / ("d" * 120) / "control.sock"
+    path.parent.mkdir()
+    with socket.socket(socket.AF_UNIX) as listener, json_lines.short_path(path) as alias:
+        listener.bind(alias)
+        listener.listen()
+        reader, writer = await asyncio.open_unix_connection(alias)
+        stream = json_lines.Stream(reader, writer, LookupError)
+        with listener.accept()[0] as accepted:
+            json_lines.try_send(accepted, MESSAGES[0])
+    assert await stream.receive() == MESSAGES[0]
+    with pytest.raises(LookupError):
+        await stream.receive()
+    with pytest.raises(LookupError):
+        await stream.send(MESSAGES[0])
+    writer.close()

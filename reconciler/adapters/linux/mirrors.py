@@ -258,22 +258,14 @@ class LinuxMirrors:
         return answer
 
     @asynccontextmanager
-    async def _line(self, name: str) -> "AsyncIterator[_Line]":
-        directory = self._root / name
+    async def _line(self, name: str) -> AsyncIterator[json_lines.Stream]:
         try:
-            handle = os.open(directory, os.O_PATH | os.O_CLOEXEC)
+            with json_lines.short_path(self._root / name / "control.sock") as path:
+                reader, writer = await asyncio.open_unix_connection(path, limit=1 << 20)
         except OSError:
             raise _Gone from None
         try:
-            # a socket's path may have only 107 characters, but the directory's may be longer
-            path = f"/proc/self/fd/{handle}/control.sock"
-            reader, writer = await asyncio.open_unix_connection(path, limit=1 << 20)
-        except OSError:
-            raise _Gone from None
-        finally:
-            os.close(handle)
-        try:
-            yield _Line(reader, writer)
+            yield json_lines.Stream(reader, writer, _Gone)
         finally:
             writer.close()
 
@@ -285,25 +277,7 @@ class _Gone(HostError):
         super().__init__("its engine does not run")
 
 
-class _Line:
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._reader, self._writer = reader, writer
-
-    async def send(self, request: dict[str, Any]) -> None:
-        try:
-            self._writer.write(json_lines.encode(request))
-            await self._writer.drain()
-        except OSError:
-            raise _Gone from None
-
-    async def receive(self) -> dict[str, Any]:
-        try:
-            return await json_lines.receive(self._reader)
-        except (OSError, ValueError):
-            raise _Gone from None
-
-
-async def _answer(line: _Line, found: dict[str, Any], decide: Decide) -> None:
+async def _answer(line: json_lines.Stream, found: dict[str, Any], decide: Decide) -> None:
     question = Question(str(found["ask"]), str(found["generation"]), int(found["epoch"]))
     refusal = await decide(question)
     with suppress(_Gone):

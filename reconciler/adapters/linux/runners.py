@@ -13,6 +13,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
+from reconciler import json_lines
 from reconciler.adapters.linux.atomic_file import is_there
 from reconciler.adapters.linux.holders import ForkServer, Gone, Line, checked, dead, kill, settle
 from reconciler.adapters.linux.spare_holders import SpareHolders
@@ -370,12 +371,8 @@ class LinuxRunners:
         """Return a connection to the holder's socket, or None if none listens."""
         connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         try:
-            # Use a descriptor, because a unix socket's path is limited to 107 bytes.
-            directory = os.open(self._root / name, os.O_PATH | os.O_DIRECTORY)
-            try:
-                connection.connect(f"/proc/self/fd/{directory}/{records.SOCKET}")
-            finally:
-                os.close(directory)
+            with json_lines.short_path(self._root / name / records.SOCKET) as path:
+                connection.connect(path)
         except OSError:
             connection.close()
             return None

@@ -206,21 +206,15 @@ class LinuxVirtualMachines:
     async def _line(self, name: str, end: str) -> "AsyncIterator[_Line]":
         async with self._busy.setdefault((name, end), asyncio.Lock()):
             try:
-                handle = os.open(self._root / name, os.O_PATH | os.O_CLOEXEC)
-            except OSError:
-                raise _Gone from None
-            try:
-                # a socket's path may have only 107 characters, but the directory's may be longer
-                connection = await _connect(f"/proc/self/fd/{handle}/{end}")
+                with json_lines.short_path(self._root / name / end) as path:
+                    connection = await _connect(path)
                 reader, writer = await asyncio.open_unix_connection(
                     sock=connection, limit=LINE_LIMIT
                 )
             except OSError:
                 raise _Gone from None
-            finally:
-                os.close(handle)
             try:
-                yield _Line(reader, writer)
+                yield _Line(reader, writer, _Gone)
             finally:
                 writer.close()
 
@@ -254,29 +248,13 @@ class _Gone(HostError):
         super().__init__("its QEMU does not run")
 
 
-class _Line:
+class _Line(json_lines.Stream):
     """One connection: requests and answers, with events in between."""
-
-    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        self._reader, self._writer = reader, writer
-
-    async def send(self, request: Mapping[str, Any]) -> None:
-        try:
-            self._writer.write(json_lines.encode(request))
-            await self._writer.drain()
-        except OSError:
-            raise _Gone from None
 
     def attach(self, descriptor: int) -> None:
         """Send a descriptor, which QEMU keeps for the next request."""
         with self._writer.get_extra_info("socket").dup() as plain:
             socket.send_fds(plain, [b" "], [descriptor])
-
-    async def receive(self) -> dict[str, Any]:
-        try:
-            return await json_lines.receive(self._reader)
-        except (OSError, ValueError):
-            raise _Gone from None
 
     async def ask(self, request: Mapping[str, Any]) -> Any:
         """Return the answer to a request. Raises `HostError` if QEMU refuses it."""
