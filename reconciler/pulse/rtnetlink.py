@@ -1,31 +1,50 @@
 """Removes and restores an interface's address with raw rtnetlink.
 
 The dead-man uses it. It must work when nothing else on this server does, so it needs only the
-kernel.
+kernel. The agent (`adapters.linux.netlink`) encodes its address requests here too, so a restored
+address equals the original.
 """
 
+import errno
 import ipaddress
 import os
 import socket
 import struct
 from contextlib import suppress
 
-_RTM_NEWADDR = 20
-_RTM_DELADDR = 21
-_NLMSG_ERROR = 2
-_REQUEST_ACK = 0x5
-_CREATE_OR_REPLACE = 0x500
-_IFA_ADDRESS = 1
-_IFA_LOCAL = 2
-_IFA_CACHEINFO = 6
-_IFA_FLAGS = 8
-_IFA_PROTO = 11
+NEWADDR, DELADDR = 20, 21
+ERROR = 2
+REQUEST, _ACK, _REPLACE, _CREATE = 0x1, 0x4, 0x100, 0x400
+IFA_ADDRESS, IFA_LOCAL, _IFA_CACHEINFO, _IFA_FLAGS, IFA_PROTO = 1, 2, 6, 8, 11
+HEADER = struct.Struct("=IHHII")
+ADDRESS = struct.Struct("=BBBBi")
 _NO_DAD = 0x02
 _FOREVER = 0xFFFFFFFF
-_MARK = 0x63  # the agent's own mark, see `adapters.linux.netlink`
 _TIMEOUT_S = 1.0
-_ENODEV = 19
-_EADDRNOTAVAIL = 99
+
+MARK = 0x63
+"""The IFA_PROTO of the addresses that we add (kernel 5.18 and newer). No other program uses it."""
+
+ALREADY_GONE = (errno.EADDRNOTAVAIL, errno.ENODEV)
+"""The errors of a removal whose address, or link, does not exist."""
+
+
+def add_request(address: str, prefix: int, index: int) -> tuple[int, int, bytes]:
+    """Return the type, flags and body of a request that adds or refreshes an address with `MARK`.
+
+    An IPv6 address is usable at once (no DAD by the kernel), and deprecated, so that this server
+    never uses it for its own connections.
+    """
+    body = _body(address, prefix, index, _NO_DAD) + _attribute(IFA_PROTO, bytes([MARK]))
+    if ipaddress.ip_address(address).version == 6:
+        body += _attribute(_IFA_FLAGS, struct.pack("=I", _NO_DAD))
+        body += _attribute(_IFA_CACHEINFO, struct.pack("=IIII", 0, _FOREVER, 0, 0))
+    return NEWADDR, REQUEST | _ACK | _CREATE | _REPLACE, body
+
+
+def remove_request(address: str, prefix: int, index: int) -> tuple[int, int, bytes]:
+    """Return the type, flags and body of a request that removes an address."""
+    return DELADDR, REQUEST | _ACK, _body(address, prefix, index, 0)
 
 
 def keep_secondaries(interface: str) -> None:
@@ -53,8 +72,8 @@ def delete_address(address: str, interface: str) -> bool:
     except OSError:
         return False
     keep_secondaries(interface)
-    code = _request(_RTM_DELADDR, 0, _body(address, index, 0))
-    if code in (_ENODEV, _EADDRNOTAVAIL):
+    code = _request(*remove_request(*_split(address), index))
+    if code in ALREADY_GONE:
         return False
     if code:
         raise OSError(code, f"cannot remove {address} from {interface}: {os.strerror(code)}")
@@ -66,23 +85,23 @@ def restore_address(address: str, interface: str) -> None:
 
     Raises `OSError` if the kernel refuses, `ValueError` for a malformed address.
     """
-    body = _body(address, socket.if_nametoindex(interface), _NO_DAD)
+    request = add_request(*_split(address), socket.if_nametoindex(interface))
     keep_secondaries(interface)
-    body += _attribute(_IFA_PROTO, bytes([_MARK]))
-    if ipaddress.ip_interface(address).version == 6:
-        body += _attribute(_IFA_FLAGS, struct.pack("=I", _NO_DAD))
-        body += _attribute(_IFA_CACHEINFO, struct.pack("=IIII", 0, _FOREVER, 0, 0))
-    code = _request(_RTM_NEWADDR, _CREATE_OR_REPLACE, body)
+    code = _request(*request)
     if code:
         raise OSError(code, f"cannot put {address} back on {interface}: {os.strerror(code)}")
 
 
-def _body(address: str, index: int, flags: int) -> bytes:
+def _split(address: str) -> tuple[str, int]:
     parsed = ipaddress.ip_interface(address)
-    packed, prefix = parsed.ip.packed, parsed.network.prefixlen
-    family = socket.AF_INET if parsed.version == 4 else socket.AF_INET6
-    head = struct.pack("=BBBBI", family, prefix, flags if parsed.version == 6 else 0, 0, index)
-    return head + _attribute(_IFA_LOCAL, packed) + _attribute(_IFA_ADDRESS, packed)
+    return str(parsed.ip), parsed.network.prefixlen
+
+
+def _body(address: str, prefix: int, index: int, flags: int) -> bytes:
+    packed = ipaddress.ip_address(address).packed
+    family = socket.AF_INET if len(packed) == 4 else socket.AF_INET6
+    head = ADDRESS.pack(family, prefix, flags if len(packed) == 16 else 0, 0, index)
+    return head + _attribute(IFA_LOCAL, packed) + _attribute(IFA_ADDRESS, packed)
 
 
 def _attribute(kind: int, payload: bytes) -> bytes:
@@ -93,14 +112,14 @@ def _attribute(kind: int, payload: bytes) -> bytes:
 def _request(kind: int, flags: int, body: bytes) -> int:
     """Send one request and return the error number of its acknowledgement (0: done)."""
     sequence = 1
-    head = struct.pack("=IHHII", 16 + len(body), kind, _REQUEST_ACK | flags, sequence, 0)
+    head = HEADER.pack(HEADER.size + len(body), kind, flags, sequence, 0)
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as link:
         link.settimeout(_TIMEOUT_S)
         link.bind((0, 0))
         link.sendto(head + body, (0, 0))
         while True:
             answer = link.recv(8192)
-            _, answer_kind, _, answer_sequence, _ = struct.unpack_from("=IHHII", answer)
-            if answer_kind == _NLMSG_ERROR and answer_sequence == sequence:
-                (code,) = struct.unpack_from("=i", answer, 16)
+            _, answer_kind, _, answer_sequence, _ = HEADER.unpack_from(answer)
+            if answer_kind == ERROR and answer_sequence == sequence:
+                (code,) = struct.unpack_from("=i", answer, HEADER.size)
                 return -int(code)

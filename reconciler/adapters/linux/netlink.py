@@ -15,25 +15,31 @@ from dataclasses import dataclass
 from functools import lru_cache
 from typing import Self
 
+from reconciler.pulse.rtnetlink import (
+    ADDRESS,
+    ALREADY_GONE,
+    ERROR,
+    HEADER,
+    IFA_ADDRESS,
+    IFA_LOCAL,
+    IFA_PROTO,
+    NEWADDR,
+    REQUEST,
+    add_request,
+    remove_request,
+)
+
 NEWLINK, DELLINK, GETLINK = 16, 17, 18
-NEWADDR, DELADDR, GETADDR = 20, 21, 22
-_ERROR, _DONE = 2, 3
-_REQUEST, _ACK, _DUMP, _REPLACE, _CREATE = 0x1, 0x4, 0x300, 0x100, 0x400
+GETADDR = 22
+_DONE = 3
+_DUMP = 0x300
 _DUMP_INTERRUPTED = 0x10
-_IFA_ADDRESS, _IFA_LOCAL, _IFA_CACHEINFO, _IFA_FLAGS, _IFA_PROTO = 1, 2, 6, 8, 11
 _IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_MASTER, _IFLA_PROTINFO = 1, 3, 10, 12
 _IFLA_BRPORT_STATE, _FORWARDING = 1, 3
 _RUNNING, _LOWER_UP = 0x40, 0x10000
-_NO_DAD = 0x02
 _SCOPE_LINK = 253
-_FOREVER = 0xFFFFFFFF
-_HEADER = struct.Struct("=IHHII")
-_ADDRESS = struct.Struct("=BBBBi")
 _LINK = struct.Struct("=BxHiII")
 _GROUPS = 0x1 | 0x10 | 0x100  # link, IPv4 address, IPv6 address
-
-MARK = 0x63
-"""The IFA_PROTO of the addresses that we add (kernel 5.18 and newer). No other program uses it."""
 
 DUMP_TRIES = 5
 
@@ -84,7 +90,7 @@ class RouteSocket:
         self._socket.close()
 
     def addresses(self) -> tuple[KernelAddress, ...]:
-        body = _ADDRESS.pack(socket.AF_UNSPEC, 0, 0, 0, 0)
+        body = ADDRESS.pack(socket.AF_UNSPEC, 0, 0, 0, 0)
         return tuple(
             found
             for kind, payload in self._dump(GETADDR, body)
@@ -97,52 +103,42 @@ class RouteSocket:
         return tuple(_parse_link(payload) for kind, payload in answers if kind == NEWLINK)
 
     def add(self, address: str, prefix: int, index: int) -> None:
-        """Add or refresh an address with our mark.
-
-        An IPv6 address is usable at once (no DAD by the kernel), and deprecated, so that this
-        server never uses it for its own connections.
-        """
-        extra = _attribute(_IFA_PROTO, bytes([MARK]))
-        if ipaddress.ip_address(address).version == 6:
-            extra += _attribute(_IFA_FLAGS, struct.pack("=I", _NO_DAD))
-            extra += _attribute(_IFA_CACHEINFO, struct.pack("=IIII", 0, _FOREVER, 0, 0))
-        self._command(
-            NEWADDR, _CREATE | _REPLACE, _address_body(address, prefix, index, _NO_DAD) + extra
-        )
+        """Add or refresh an address with our mark."""
+        self._command(*add_request(address, prefix, index))
 
     def remove(self, address: str, prefix: int, index: int) -> None:
         """Remove an address. It may be missing already, as may its link."""
         try:
-            self._command(DELADDR, 0, _address_body(address, prefix, index, 0))
+            self._command(*remove_request(address, prefix, index))
         except OSError as error:
-            if error.errno not in (errno.EADDRNOTAVAIL, errno.ENODEV):
+            if error.errno not in ALREADY_GONE:
                 raise
 
     def _command(self, kind: int, flags: int, body: bytes) -> None:
-        for _ in self._ask(kind, _REQUEST | _ACK | flags, body):
+        for _ in self._ask(kind, flags, body):
             pass
 
     def _dump(self, kind: int, body: bytes) -> list[tuple[int, bytes]]:
         for _ in range(DUMP_TRIES):
-            answers = list(self._ask(kind, _REQUEST | _DUMP, body))
+            answers = list(self._ask(kind, REQUEST | _DUMP, body))
             if not any(flags & _DUMP_INTERRUPTED for _, flags, _ in answers):
                 return [(answer, payload) for answer, _, payload in answers]
         raise OSError(errno.EBUSY, "the list changed while it was read, five times in a row")
 
     def _ask(self, kind: int, flags: int, body: bytes) -> Iterator[tuple[int, int, bytes]]:
         self._sequence = (self._sequence + 1) & 0xFFFFFFFF
-        header = _HEADER.pack(_HEADER.size + len(body), kind, flags, self._sequence, 0)
+        header = HEADER.pack(HEADER.size + len(body), kind, flags, self._sequence, 0)
         self._socket.send(header + body)
         while True:
             for answer, its_flags, sequence, payload in _messages(self._socket.recv(1 << 17)):
                 if sequence != self._sequence:
                     continue  # a late answer to a request that timed out
-                if answer in (_DONE, _ERROR):
+                if answer in (_DONE, ERROR):
                     code = -struct.unpack_from("=i", payload)[0] if len(payload) >= 4 else 0
                     if code:
                         raise OSError(code, os.strerror(code))
                 yield answer, its_flags, payload  # the flags of the last answer count too
-                if answer in (_DONE, _ERROR):
+                if answer in (_DONE, ERROR):
                     return
 
 
@@ -184,18 +180,6 @@ def notification_socket() -> socket.socket:
     return notices
 
 
-def _address_body(address: str, prefix: int, index: int, flags: int) -> bytes:
-    packed = ipaddress.ip_address(address).packed
-    family = socket.AF_INET if len(packed) == 4 else socket.AF_INET6
-    body = _ADDRESS.pack(family, prefix, flags if len(packed) == 16 else 0, 0, index)
-    return body + _attribute(_IFA_LOCAL, packed) + _attribute(_IFA_ADDRESS, packed)
-
-
-def _attribute(kind: int, value: bytes) -> bytes:
-    padding = -len(value) % 4
-    return struct.pack("=HH", 4 + len(value), kind) + value + bytes(padding)
-
-
 def _attributes(data: bytes) -> dict[int, bytes]:
     found: dict[int, bytes] = {}
     while len(data) >= 4:
@@ -208,28 +192,28 @@ def _attributes(data: bytes) -> dict[int, bytes]:
 
 
 def _messages(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
-    while len(data) >= _HEADER.size:
-        length, kind, flags, sequence, _ = _HEADER.unpack_from(data)
-        if length < _HEADER.size:
+    while len(data) >= HEADER.size:
+        length, kind, flags, sequence, _ = HEADER.unpack_from(data)
+        if length < HEADER.size:
             return
-        yield kind, flags, sequence, data[_HEADER.size : length]
+        yield kind, flags, sequence, data[HEADER.size : length]
         data = data[(length + 3) & ~3 :]
 
 
 @lru_cache(maxsize=4096)  # the same addresses are listed every second
 def _parse_address(payload: bytes) -> KernelAddress | None:
-    family, prefix, _, scope, index = _ADDRESS.unpack_from(payload)
+    family, prefix, _, scope, index = ADDRESS.unpack_from(payload)
     if family not in (socket.AF_INET, socket.AF_INET6):
         return None
-    values = _attributes(payload[_ADDRESS.size :])
-    packed = values.get(_IFA_LOCAL) or values.get(_IFA_ADDRESS)
+    values = _attributes(payload[ADDRESS.size :])
+    packed = values.get(IFA_LOCAL) or values.get(IFA_ADDRESS)
     if packed is None:
         return None
     return KernelAddress(
         address=str(ipaddress.ip_address(packed)),
         prefix=prefix,
         index=index,
-        protocol=values.get(_IFA_PROTO, b"\0")[0],
+        protocol=values.get(IFA_PROTO, b"\0")[0],
         is_link_local=scope == _SCOPE_LINK,
     )
 

@@ -19,7 +19,6 @@ from typing import Any, TypeVar
 from reconciler.adapters.linux import frames
 from reconciler.adapters.linux.atomic_file import json_files, read_json, write_json
 from reconciler.adapters.linux.netlink import (
-    MARK,
     Link,
     LinkStates,
     RouteSocket,
@@ -28,7 +27,7 @@ from reconciler.adapters.linux.netlink import (
 from reconciler.patience import awake_timeout
 from reconciler.ports.driver import Permit, PermitExpired
 from reconciler.ports.host import HeldAddress, HostError
-from reconciler.pulse.rtnetlink import keep_secondaries
+from reconciler.pulse.rtnetlink import MARK, keep_secondaries
 
 _T = TypeVar("_T")
 _SO_ATTACH_FILTER = 26
