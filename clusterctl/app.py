@@ -200,10 +200,22 @@ def _invoke(argv: list[str], context: CliContext) -> int:
     return int(result) if isinstance(result, int) else ExitCode.DONE
 
 
+def _click_failure(error: BaseException) -> Failure | None:
+    if isinstance(error, click.Abort):
+        return Failure("interrupted", ExitCode.INTERRUPTED)
+    if not isinstance(error, click.ClickException):
+        return None
+    is_help = isinstance(error, click.exceptions.NoArgsIsHelpError)
+    if isinstance(error, click.UsageError) and not is_help:
+        path = error.ctx.command_path if error.ctx else "clusterctl"
+        return Failure(error.format_message(), ExitCode.USAGE, f"{path} --help")
+    return Failure(error.format_message(), ExitCode.USAGE)
+
+
 def _ended(error: BaseException, context: CliContext) -> int:
     while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]
-    failure = explained(error)
+    failure = _click_failure(error) or explained(error)
     if context.debug:
         traceback.print_exception(error)
     if failure is None:

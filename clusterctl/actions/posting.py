@@ -9,7 +9,7 @@ from clusterctl.client.connection import Connection
 from clusterctl.client.event_writer import EventWriter
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.render.table import clean
+from clusterctl.text.table import clean
 from clusterctl.views.cluster_state import ClusterState, parse_kinds, read_cluster_state
 from reconciler.decide.records import EventRecord
 from reconciler.decide.records.notices import PostedFailure

@@ -12,11 +12,10 @@ import secrets
 import signal
 import socket
 import time
+from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
-
-import click
 
 from clusterctl.actions.operations import require, who
 from clusterctl.client.connection import CliContext, Connection, connected
@@ -47,7 +46,9 @@ LEASE_MORE_S = 60.0
 RUN_DIRECTORY = Path("/run/clusterctl")
 
 
-async def hold_open(cli: CliContext, name: str, ttl_s: float, why: str) -> str:
+async def hold_open(
+    cli: CliContext, name: str, ttl_s: float, why: str, on_unlocked: Callable[[str], None]
+) -> str:
     """Unlock the disk until the time is up or somebody needs it, and return why it ended. Raises
     `Failure`."""
     async with connected(cli) as connection:
@@ -75,7 +76,7 @@ async def hold_open(cli: CliContext, name: str, ttl_s: float, why: str) -> str:
             await opened.publish(guard).emit(
                 "volume_unlocked", resource=name, device=device, who=who(), ttl_s=ttl_s, why=why
             )
-            click.echo(
+            on_unlocked(
                 f"{device} is unlocked on this server for at most {ttl_s:g} s; mount it by hand. "
                 "Interrupt this command to lock it again."
             )

@@ -13,7 +13,8 @@ from clusterctl.actions.operations import who
 from clusterctl.client.connection import Connection
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.views.cluster_state import close, read_run
+from clusterctl.client.watches import close
+from clusterctl.views.cluster_state import read_run
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import StoreLife
 from reconciler.decide.servers.store_life import LAST_GENERATION

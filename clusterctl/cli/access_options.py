@@ -11,7 +11,7 @@ from pydantic import ValidationError
 
 from clusterctl.actions.operations import who
 from clusterctl.client.connection import CliContext, connected
-from clusterctl.render.table import clean, table
+from clusterctl.text.table import clean, table
 from clusterctl.web.access.accounts import Accounts, invalid
 from clusterctl.web.access.audit import Auditor
 from clusterctl.web.access.roles import Caller, Method, Role

@@ -30,7 +30,7 @@ from clusterctl.planning.outage import Estimate, read_estimates
 from clusterctl.planning.plan import Plan, interruptions, require_agreed, require_revision, stale
 from clusterctl.planning.progress import Outcome, Result, Rollout, store_position
 from clusterctl.render import plan as render
-from clusterctl.render.table import clean
+from clusterctl.text.table import clean
 from clusterctl.views.cluster_state import read_cluster_state
 from clusterctl.views.timeline import Step
 from reconciler.decide.records import EventRecord

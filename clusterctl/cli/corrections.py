@@ -32,10 +32,10 @@ def corrected(error: click.UsageError, argv: Sequence[str], cli: CliContext) -> 
     def line(place: int, *words: str) -> str:
         return shlex.join(("clusterctl", *argv[:place], *words, *argv[place + 1 :]))
 
-    if isinstance(error, NoKind):
-        if [argv[place] for place in places] != [error.word]:
+    if isinstance(cause := error.__cause__, NoKind):
+        if [argv[place] for place in places] != [cause.word]:
             return ""
-        found = (ref for ref in asyncio.run(read_refs(cli)) if ref.name == error.word)
+        found = (ref for ref in asyncio.run(read_refs(cli)) if ref.name == cause.word)
         return ", or ".join(line(places[0], ref.short) for ref in found)
     option = _OPTION_OF_EXTRA_WORD.get(ctx.info_name or "")
     expected = sum(isinstance(param, click.Argument) for param in ctx.command.params)

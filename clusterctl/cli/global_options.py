@@ -1,7 +1,8 @@
 """Defines the options that every command takes, before or after its name. They fill the
 `CliContext`."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any
 
@@ -9,6 +10,7 @@ import click
 
 from clusterctl.cli.terminal import output_of
 from clusterctl.client.connection import CliContext
+from clusterctl.client.failure import UsageError
 
 
 class Seconds(click.ParamType[float]):
@@ -121,6 +123,15 @@ def global_options(*, top: bool) -> list[click.Parameter]:
     return options
 
 
+@contextmanager
+def _usage_of(ctx: click.Context) -> Iterator[None]:
+    """Attach the command to a `UsageError` of the lower layers, so that its help is suggested."""
+    try:
+        yield
+    except UsageError as error:
+        raise click.UsageError(error.message, ctx) from error
+
+
 class ClusterCommand(click.Command):
     """A command that also takes the global options after its name."""
 
@@ -131,9 +142,14 @@ class ClusterCommand(click.Command):
             if not taken & set(option.opts):
                 self.params.append(option)
 
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        with _usage_of(ctx):
+            return super().parse_args(ctx, args)
+
     def invoke(self, ctx: click.Context) -> Any:
         context = ctx.find_object(CliContext)
-        with output_of(ctx, ascii_only=context is not None and context.ascii_only):
+        ascii_only = context is not None and context.ascii_only
+        with output_of(ctx, ascii_only=ascii_only), _usage_of(ctx):
             return super().invoke(ctx)
 
 

@@ -8,14 +8,11 @@ from typing import Any
 
 import click
 
+from clusterctl.actions.maintenance.records import LONGEST_REASON, LONGEST_S
 from clusterctl.cli.global_options import SECONDS
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.client.objects import Ref, parse_ref
 from specs.scalars import format_duration
-
-LONGEST_REASON = 500
-LONGEST_S = 30 * 86400.0
 
 
 def _short(_ctx: click.Context, _param: click.Parameter, text: str) -> str:
@@ -84,18 +81,6 @@ def seconds_until(text: str, wall: float) -> float:
     except ValueError as error:
         raise click.BadParameter(f"{text!r}: {error}", param_hint="--until") from None
     return within_limits(SECONDS.convert(text, None, None))
-
-
-def paused_ref(text: str) -> Ref | None:
-    """Return the group or monitor that is named; None for the cluster."""
-    if text == "cluster":
-        return None
-    ref = parse_ref(text)
-    if ref.kind not in ("Group", "Monitor"):
-        other = f"clusterctl drain {ref.name}" if ref.kind == "Server" else "clusterctl get groups"
-        expected = "expected cluster, group/NAME or monitor/NAME"
-        raise Failure(f"{ref.short} cannot be paused: {expected}", ExitCode.USAGE, other)
-    return ref
 
 
 def require_name(name: str, said: str | None) -> None:

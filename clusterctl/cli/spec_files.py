@@ -7,6 +7,8 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from clusterctl.client.failure import UsageError
+from clusterctl.client.objects import parse_revision
 from clusterctl.lab.examples import point_to_examples
 
 if TYPE_CHECKING:
@@ -25,10 +27,10 @@ class RevisionNumber(click.ParamType[int]):
     def convert(
         self, value: object, param: click.Parameter | None, ctx: click.Context | None
     ) -> int:
-        text = str(value).removeprefix("r")
-        if not text.isdecimal() or len(text) > 12 or int(text) < self._least:
-            self.fail(f"{value!r} is not a revision, write it as 41 or r41", param, ctx)
-        return int(text)
+        try:
+            return parse_revision(str(value), self._least)
+        except UsageError as error:
+            self.fail(error.message, param, ctx)
 
 
 def path_options(command: Any) -> Any:

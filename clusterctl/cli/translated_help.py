@@ -9,7 +9,7 @@ import click
 
 from clusterctl.language import _, current_language, translated
 from clusterctl.language.catalogue import translations
-from clusterctl.render.columns import padded, width, wrapped
+from clusterctl.text.columns import padded, width, wrapped
 
 
 class _Formatter(click.HelpFormatter):

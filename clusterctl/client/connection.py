@@ -13,7 +13,7 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.quorum import QuorumLost
 from clusterctl.client.settings import Choice, Settings, resolve
-from clusterctl.render.style import Style, style_for
+from clusterctl.text.style import Style, style_for
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.decide.keys import Keys
 from reconciler.ports.clock import Clock

@@ -6,8 +6,6 @@
 import asyncio
 import errno
 
-import click
-
 from clusterctl.client.exit_codes import ExitCode
 from reconciler.ports.store import Denied, Indeterminate, NoLeader, StoreError
 from specs.errors import SpecError
@@ -23,19 +21,19 @@ class Failure(Exception):
         self.next_command = next_command
 
 
+class UsageError(Failure):
+    """The request is malformed. The command line adds which `--help` to read."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message, ExitCode.USAGE, "clusterctl --help")
+
+
 def explained(error: BaseException) -> Failure | None:
     """Return the failure that a known error means, or None for a fault of this program."""
     if isinstance(error, Failure):
         return error
-    if isinstance(error, click.exceptions.NoArgsIsHelpError):
-        return Failure(error.format_message(), ExitCode.USAGE)
-    if isinstance(error, click.exceptions.UsageError):
-        path = error.ctx.command_path if error.ctx else "clusterctl"
-        return Failure(error.format_message(), ExitCode.USAGE, f"{path} --help")
-    if isinstance(error, click.exceptions.Abort | KeyboardInterrupt | asyncio.CancelledError):
+    if isinstance(error, KeyboardInterrupt | asyncio.CancelledError):
         return Failure("interrupted", ExitCode.INTERRUPTED)
-    if isinstance(error, click.ClickException):
-        return Failure(error.format_message(), ExitCode.USAGE)
     if isinstance(error, SpecError):
         return Failure(str(error), ExitCode.USAGE)
     if isinstance(error, StoreError):

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from pydantic import ValidationError
 
 from clusterctl.client.connection import Connection
-from clusterctl.views.cluster_state import close, tell_silence
+from clusterctl.client.watches import close, tell_silence
 from reconciler.decide.records.logs import LogBatch, LogQuery
 from reconciler.decide.records.readiness import Inquiry
 from reconciler.decide.ulid import RANDOM_BYTES, ulid

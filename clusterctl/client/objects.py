@@ -3,10 +3,8 @@
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-import click
-
 from clusterctl.client.exit_codes import ExitCode
-from clusterctl.client.failure import Failure
+from clusterctl.client.failure import Failure, UsageError
 from specs.errors import nearest
 
 # Kind as in files: (its lower-case names in commands).
@@ -39,7 +37,7 @@ class Ref:
         return f"{self.kind.lower()}/{self.name}"
 
 
-class NoKind(click.UsageError):
+class NoKind(UsageError):
     """A kind was expected in `word`, which may be the bare name of an object."""
 
     def __init__(self, word: str, message: str) -> None:
@@ -48,7 +46,7 @@ class NoKind(click.UsageError):
 
 
 def parse_kind(text: str) -> str:
-    """Return the kind's name as in files. Raises `click.UsageError`."""
+    """Return the kind's name as in files. Raises `UsageError`."""
     kind = _BY_NAME.get(text.lower())
     if kind is None:
         known = [names[0] for names in KINDS.values()]
@@ -58,11 +56,19 @@ def parse_kind(text: str) -> str:
 
 
 def parse_ref(text: str) -> Ref:
-    """Parse `KIND/NAME`. Raises `click.UsageError`."""
+    """Parse `KIND/NAME`. Raises `UsageError`."""
     kind, slash, name = text.partition("/")
     if not slash or not name:
         raise NoKind(text, f"{text!r} does not name an object: write KIND/NAME, such as group/web")
     return Ref(parse_kind(kind), name)
+
+
+def parse_revision(text: str, least: int = 1) -> int:
+    """Parse `41` or `r41`. Revision 0 is the time before the first one. Raises `UsageError`."""
+    digits = text.removeprefix("r")
+    if not digits.isdecimal() or len(digits) > 12 or int(digits) < least:
+        raise UsageError(f"{text!r} is not a revision, write it as 41 or r41")
+    return int(digits)
 
 
 def refs_of(names: Iterable[str]) -> list[Ref]:
@@ -72,18 +78,16 @@ def refs_of(names: Iterable[str]) -> list[Ref]:
 
 def find_ref(text: str, names: Iterable[str]) -> Ref:
     """Parse `KIND/NAME`, or find the one object of a manifest that has this bare name. Raises
-    `click.UsageError`."""
+    `UsageError`."""
     if "/" in text:
         return parse_ref(text)
     known = refs_of(names)
     found = [ref for ref in known if ref.name == text]
     if len(found) > 1:
-        raise click.UsageError(
-            f"{text!r} is ambiguous: write {' or '.join(r.short for r in found)}"
-        )
+        raise UsageError(f"{text!r} is ambiguous: write {' or '.join(r.short for r in found)}")
     if not found:
         hint = nearest(text, (ref.name for ref in known)) or ": write KIND/NAME, such as group/web"
-        raise click.UsageError(f"{text!r} does not name an object{hint}")
+        raise UsageError(f"{text!r} does not name an object{hint}")
     return found[0]
 
 
@@ -96,9 +100,9 @@ def no_such(ref: Ref, known: Iterable[Ref]) -> Failure:
 
 def parse_selection(words: tuple[str, ...]) -> dict[str, frozenset[str]]:
     """Parse `all`, `groups,servers`, `group web db` or `group/web server/n1` into names by kind; no
-    names means all. Raises `click.UsageError`."""
+    names means all. Raises `UsageError`."""
     if not words:
-        raise click.UsageError("name what to get, such as all, groups, servers or group/web")
+        raise UsageError("name what to get, such as all, groups, servers or group/web")
     if words == ("all",):
         return {kind: frozenset() for kind in KINDS if kind != "Operation"}
     if "/" not in words[0]:

@@ -15,8 +15,8 @@ from clusterctl.forecast.scenario import (
     addresses_of,
     network_of,
 )
-from clusterctl.render.style import Style
-from clusterctl.render.table import clean, table
+from clusterctl.text.style import Style
+from clusterctl.text.table import clean, table
 from clusterctl.views.timeline import Step
 from reconciler.decide.actions import Reason
 from reconciler.decide.records import EventRecord

@@ -13,7 +13,7 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.logs import LogLine, fetch_logs
 from clusterctl.forecast.outcome import event_of
-from clusterctl.render.table import table
+from clusterctl.text.table import table
 from clusterctl.views.group import iso
 from clusterctl.views.timeline import Step
 from reconciler.decide.actions import Decision

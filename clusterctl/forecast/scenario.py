@@ -1,31 +1,16 @@
-"""Reads what `simulate` and `rehearse` are given: a cluster, live or as files, and its faults."""
+"""Describes the input of a forecast: a cluster, its history, and the faults to try."""
 
-import asyncio
 import ipaddress
-import sys
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from statistics import median
-from typing import Any, TypeVar
 
-import click
-
-from clusterctl.client.connection import CliContext, connected
-from clusterctl.client.exit_codes import ExitCode
-from clusterctl.client.failure import Failure
-from clusterctl.planning.rules.proposals import propose
-from clusterctl.render.events import read_events
-from clusterctl.views.cluster_state import read_cluster_state
+from clusterctl.client.failure import UsageError
 from clusterctl.views.stored import StoredRecords
-from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.records import EventRecord
 from reconciler.decide.snapshot import Specs
-from reconciler.spec_revisions import StoredSet
 from specs.errors import suggestion
-from specs.loading.load import SpecSet, load, read_sources
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 START, STOP, FENCE = "group_online", "group_stopped", "fence_confirmed"
 History = Mapping[tuple[str, str], float]
@@ -56,21 +41,10 @@ class Subject:
     has_new_specs: bool = True
 
 
-def scenario_options(command: F) -> F:
-    for names, metavar, text in (
-        (("-f", "--file", "paths"), "PATH", "Use these specs; with a Cluster, no store is asked."),
-        (("--no-fence",), "SERVER", "Its fence devices fail, as when it loses all power."),
-        (("--cut",), "[SERVER/]NETWORK", "A network fails, or one cable; SERVER/all: all of them."),
-        (("--kill",), "SERVER", "This server dies; or all those of a server group."),
-    ):
-        command = click.option(*names, multiple=True, metavar=metavar, help=text)(command)
-    return command
-
-
 def parse_faults(
     specs: Specs, kill: Iterable[str], cut: Iterable[str], no_fence: Iterable[str]
 ) -> Faults:
-    """Raise `click.UsageError` for a name that the specs do not have."""
+    """Raise `UsageError` for a name that the specs do not have."""
     sets = {name: found.spec.servers for name, found in specs.server_groups.items()}
     sets |= {name: (name,) for name in specs.servers}
     networks = [network.name for network in specs.cluster.spec.networks]
@@ -97,7 +71,7 @@ def parse_faults(
 
 def _known(what: str, name: str, known: Collection[str]) -> str:
     if name not in known:
-        raise click.UsageError(f"there is no {what} {name!r}{suggestion(name, known)}")
+        raise UsageError(f"there is no {what} {name!r}{suggestion(name, known)}")
     return name
 
 
@@ -113,42 +87,6 @@ def network_of(specs: Specs, address: str) -> str:
 
 def addresses_of(specs: Specs, group: str) -> list[str]:
     return [a for one in specs.resources_of(group).values() for a in one.spec.used_addresses()]
-
-
-def read_subject(cli: CliContext, paths: Sequence[str]) -> Subject:
-    """Return the files alone if they have a Cluster, else the live cluster with them applied."""
-    types = cli.types()
-    given = load(read_sources(paths, sys.stdin.buffer), types)
-    if any(ref.kind == "Cluster" for ref in given.objects):
-        from clusterctl.bootstrap.admission import STORE_MEMBER_LIMIT
-
-        specs = _effective(propose(given, StoredSet(0), types, source="").new)
-        members = sorted(specs.servers)[:STORE_MEMBER_LIMIT]
-        return Subject(specs, dict.fromkeys(members, True), cli.clock.wall())
-
-    async def live() -> Subject:
-        async with connected(cli) as connection:
-            cluster, members, events = await asyncio.gather(
-                read_cluster_state(connection), connection.store.members(), read_events(connection)
-            )
-        proposal = propose(given, cluster.stored, types, source="", force=True)
-        return Subject(
-            specs=_effective(proposal.new),
-            members={member.server: member.reachable for member in members},
-            wall=cluster.wall,
-            records=cluster.records,
-            history=history_of(events, cluster.records),
-            has_new_specs=bool(proposal.changes),
-        )
-
-    return asyncio.run(live())
-
-
-def _effective(found: SpecSet) -> Specs:
-    specs = specs_of(found, 1)
-    if specs is None:
-        raise Failure("no specs have been applied yet", ExitCode.USAGE, "give them with -f PATH")
-    return specs
 
 
 def history_of(events: Iterable[EventRecord], records: StoredRecords) -> History:

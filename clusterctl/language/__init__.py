@@ -3,7 +3,7 @@
 New code asks with `_`. Everything else, the agents too, makes and stores English sentences, which
 `translated` recognises where they are shown (`sentences`). The translations are in `catalogues/`;
 `jinja` serves the console and `terminal` the command line. Every command imports this file, so it
-loads nothing more for English. Of clusterctl, the folder imports only `render.columns`.
+loads nothing more for English.
 """
 
 from collections.abc import Iterator

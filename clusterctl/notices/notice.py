@@ -6,8 +6,8 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from clusterctl.render.events import WHOLE_OUTPUT
-from clusterctl.render.table import clean
 from clusterctl.report.redact import Redactor
+from clusterctl.text.table import clean
 from clusterctl.views.group import iso
 from reconciler.decide.records import EventRecord
 from reconciler.events import CATALOGUE, Severity

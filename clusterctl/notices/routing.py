@@ -9,7 +9,7 @@ from typing import get_args
 from zoneinfo import ZoneInfo
 
 from clusterctl.notices.notice import RANK, Item
-from clusterctl.render.events import concerns
+from clusterctl.views.events import concerns
 from reconciler.decide.records import EventRecord, Phase, Proof
 from reconciler.events import Severity, severity_of
 from specs.notifier import Day, NotifierSpec, Route

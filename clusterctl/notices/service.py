@@ -5,13 +5,13 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 
 from clusterctl.client.connection import Connection
+from clusterctl.client.watches import close
 from clusterctl.notices.channels import SendError, bounded, lamp, module_of, send
 from clusterctl.notices.identify import ChassisLights
 from clusterctl.notices.notice import Item, Notice
 from clusterctl.notices.outbox import Outbox
-from clusterctl.render.events import parse_event
 from clusterctl.sidecar import AgentLink, wait
-from clusterctl.views.cluster_state import close
+from clusterctl.views.events import parse_event
 from reconciler.decide.records import EventRecord
 from reconciler.events import Severity
 from reconciler.ports.store import KeyValue, StoreError, WatchBatch

@@ -12,7 +12,7 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure, explained
 from clusterctl.planning.changes import guard_removals, short
 from clusterctl.planning.plan import Plan
-from clusterctl.render.table import clean
+from clusterctl.text.table import clean
 from clusterctl.views.cluster_state import read_run
 from reconciler.decide.records import OperationKind, OperationPhase
 from reconciler.ports.store import Indeterminate, StoreError

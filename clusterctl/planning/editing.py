@@ -10,7 +10,7 @@ from clusterctl.client.failure import Failure
 from clusterctl.client.objects import Ref, no_such, refs_of
 from clusterctl.planning.changes import override_command
 from clusterctl.planning.plan import Plan, Request, make_plan
-from clusterctl.render.table import clean
+from clusterctl.text.table import clean
 from clusterctl.views.stored import StoredRecords
 from reconciler.repository import Conflict, StoredObject, StoredSet, source_of
 from specs.editing.assignments import Assignment, assign

@@ -13,7 +13,7 @@ from statistics import median
 from clusterctl.client.connection import Connection
 from clusterctl.forecast.preview import Impact
 from clusterctl.planning.plan import Plan
-from clusterctl.render.events import read_events
+from clusterctl.views.events import read_events
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import EventRecord
 from reconciler.loops.start_order import levels

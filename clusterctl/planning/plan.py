@@ -21,7 +21,7 @@ from clusterctl.planning.rules.proposals import propose, removal, replacement
 from clusterctl.planning.rules.rule import Entrance, Hold
 from clusterctl.planning.rules.stays_down import STAYS_DOWN
 from clusterctl.planning.rules.verdict import Admission, admit
-from clusterctl.render.table import clean
+from clusterctl.text.table import clean
 from clusterctl.views.cluster_state import read_run, read_stored_specs
 from clusterctl.views.stored import StoredRecords
 from reconciler.repository import HeadInfo, StoredSet

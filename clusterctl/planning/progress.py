@@ -8,12 +8,13 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from clusterctl.client.connection import Connection
+from clusterctl.client.watches import close, tell_silence
 from clusterctl.forecast.preview import Impact, ImpactKind
 from clusterctl.planning.outage import STARTED, STOPPED, measured_ms
 from clusterctl.planning.plan import Plan
-from clusterctl.render.events import parse_event
-from clusterctl.views.cluster_state import close, follow, tell_silence
+from clusterctl.views.cluster_state import follow
 from clusterctl.views.drift import lagging
+from clusterctl.views.events import parse_event
 from clusterctl.views.group import GroupView, group_view
 from reconciler.decide.records import EventRecord, GroupStatus, Phase
 from reconciler.decide.snapshot import resource_digest

@@ -4,8 +4,8 @@ import difflib
 import stat
 from collections.abc import Iterator, Mapping
 
-from clusterctl.cli.terminal import verbatim
-from clusterctl.render.table import clean
+from clusterctl.text.table import clean
+from clusterctl.text.translating import verbatim
 from reconciler.config_sync.manifest import Entry, Manifest, differences, is_within
 
 MOST_LINES = 5000

@@ -1,60 +1,18 @@
-"""Reads events from the store, and prints each as one line."""
+"""Prints each event as one line."""
 
 import json
 from datetime import UTC, datetime
 
-from pydantic import ValidationError
-
-from clusterctl.cli.terminal import verbatim
-from clusterctl.client.connection import Connection
-from clusterctl.render.style import Style
-from clusterctl.render.table import clean
+from clusterctl.text.style import Style
+from clusterctl.text.table import clean
+from clusterctl.text.translating import verbatim
+from clusterctl.views.events import severity
 from reconciler.decide.records import EventRecord
-from reconciler.events import severity_of
-from reconciler.ports.store import KeyValue
 
 WHOLE_OUTPUT = "output"
 """The field with all lines that a program wrote. Only `describe` and JSON show it."""
 
 _MARKS = {"warning": "warning", "error": "failed"}  # severity -> state whose mark it gets
-
-
-async def read_events(connection: Connection) -> list[EventRecord]:
-    """Return all events that the store still keeps, in order of time.
-
-    An event that cannot be read is left out.
-    """
-    listing = await connection.store.list(
-        connection.keys.events, timeout_s=connection.settings.timeout_s
-    )
-    found = (parse_event(item) for item in listing.items)
-    return sorted((event for event in found if event is not None), key=lambda event: event.id)
-
-
-def parse_event(item: KeyValue) -> EventRecord | None:
-    try:
-        return EventRecord.from_bytes(item.value)
-    except ValidationError:
-        return None
-
-
-def concerns(event: EventRecord, kind: str, name: str) -> bool:
-    """Return whether the event names this object in one of its fields."""
-    word = kind.lower()
-    fields = event.fields
-    if fields.get(word) == name or fields.get("target") == f"{word}/{name}":
-        return True
-    many = fields.get(f"{word}s")
-    if isinstance(many, list) and name in many:
-        return True
-    if kind == "Server":
-        return name in (fields.get("victim"), fields.get("owner"), fields.get("previous_owner"))
-    return kind == "Operation" and fields.get("operation") == name
-
-
-def severity(event: EventRecord) -> str:
-    """Return "info", "warning" or "error", from the catalogue of events."""
-    return str(severity_of(event.name))
 
 
 def event_line(event: EventRecord, style: Style) -> str:

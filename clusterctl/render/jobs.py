@@ -1,7 +1,7 @@
 """Prints the table of jobs in `status`."""
 
-from clusterctl.render.style import Style
-from clusterctl.render.table import age, clean, since, table
+from clusterctl.text.style import Style
+from clusterctl.text.table import age, clean, since, table
 from clusterctl.views.jobs import last_run
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records.jobs import JobRun, RunOutcome

@@ -1,8 +1,8 @@
 """Prints mirrored disks: one row for each, or everything about one."""
 
 from clusterctl.render.progress import amount, line
-from clusterctl.render.style import Style
-from clusterctl.render.table import age, clean, table
+from clusterctl.text.style import Style
+from clusterctl.text.table import age, clean, table
 from clusterctl.views.mirror import IDLE, MirrorState, MirrorView, SideView
 
 TONE_OF_MIRROR = {

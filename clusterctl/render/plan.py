@@ -11,8 +11,8 @@ from clusterctl.planning.plan import Plan, Request
 from clusterctl.planning.progress import Outcome
 from clusterctl.planning.rules.rule import Hold
 from clusterctl.planning.rules.stays_down import STAYS_DOWN
-from clusterctl.render.style import Style, Tone
-from clusterctl.render.table import clean
+from clusterctl.text.style import Style, Tone
+from clusterctl.text.table import clean
 from specs.diff import ObjectChange
 
 _TONES = {"+": Tone.OK, "-": Tone.FAILED, "~": Tone.WARNING}

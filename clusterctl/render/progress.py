@@ -6,7 +6,7 @@ A terminal shows one line that is redrawn. Elsewhere a new line follows after ea
 import sys
 from typing import IO
 
-from clusterctl.render.style import Style
+from clusterctl.text.style import Style
 from clusterctl.views.mirror import Progress
 
 WIDTH = 24

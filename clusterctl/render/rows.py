@@ -4,8 +4,8 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from clusterctl.client.objects import Ref
-from clusterctl.render.style import Style
-from clusterctl.render.table import clean, since
+from clusterctl.text.style import Style
+from clusterctl.text.table import clean, since
 from clusterctl.views.cluster_state import ClusterState
 from clusterctl.views.group import operation_json
 from clusterctl.views.jobs import job_json

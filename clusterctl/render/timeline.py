@@ -6,7 +6,7 @@ Used by `demo` and the benchmarks.
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 
-from clusterctl.render.table import table
+from clusterctl.text.table import table
 from reconciler.decide.records import EventRecord
 
 # The steps in order, each with the events that mark it. The first event counts.

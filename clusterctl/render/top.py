@@ -3,9 +3,9 @@
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from clusterctl.cli.terminal import phrases
-from clusterctl.render.style import Style
-from clusterctl.render.table import clean, table
+from clusterctl.text.style import Style
+from clusterctl.text.table import clean, table
+from clusterctl.text.translating import phrases
 from clusterctl.views.health import WORDS, Health
 from reconciler.decide.records.logs import ServerUsage
 

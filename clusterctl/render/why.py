@@ -2,11 +2,11 @@
 
 from datetime import UTC, datetime
 
-from clusterctl.cli.terminal import phrases, verbatim
 from clusterctl.language import _, translated
-from clusterctl.render.columns import padded, width
-from clusterctl.render.style import Style
-from clusterctl.render.table import clean, table
+from clusterctl.text.columns import padded, width
+from clusterctl.text.style import Style
+from clusterctl.text.table import clean, table
+from clusterctl.text.translating import phrases, verbatim
 from clusterctl.views.why import Explanation
 from reconciler.decide.wall_time import clock_time
 

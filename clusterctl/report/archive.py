@@ -7,10 +7,10 @@ import tarfile
 from collections.abc import Iterable, Mapping
 
 from clusterctl.render.events import event_line
-from clusterctl.render.style import style_for
-from clusterctl.render.table import clean
 from clusterctl.report.collect import Material
 from clusterctl.report.redact import Redactor
+from clusterctl.text.style import style_for
+from clusterctl.text.table import clean
 from clusterctl.views.group import iso
 
 CONTENTS = """\

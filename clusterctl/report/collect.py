@@ -14,8 +14,8 @@ from ruamel.yaml.error import YAMLError
 
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.logs import LogLine, fetch_logs
-from clusterctl.render.events import read_events
 from clusterctl.views.cluster_state import ClusterState, read_cluster_state
+from clusterctl.views.events import read_events
 from clusterctl.views.group import iso
 from clusterctl.views.health import cluster_health
 from reconciler import __version__

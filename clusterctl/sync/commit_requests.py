@@ -13,10 +13,10 @@ from pydantic import Field, ValidationError
 from clusterctl.client.connection import Connection
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
+from clusterctl.client.watches import close
 from clusterctl.planning.edits import Edit
 from clusterctl.sync.committing import NotCommitted, Repository
 from clusterctl.sync.git import GitError
-from clusterctl.views.cluster_state import close
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Record
 from reconciler.ports.store import KeyValue, Put, StoreError, Transaction, Unchanged

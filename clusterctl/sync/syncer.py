@@ -17,6 +17,7 @@ from clusterctl.actions.operations import who
 from clusterctl.client.connection import Connection
 from clusterctl.client.failure import Failure, explained
 from clusterctl.client.objects import Ref
+from clusterctl.client.watches import close
 from clusterctl.planning.apply import stop_first
 from clusterctl.planning.changes import Proposal, on_newest
 from clusterctl.planning.plan import Plan as ApplyPlan
@@ -27,7 +28,7 @@ from clusterctl.sync.committing import Repository
 from clusterctl.sync.control import SyncRecords, commit, put, read_sync, synced_specs
 from clusterctl.sync.origin import Origin, Reading, Stalled
 from clusterctl.sync.plan import Plan, Policy, Situation, make_plan, may_lead, with_stops
-from clusterctl.views.cluster_state import close, read_stored_specs
+from clusterctl.views.cluster_state import read_stored_specs
 from clusterctl.views.sync import CONFIRM, STALLED, state_lines
 from reconciler.decide.records import EventRecord
 from reconciler.decide.records.sync import Baseline, Syncer, SyncState, SyncStatus

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from clusterctl.render.table import clean
+from clusterctl.text.table import clean
 
 if TYPE_CHECKING:
     from clusterctl.bootstrap.revival import Revival

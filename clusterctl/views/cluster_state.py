@@ -4,23 +4,19 @@ Specs are parsed only if a command needs their fields; names come from the manif
 """
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
-from contextlib import suppress
+from collections.abc import AsyncGenerator, Callable, Iterable
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
-import click
-
 from clusterctl.client.connection import Connection
 from clusterctl.client.objects import Ref
+from clusterctl.client.watches import close, tell_silence
 from clusterctl.views.group import GroupView, group_view
 from clusterctl.views.monitor import MonitorView, monitor_view
 from clusterctl.views.server import ServerView, server_view
 from clusterctl.views.stored import StoredRecords, read_records
-from reconciler.ports.store import Listing, WatchBatch
-
-_END_WATCH_S = 2.0
+from reconciler.ports.store import Listing
 
 if TYPE_CHECKING:
     from reconciler.repository import HeadInfo, StoredSet
@@ -145,11 +141,6 @@ def parse_kinds(stored: "StoredSet", kinds: Iterable[str], types: "TypeCatalogue
     )
 
 
-def tell_silence(reason: str) -> None:
-    """Tell a person who watches why nothing new arrives."""
-    click.echo(f"the store does not answer: {reason}", err=True)
-
-
 async def follow(
     connection: Connection,
     kinds: Iterable[str] = (),
@@ -189,13 +180,3 @@ async def follow(
             yield ClusterState(stored, records, connection.clock.wall(), specs)
     finally:
         await close(batches)
-
-
-async def close(batches: AsyncIterator[WatchBatch]) -> None:
-    """End a watch now instead of leaving it to the garbage collector. A watch that does not end in
-    time is abandoned, so that no command hangs on it."""
-    end = getattr(batches, "aclose", None)
-    if end is not None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(_END_WATCH_S):
-                await end()

@@ -8,6 +8,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from clusterctl.client.objects import Ref
+from clusterctl.views.cluster_state import ClusterState
 from clusterctl.views.cordon import cordon_words, undrain
 from clusterctl.views.group import GroupView, group_view, iso
 from clusterctl.views.liveness import fence_reason
@@ -244,3 +246,19 @@ def explain_monitor(
             if status.restarts or status.failovers
         },
     )
+
+
+EXPLAINED_KINDS = ("Group", "Resource", "Server", "Monitor")
+
+
+def explained(ref: Ref, cluster: ClusterState, events: list[EventRecord]) -> Explanation:
+    """Return the explanation of one object. `cluster` must have the specs of its kind."""
+    if ref.kind == "Group":
+        return explain_group(ref.name, cluster.records, events)
+    if ref.kind == "Server":
+        return explain_server(ref.name, cluster.records, events)
+    if ref.kind == "Monitor":
+        return explain_monitor(ref.name, cluster.records, events)
+    specs = cluster.specs
+    group = specs.resources[ref.name].spec.group if specs else ""
+    return explain_resource(ref.name, group, cluster.records, events)

@@ -14,7 +14,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Any
 
-from clusterctl.render.table import table
+from clusterctl.text.table import table
 from reconciler.drbd import resource_file
 from reconciler.mirror.settings import Settings
 from tests.benchmarks import fio, machine, report

@@ -10,8 +10,9 @@ from contextlib import asynccontextmanager
 
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.settings import Choice
+from clusterctl.client.watches import close
 from clusterctl.lab.demo.story import STEP_S, Lab
-from clusterctl.views.cluster_state import close, read_run
+from clusterctl.views.cluster_state import read_run
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import EventRecord
 from reconciler.decide.ulid import RANDOM_BYTES, ulid

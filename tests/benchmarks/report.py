@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from itertools import groupby
 from typing import Any
 
-from clusterctl.render.table import table
+from clusterctl.text.table import table
 
 Run = Mapping[str, Any]
 

@@ -7,20 +7,19 @@ from contextlib import aclosing, suppress
 from dataclasses import replace
 from typing import TypeVar
 
-import click
 from pydantic import ValidationError
 
-from clusterctl.client.connection import CliContext, Connection, connected
+from clusterctl.client.connection import Connection
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import KINDS
 from clusterctl.forecast.preview import coordinators_view
+from clusterctl.text.notes import note
 from clusterctl.views.cluster_state import (
     ClusterState,
     follow,
     parse_kinds,
     read_cluster_state,
-    read_run,
 )
 from clusterctl.views.maintenance import older_agents
 from clusterctl.views.stored import StoredRecords
@@ -29,9 +28,12 @@ from reconciler.decide.records import Record
 from reconciler.decide.snapshot import Snapshot, Specs, StoreMember
 from reconciler.ports.store import Put, Transaction, Unchanged
 from reconciler.repository import StoredSet
+from specs.loading.load import TypeCatalogue
 
 _R = TypeVar("_R", bound=Record)
 TRIES = 20
+LONGEST_REASON = 500
+LONGEST_S = 30 * 86400.0
 AGENTS = "on each server: systemctl status clusterctl-agent"
 
 
@@ -40,16 +42,6 @@ def require_new_agents(records: StoredRecords, what: str) -> None:
     if older := older_agents(records):
         text = f"refused: the agent on {', '.join(older)} is too old for {what}; upgrade it first"
         raise Failure(text, ExitCode.REFUSED, "clusterctl agent status")
-
-
-def check_agents(cli: CliContext, what: str) -> None:
-    """Do `require_new_agents` for a command that has no connection yet."""
-
-    async def work() -> None:
-        async with connected(cli) as connection:
-            require_new_agents(await read_run(connection), what)
-
-    asyncio.run(work())
 
 
 async def change(
@@ -78,7 +70,7 @@ async def change(
 
 def tell_outage(_reason: str) -> None:
     """Say less than other commands do: during maintenance, members of the store come and go."""
-    click.echo("  reconnecting to the store", err=True)
+    note("  reconnecting to the store")
 
 
 async def until(
@@ -96,9 +88,9 @@ async def until(
     return await read_cluster_state(connection)
 
 
-def effective(cli: CliContext, stored: StoredSet) -> Specs:
+def effective(types: TypeCatalogue, stored: StoredSet) -> Specs:
     """Return the specs as the agents use them."""
-    specs = specs_of(parse_kinds(stored, KINDS, cli.types()), stored.revision)
+    specs = specs_of(parse_kinds(stored, KINDS, types), stored.revision)
     if specs is None:
         raise Failure("no specs have been applied yet", ExitCode.REFUSED, "clusterctl apply --help")
     return specs

@@ -6,33 +6,14 @@ own, and not the drain operation, which also ends when an agent merely restarts.
 """
 
 from contextlib import suppress
-from dataclasses import replace
 
-from clusterctl.actions.operations import OperationOptions, carry_out, request, require
-from clusterctl.client.connection import CliContext, Connection, connected
-from clusterctl.client.exit_codes import ExitCode
-from clusterctl.client.objects import Ref
+from clusterctl.client.connection import Connection
 from clusterctl.views.cluster_state import read_run
 from clusterctl.views.stored import StoredRecords
-from reconciler.decide.records import OperationKind, Phase
+from reconciler.decide.records import Phase
 from reconciler.ports.store import StoreError
 
 POLL_S = 0.5
-RESULT_S = 10.0
-
-
-async def drain_for_shutdown(
-    cli: CliContext, server: str, boot_id: str, options: OperationOptions
-) -> ExitCode:
-    """Request the drain, wait for it, and print its result."""
-    async with connected(cli) as connection:
-        ref = Ref("Server", server)
-        await require(connection, ref)
-        kind = OperationKind.DRAIN
-        operation = await request(connection, kind, ref.short, why=options.why, boot_id=boot_id)
-        await wait_for_groups(connection, server, options.timeout_s)
-        rest = replace(options, timeout_s=min(options.timeout_s, RESULT_S))
-        return await carry_out(connection, cli, operation, rest)
 
 
 async def wait_for_groups(connection: Connection, server: str, idle_s: float) -> None:

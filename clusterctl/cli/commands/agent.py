@@ -7,13 +7,13 @@ from datetime import UTC, datetime
 
 import click
 
-from clusterctl.actions.operations import OperationOptions, operate, operation_options
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.operations import OperationOptions, operate, operation_options
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import Ref
-from clusterctl.render.table import clean, table
+from clusterctl.text.table import clean, table
 from clusterctl.views.cluster_state import ClusterState, read_cluster_state
 from clusterctl.views.server import ServerView
 from reconciler.decide.records import OperationKind

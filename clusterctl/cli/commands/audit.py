@@ -8,7 +8,7 @@ import click
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
-from clusterctl.render.table import clean, table
+from clusterctl.text.table import clean, table
 from clusterctl.views.group import iso
 from clusterctl.web.access.audit import AuditEntry, read_audit
 from clusterctl.web.access.vault import Vault

@@ -12,7 +12,7 @@ from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.render.table import table
+from clusterctl.text.table import table
 
 RENEW = "clusterctl cert renew"
 

@@ -2,8 +2,8 @@
 
 import click
 
-from clusterctl.actions.operations import OperationOptions, operate, operation_options
 from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.cli.operations import OperationOptions, operate, operation_options
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.objects import Ref, parse_ref

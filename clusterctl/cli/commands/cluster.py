@@ -493,7 +493,8 @@ def shutdown(
 
     When the servers are switched on again, each group that ran starts where it ran.
     """
-    from clusterctl.actions.maintenance import procedures
+    from clusterctl.actions.maintenance.procedures import Order
+    from clusterctl.cli import procedures
     from reconciler.decide.records.maintenance import ProcedureKind
 
     kind = ProcedureKind.CLUSTER_SHUTDOWN
@@ -503,5 +504,5 @@ def shutdown(
         return procedures.cancel(cli, kind)
     if way == "resume":
         return procedures.resume(cli, kind, wait=wait)
-    order = procedures.Order(kind, settings, said=said, dry_run=dry_run, wait=wait)
+    order = Order(kind, settings, said=said, dry_run=dry_run, wait=wait)
     return procedures.begin(cli, order)

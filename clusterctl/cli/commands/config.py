@@ -14,7 +14,7 @@ from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.render.config_diff import diff_lines
-from clusterctl.render.table import clean, table
+from clusterctl.text.table import clean, table
 from clusterctl.views.cluster_state import read_cluster_state
 from clusterctl.views.group import iso
 from reconciler.config_sync.archive import (

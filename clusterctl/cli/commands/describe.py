@@ -8,15 +8,16 @@ import click
 
 from clusterctl.actions.operations import require
 from clusterctl.cli.global_options import ClusterCommand, output_option
-from clusterctl.cli.terminal import verbatim
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.objects import Ref, find_ref, parse_ref
 from clusterctl.language import _
-from clusterctl.render.events import WHOLE_OUTPUT, concerns, event_line, read_events
+from clusterctl.render.events import WHOLE_OUTPUT, event_line
 from clusterctl.render.rows import NEEDS, document
-from clusterctl.render.table import clean
+from clusterctl.text.table import clean
+from clusterctl.text.translating import verbatim
 from clusterctl.views.cluster_state import ClusterState, read_cluster_state
+from clusterctl.views.events import concerns, read_events
 from reconciler.decide.records import EventRecord
 
 _LAST_EVENTS = 10

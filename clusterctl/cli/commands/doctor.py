@@ -14,10 +14,10 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.planning.doctor.checks import Check, CheckContext, Result, run_checks
 from clusterctl.planning.doctor.port_checks import check_ports
 from clusterctl.planning.doctor.stall_advice import longest_stalls
-from clusterctl.render.events import read_events
-from clusterctl.render.style import Style
-from clusterctl.render.table import clean, table
+from clusterctl.text.style import Style
+from clusterctl.text.table import clean, table
 from clusterctl.views.cluster_state import read_cluster_state
+from clusterctl.views.events import read_events
 
 _KINDS = ("Cluster", "Server", "ServerGroup", "Group", "Resource", "Listener")
 _MARKS = {Result.PASS: "ok", Result.WARN: "warning", Result.FAIL: "critical"}

@@ -1,19 +1,28 @@
 """`drain`: moves all groups away from a server, and keeps it free until `undrain`."""
 
 import asyncio
+from dataclasses import replace
 
 import click
 
-from clusterctl.actions.maintenance.records import check_agents
-from clusterctl.actions.maintenance.shutdown_drain import drain_for_shutdown
-from clusterctl.actions.operations import OperationOptions, operate, operation_options
+from clusterctl.actions.maintenance.shutdown_drain import wait_for_groups
+from clusterctl.actions.operations import request, require
 from clusterctl.cli.global_options import ClusterCommand
 from clusterctl.cli.maintenance_options import move_back_option, seconds_until
+from clusterctl.cli.operations import (
+    OperationOptions,
+    carry_out,
+    check_agents,
+    operate,
+    operation_options,
+)
 from clusterctl.cli.this_server import myself
-from clusterctl.client.connection import CliContext
+from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.objects import Ref
 from reconciler.decide.records import OperationKind
+
+RESULT_S = 10.0
 
 
 @click.command(cls=ClusterCommand)
@@ -71,3 +80,17 @@ def command(
         for_s=for_s,
         move_back=move_back,
     )
+
+
+async def drain_for_shutdown(
+    cli: CliContext, server: str, boot_id: str, options: OperationOptions
+) -> ExitCode:
+    """Request the drain, wait for it, and print its result."""
+    async with connected(cli) as connection:
+        ref = Ref("Server", server)
+        await require(connection, ref)
+        kind = OperationKind.DRAIN
+        operation = await request(connection, kind, ref.short, why=options.why, boot_id=boot_id)
+        await wait_for_groups(connection, server, options.timeout_s)
+        rest = replace(options, timeout_s=min(options.timeout_s, RESULT_S))
+        return await carry_out(connection, cli, operation, rest)

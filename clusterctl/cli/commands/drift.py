@@ -10,7 +10,7 @@ from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.cli.spec_files import path_options, read_specs
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
-from clusterctl.render.table import clean
+from clusterctl.text.table import clean
 from clusterctl.views.cluster_state import ClusterState, read_cluster_state
 from clusterctl.views.drift import (
     SpecDrift,

@@ -9,9 +9,10 @@ import click
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
-from clusterctl.render.events import concerns, event_line, parse_event, read_events, severity
-from clusterctl.render.style import Style
-from clusterctl.views.cluster_state import close
+from clusterctl.client.watches import close
+from clusterctl.render.events import event_line
+from clusterctl.text.style import Style
+from clusterctl.views.events import concerns, parse_event, read_events, severity
 from reconciler.decide.records import EventRecord
 
 

@@ -8,28 +8,24 @@ from typing import Any
 
 import click
 
-from clusterctl.actions.fence_devices import check_level, device_of
-from clusterctl.actions.operations import (
-    OperationOptions,
-    carry_out,
-    operate,
-    operation_options,
-    request,
-    require,
+from clusterctl.actions.fencing import (
+    boot_to_confirm,
+    check_level,
+    switch_on,
 )
+from clusterctl.actions.operations import request, require
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.operations import OperationOptions, carry_out, operate, operation_options
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import Ref
 from clusterctl.render.rows import drill_words, reason_of
-from clusterctl.render.style import Style
-from clusterctl.render.table import age, clean, table
-from clusterctl.views.cluster_state import ClusterState, read_cluster_state, read_run
-from clusterctl.views.server import ServerView, server_view
-from clusterctl.views.stored import StoredRecords
+from clusterctl.text.style import Style
+from clusterctl.text.table import age, clean, table
+from clusterctl.views.cluster_state import read_cluster_state, read_run
+from clusterctl.views.server import ServerView
 from reconciler.decide.records import OperationKind
-from reconciler.decide.servers.membership import any_boot
 
 DRILL_WAIT_S = 1200.0
 """A large server takes many minutes to boot."""
@@ -91,34 +87,10 @@ def on(cli: CliContext, server: str) -> ExitCode:
         async with connected(cli) as connection:
             await require(connection, Ref("Server", name))
             cluster = await read_cluster_state(connection, ("Server",), cli.types())
-        return await switch_on(cli, cluster, name)
+        return await switch_on(cli.types(), cli.clock, cluster, name)
 
     click.echo(cli.style.plain(cli.style.mark("ok", asyncio.run(work()))))
     return ExitCode.DONE
-
-
-def refuse_while_fencing(cluster: ClusterState, server: str) -> None:
-    if running := cluster.server(server).fence_in_progress:
-        text = f"refused: {server} is being fenced right now ({running})"
-        raise Failure(text, ExitCode.REFUSED, "clusterctl fence status")
-
-
-async def switch_on(cli: CliContext, cluster: ClusterState, server: str) -> str:
-    """Use the first fence level that works. Raises `Failure` with the error of each level."""
-    from reconciler.ports.power import FenceError
-
-    refuse_while_fencing(cluster, server)
-    fencing = cluster.specs.servers[server].spec.fencing if cluster.specs else None
-    said = []
-    for level in fencing.levels if fencing else ():
-        try:
-            await device_of(cli.types(), cli.clock, level).power_on()
-        except (FenceError, OSError) as error:
-            said.append(f"{level.get('type')}: {clean(' '.join(str(error).split()))}")
-            continue
-        return f"{server} is switched on ({level.get('type')})"
-    why = "; ".join(said) or "no fence device in its spec"
-    raise Failure(f"{server} could not be switched on: {why}", ExitCode.DIFFERENT)
 
 
 @command.command(cls=ClusterCommand)
@@ -147,31 +119,6 @@ def confirm(cli: CliContext, server: str, said: str | None, options: OperationOp
             return await carry_out(connection, cli, operation_id, options)
 
     return asyncio.run(work())
-
-
-def boot_to_confirm(server: str, records: StoredRecords) -> str:
-    """Return the boot that the proof is for. Raises `Failure` (5) while the server is heard."""
-    view = server_view(server, records)
-    look = f"clusterctl describe server/{server}"
-    if server in records.sessions:
-        text = (
-            f"refused: {server} has a session in the store. If its power is gone, the session ends"
-            " by itself after timing.sessionTTL: try again then"
-        )
-        raise Failure(text, ExitCode.REFUSED, look)
-    if view.heard_by:
-        text = f"refused: {', '.join(view.heard_by)} still hears {server}; it is not off"
-        raise Failure(text, ExitCode.REFUSED, look)
-    owned = [own for own in records.groups.values() if own.owner == server and own.boot_id]
-    newest = max(owned, key=lambda own: own.since_wall, default=None)
-    boot_id = newest.boot_id if newest else view.boot_id
-    life = records.store_life
-    if life is not None and server in life.doubted:
-        boot_id = any_boot(life.generation)
-    if not boot_id:
-        text = f"refused: no boot of {server} is known, so nothing waits for this"
-        raise Failure(text, ExitCode.REFUSED, look)
-    return boot_id
 
 
 @command.command(cls=ClusterCommand)

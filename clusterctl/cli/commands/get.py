@@ -16,7 +16,7 @@ from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.objects import Ref, no_such, parse_selection
 from clusterctl.render.rows import NEEDS, document, headers, row
-from clusterctl.render.table import table
+from clusterctl.text.table import table
 from clusterctl.views.cluster_state import ClusterState, follow, parse_kinds, read_cluster_state
 from clusterctl.views.stored import StoredRecords
 

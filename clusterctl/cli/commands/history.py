@@ -14,7 +14,7 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.planning.changes import MARKS, changes_json, short
 from clusterctl.planning.revisions import changed_objects, changes_between
 from clusterctl.render.plan import listed, painted_changes
-from clusterctl.render.table import clean, table
+from clusterctl.text.table import clean, table
 from clusterctl.views.group import iso
 from reconciler.decide.records.sync import Commit
 from reconciler.repository import RevisionInfo

@@ -8,7 +8,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 
 import click
-from pydantic import ValidationError
 
 from clusterctl.actions.operations import require
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
@@ -17,12 +16,12 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.logs import HOLD_S, LogLine, Logs, asking
 from clusterctl.client.objects import Ref, find_ref, parse_ref
-from clusterctl.render.style import Style
-from clusterctl.render.table import clean
-from clusterctl.views.cluster_state import ClusterState, read_cluster_state
+from clusterctl.text.style import Style
+from clusterctl.text.table import clean
+from clusterctl.views.cluster_state import read_cluster_state
+from clusterctl.views.logs import KINDS, query_about
 from reconciler.decide.records.logs import MOST_LINES, LogBatch, LogQuery
 
-KINDS = ("Group", "Resource", "Monitor", "Server", "Cluster")
 DEFAULT_LINES = 100
 
 
@@ -115,20 +114,6 @@ def _has_failed(batch: LogBatch) -> bool:
 
 def _unreadable(ref: Ref) -> Failure:
     return Failure(f"the output of {ref.short} could not be read", ExitCode.FAILED)
-
-
-def query_about(query: LogQuery, ref: Ref, cluster: ClusterState | None) -> LogQuery:
-    if ref.kind in ("Server", "Cluster"):
-        return query.model_copy(update={"agent": True})
-    names = {ref.name}
-    if ref.kind == "Group" and cluster is not None and cluster.specs is not None:
-        names = {resource.metadata.name for resource in cluster.specs.resources_of(ref.name)}
-        targets = {ref.short, *(f"resource/{name}" for name in names)}
-        names |= {n for n, one in cluster.specs.monitors.items() if one.spec.target in targets}
-    try:
-        return LogQuery.model_validate(query.model_dump() | {"resources": sorted(names)})
-    except ValidationError:
-        raise click.UsageError(f"{ref.name!r} is not the name of an object") from None
 
 
 async def _local(name: str, query: LogQuery, show: Callable[[Logs], None]) -> None:

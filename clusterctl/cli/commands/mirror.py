@@ -8,14 +8,9 @@ from typing import Any
 
 import click
 
-from clusterctl.actions.operations import (
-    OperationOptions,
-    carry_out,
-    finished,
-    operation_options,
-    request,
-)
+from clusterctl.actions.operations import finished, request
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.operations import OperationOptions, carry_out, operation_options
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure

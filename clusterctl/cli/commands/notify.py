@@ -14,9 +14,10 @@ from clusterctl.client.event_writer import EventWriter
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import Ref
-from clusterctl.render.events import parse_event
-from clusterctl.render.table import clean, table
-from clusterctl.views.cluster_state import ClusterState, close, read_cluster_state
+from clusterctl.client.watches import close
+from clusterctl.text.table import clean, table
+from clusterctl.views.cluster_state import ClusterState, read_cluster_state
+from clusterctl.views.events import parse_event
 
 START_S = 30.0
 """Time beyond a Notifier's own time-out: right after `apply` the servers' processes still start."""

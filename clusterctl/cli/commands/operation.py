@@ -5,14 +5,15 @@ import json
 
 import click
 
-from clusterctl.actions.operations import OperationOptions, carry_out, operation_options, request
+from clusterctl.actions.operations import request
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.operations import OperationOptions, carry_out, operation_options
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import Ref
 from clusterctl.render.rows import document, headers, row
-from clusterctl.render.table import table
+from clusterctl.text.table import table
 from clusterctl.views.cluster_state import ClusterState, read_cluster_state, read_run
 from reconciler.decide.operations.steps import CLOSED
 from reconciler.decide.records import OperationKind

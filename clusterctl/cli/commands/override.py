@@ -9,8 +9,8 @@ from clusterctl.cli.commands.sync import LONGEST_EXEMPTION_S, duration_option, s
 from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.objects import Ref, parse_ref
-from clusterctl.render.table import clean, table
 from clusterctl.sync import control
+from clusterctl.text.table import clean, table
 from clusterctl.views.sync import exemption_words, overrides_json
 
 

@@ -6,10 +6,11 @@ import click
 
 from clusterctl.cli.commands.simulate import show_outcome
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.scenario import read_subject, scenario_options
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.forecast.scenario import parse_faults, read_subject, scenario_options
+from clusterctl.forecast.scenario import parse_faults
 
 
 @click.command(cls=ClusterCommand)

@@ -16,7 +16,7 @@ from clusterctl.client.logs import LogLine, fetch_logs
 from clusterctl.client.saved_file import save_file
 from clusterctl.forecast.replay import Recording, Replay, choose, fetch_recording
 from clusterctl.planning.rules.proposals import propose
-from clusterctl.render.table import clean, table
+from clusterctl.text.table import clean, table
 from clusterctl.views.cluster_state import read_cluster_state
 from clusterctl.views.group import iso
 from reconciler.decide.records.logs import LogQuery

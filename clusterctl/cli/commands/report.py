@@ -12,7 +12,7 @@ from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.render.table import clean
+from clusterctl.text.table import clean
 from reconciler.files import replace_file
 from specs.scalars import parse_duration
 

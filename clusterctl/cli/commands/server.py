@@ -4,8 +4,9 @@ from typing import Any
 
 import click
 
-from clusterctl.actions.maintenance import procedures
+from clusterctl.actions.maintenance.procedures import Order
 from clusterctl.cli import maintenance_options as options
+from clusterctl.cli import procedures
 from clusterctl.cli.global_options import ClusterCommand
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
@@ -42,7 +43,7 @@ def _begin(
     **settings: Any,
 ) -> ExitCode:
     servers = (server.removeprefix("server/"),)
-    order = procedures.Order(kind, settings, servers, said=said, dry_run=dry_run, wait=wait)
+    order = Order(kind, settings, servers, said=said, dry_run=dry_run, wait=wait)
     return procedures.begin(cli, order)
 
 

@@ -5,10 +5,11 @@ import json
 import click
 
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.scenario import read_subject, scenario_options
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.forecast.outcome import Outcome, simulate
-from clusterctl.forecast.scenario import parse_faults, read_subject, scenario_options
+from clusterctl.forecast.scenario import parse_faults
 
 
 @click.command(cls=ClusterCommand)

@@ -13,8 +13,8 @@ from clusterctl.client.failure import explained
 from clusterctl.client.quorum import QuorumLost
 from clusterctl.render.jobs import job_lines
 from clusterctl.render.rows import fencing
-from clusterctl.render.style import Style
-from clusterctl.render.table import clean, since, table
+from clusterctl.text.style import Style
+from clusterctl.text.table import clean, since, table
 from clusterctl.views.cluster_state import ClusterState, follow, read_cluster_state
 from clusterctl.views.health import WORDS, Health, Severity, cluster_health
 from clusterctl.views.liveness import HEARD

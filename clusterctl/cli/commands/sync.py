@@ -16,13 +16,13 @@ from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.render.table import clean, table
 from clusterctl.sync import control
 from clusterctl.sync.branch import Branch, checked_url
 from clusterctl.sync.committing import Repository
 from clusterctl.sync.folder import Folder
 from clusterctl.sync.origin import Origin
 from clusterctl.sync.plan import Policy
+from clusterctl.text.table import clean, table
 from clusterctl.views.sync import circumstances, exemption_words, state_lines, sync_json
 from reconciler.decide.records.sync import Exemption, SyncState
 from specs.errors import nearest

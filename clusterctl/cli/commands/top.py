@@ -16,9 +16,9 @@ import click
 from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.logs import Answers, asking
-from clusterctl.render.style import Style
-from clusterctl.render.table import clean
 from clusterctl.render.top import ORDERS, top_json, top_lines
+from clusterctl.text.style import Style
+from clusterctl.text.table import clean
 from clusterctl.views.cluster_state import ClusterState, follow, read_cluster_state
 from clusterctl.views.health import cluster_health
 from reconciler.decide.records.logs import LogBatch, LogQuery

@@ -10,8 +10,8 @@ from clusterctl.actions.operations import require
 from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.objects import Ref, find_ref
-from clusterctl.render.style import Style
-from clusterctl.render.table import clean, table
+from clusterctl.text.style import Style
+from clusterctl.text.table import clean, table
 from clusterctl.views.cluster_state import read_cluster_state
 from clusterctl.views.topology import Node, topology
 from specs.spec_set import KINDS, SpecSet

@@ -2,10 +2,9 @@
 
 import click
 
-from clusterctl.actions.maintenance.records import check_agents
-from clusterctl.actions.operations import OperationOptions, operate, operation_options
 from clusterctl.cli.global_options import ClusterCommand
 from clusterctl.cli.maintenance_options import move_back_option
+from clusterctl.cli.operations import OperationOptions, check_agents, operate, operation_options
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.objects import Ref

@@ -8,8 +8,9 @@ from typing import Any
 
 import click
 
-from clusterctl.actions.maintenance import procedures
+from clusterctl.actions.maintenance.procedures import Order
 from clusterctl.cli import maintenance_options as options
+from clusterctl.cli import procedures
 from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
@@ -79,9 +80,7 @@ def run(
     closes or this server reboots.
     """
     names = tuple(dict.fromkeys(name.removeprefix("server/") for name in servers))
-    order = procedures.Order(
-        ProcedureKind.UPDATE, settings, names, words, dry_run=dry_run, wait=wait
-    )
+    order = Order(ProcedureKind.UPDATE, settings, names, words, dry_run=dry_run, wait=wait)
     return procedures.begin(cli, order)
 
 

@@ -186,6 +186,6 @@ def unlock(cli: CliContext, resource: str, ttl: float, why: str, this_server: bo
         raise click.UsageError("--ttl is between 1s and 24h")
     if this_server:
         myself(cli)
-    ended = asyncio.run(hold_open(cli, resource.removeprefix("resource/"), ttl, why))
+    ended = asyncio.run(hold_open(cli, resource.removeprefix("resource/"), ttl, why, click.echo))
     click.echo(f"locked again: {ended}")
     return ExitCode.DONE

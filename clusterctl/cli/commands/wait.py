@@ -12,7 +12,7 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import Ref, find_ref, parse_ref
 from clusterctl.render.rows import NEEDS, document
-from clusterctl.render.table import clean
+from clusterctl.text.table import clean
 from clusterctl.views.cluster_state import ClusterState, follow
 from reconciler.decide.records import Phase
 

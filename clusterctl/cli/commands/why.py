@@ -9,21 +9,16 @@ from clusterctl.actions.operations import require
 from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
-from clusterctl.client.objects import Ref, find_ref
-from clusterctl.render.events import read_events
+from clusterctl.client.objects import find_ref
 from clusterctl.render.rows import NEEDS
 from clusterctl.render.why import why_lines
-from clusterctl.views.cluster_state import ClusterState, read_cluster_state
+from clusterctl.views.cluster_state import read_cluster_state
+from clusterctl.views.events import read_events
 from clusterctl.views.why import (
+    EXPLAINED_KINDS,
     Explanation,
-    explain_group,
-    explain_monitor,
-    explain_resource,
-    explain_server,
+    explained,
 )
-from reconciler.decide.records import EventRecord
-
-KINDS = ("Group", "Resource", "Server", "Monitor")
 
 
 @click.command(cls=ClusterCommand)
@@ -38,8 +33,8 @@ def command(cli: CliContext, ref: str, output: str) -> ExitCode:
             wanted = find_ref(
                 ref, () if "/" in ref else (await connection.repository.read()).objects
             )
-            if wanted.kind not in KINDS:
-                kinds = ", ".join(kind.lower() for kind in KINDS)
+            if wanted.kind not in EXPLAINED_KINDS:
+                kinds = ", ".join(kind.lower() for kind in EXPLAINED_KINDS)
                 raise click.UsageError(f"nothing is decided about {wanted.short} (kinds: {kinds})")
             await require(connection, wanted)
             cluster = await read_cluster_state(connection, NEEDS[wanted.kind], cli.types())
@@ -52,16 +47,3 @@ def command(cli: CliContext, ref: str, output: str) -> ExitCode:
     for line in why_lines(explanation, cli.style):
         click.echo(cli.style.plain(line))
     return ExitCode.DONE
-
-
-def explained(ref: Ref, cluster: ClusterState, events: list[EventRecord]) -> Explanation:
-    """Return the explanation of one object. `cluster` must have the specs of its kind."""
-    if ref.kind == "Group":
-        return explain_group(ref.name, cluster.records, events)
-    if ref.kind == "Server":
-        return explain_server(ref.name, cluster.records, events)
-    if ref.kind == "Monitor":
-        return explain_monitor(ref.name, cluster.records, events)
-    specs = cluster.specs
-    group = specs.resources[ref.name].spec.group if specs else ""
-    return explain_resource(ref.name, group, cluster.records, events)

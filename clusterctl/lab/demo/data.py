@@ -25,9 +25,9 @@ from clusterctl.lab.demo.story import Lab, events_since
 from clusterctl.lab.examples import EXAMPLES
 from clusterctl.render.mirrors import mark
 from clusterctl.render.progress import amount
-from clusterctl.render.style import Style
-from clusterctl.render.table import table
 from clusterctl.render.timeline import Step, failover_steps, timeline_lines
+from clusterctl.text.style import Style
+from clusterctl.text.table import table
 from clusterctl.views.cluster_state import ClusterState
 from clusterctl.views.mirrors import KINDS, mirrors_of
 from reconciler.decide.records import EventRecord

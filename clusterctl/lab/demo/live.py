@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 import click
 
 from clusterctl.client.connection import CliContext, connected
-from clusterctl.render.columns import width
-from clusterctl.render.style import Style
-from clusterctl.render.table import table
+from clusterctl.text.columns import width
+from clusterctl.text.style import Style
+from clusterctl.text.table import table
 from clusterctl.views.cluster_state import ClusterState, follow
 from reconciler.ports.store import StoreError
 

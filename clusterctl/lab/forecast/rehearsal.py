@@ -26,8 +26,8 @@ from clusterctl.lab import down, handover, inside, plan, up
 from clusterctl.lab.demo.lab_program import LabProgram
 from clusterctl.lab.faults import Cut, cut, spare_host
 from clusterctl.lab.forecast.stand_ins import PROGRAM, StandIns
-from clusterctl.render.events import read_events
 from clusterctl.views.cluster_state import read_run
+from clusterctl.views.events import read_events
 from clusterctl.views.group import group_view
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import OperationKind

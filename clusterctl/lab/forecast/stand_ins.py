@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-import click
 from ruamel.yaml import YAML
 
+from clusterctl.client.failure import UsageError
 from clusterctl.forecast.scenario import Faults, addresses_of, network_of
 from clusterctl.lab import handover, plan
 from clusterctl.lab.faults import Cut
@@ -56,7 +56,7 @@ class StandIns:
             cut = {network for name, network in faults.cuts if name == server}
             if cut - {self._first} not in (set(), set(self._others)):
                 others = " and ".join(self._others) or "nothing else"
-                raise click.UsageError(
+                raise UsageError(
                     f"a lab can cut {self._first}, and as a whole {others}; use clusterctl simulate"
                 )
             found += [Cut(there, "private")] if self._first in cut else []

@@ -11,7 +11,7 @@ from collections.abc import Awaitable
 from types import ModuleType
 
 from clusterctl.notices.notice import Notice
-from clusterctl.render.table import clean
+from clusterctl.text.table import clean
 from reconciler.tls_trust import client_context
 from specs.notifier import NotifierSpec
 from specs.notifier_channels import TlsClient

@@ -15,7 +15,7 @@ from clusterctl.actions.operations import require
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import Ref
-from clusterctl.render.table import clean
+from clusterctl.text.table import clean
 from clusterctl.views.group import iso
 from clusterctl.web.access.audit import Auditor, Kind
 from clusterctl.web.access.known import known_key

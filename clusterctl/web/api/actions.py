@@ -6,12 +6,16 @@ from typing import Any, Literal, Self
 
 from pydantic import Field, model_validator
 
+from clusterctl.actions import fencing
 from clusterctl.actions.action_plan import ActionPlan, Effect, forecast
-from clusterctl.actions.maintenance.records import AGENTS, require_new_agents
+from clusterctl.actions.maintenance import pauses
+from clusterctl.actions.maintenance.records import (
+    AGENTS,
+    LONGEST_REASON,
+    LONGEST_S,
+    require_new_agents,
+)
 from clusterctl.actions.operations import request
-from clusterctl.cli.commands import fence, pause, resume
-from clusterctl.cli.maintenance_options import LONGEST_REASON, LONGEST_S
-from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import KINDS, Ref, no_such, parse_ref
@@ -180,7 +184,7 @@ def _digest(action: Action, plan: ActionPlan, cluster: ClusterState) -> str:
     if action.verb == "resume" or action.target.startswith("resource/"):
         parts += [note.partition(":")[0] for note in plan.notes]
     if action.verb == "fence-confirm" and not plan.refusal:  # the boot that was seen to be off
-        parts.append(fence.boot_to_confirm(action.name, cluster.records))
+        parts.append(fencing.boot_to_confirm(action.name, cluster.records))
     return digest(action.verb, action.target, repr(parts))[:32]
 
 
@@ -210,15 +214,15 @@ async def _effects(visit: Visit, action: Action, cluster: ClusterState) -> Actio
         case "pause":
             require_new_agents(records, "a pause")
             notes = ["what runs goes on, but nothing is recovered until the pause ends"]
-            notes += [busy] if (busy := pause.under_way(cluster, action.target)) else []
-            return ActionPlan(notes=(*notes, *pause.store_loss_warnings(cluster, action.target)))
+            notes += [busy] if (busy := pauses.under_way(cluster, action.target)) else []
+            return ActionPlan(notes=(*notes, *pauses.store_loss_warnings(cluster, action.target)))
         case "resume":
-            found, acts, _ = await resume.look(_cli(visit), visit.connection, action.target)
+            found, acts, _ = await pauses.plan_resume(visit.connection, visit.types, action.target)
             return ActionPlan(notes=tuple(acts) if found else (f"{action.target} is not paused",))
         case "fence-on":
             return ActionPlan(notes=(f"{name} is switched on through its fence device",))
         case "fence-confirm":
-            fence.boot_to_confirm(name, records)
+            fencing.boot_to_confirm(name, records)
             held = sorted(group for group, one in records.groups.items() if one.owner == name)
             risk = f"its groups start elsewhere; if {name} still runs, data may be lost"
             effects = tuple(Effect(group=group, stops_on=name) for group in held)
@@ -241,7 +245,7 @@ def _fields(action: Action, cluster: ClusterState) -> dict[str, Any]:
     """Return the fields of the action's `Operation`."""
     fields = action.model_dump(include={"target", "to", "why", "preempt", "move_back"})
     if action.verb == "fence-confirm":
-        boot = fence.boot_to_confirm(action.name, cluster.records)
+        boot = fencing.boot_to_confirm(action.name, cluster.records)
         return {**fields, "kind": OperationKind.CONFIRM_FENCE, "boot_id": boot}
     kind = OperationKind(action.verb)
     return {**fields, "kind": kind, "for_s": action.seconds, "even_unready": action.force}
@@ -253,22 +257,18 @@ async def _do(visit: Visit, action: Action, cluster: ClusterState, attempt: Atte
     if action.verb == "pause":
         for_s = action.seconds or PAUSE_S
         asked = Pause(target=target, for_s=for_s, who=visit.caller.name, why=action.why)
-        await pause.store_pause(for_pauses, asked, 0.0 if action.force else PAUSE_PATIENCE_S)
+        await pauses.store_pause(for_pauses, asked, 0.0 if action.force else PAUSE_PATIENCE_S)
     elif action.verb == "resume":
         if (found := cluster.records.pauses.get(pause_name(target))) is not None:
-            await resume.end_pause(for_pauses, found)
+            await pauses.end_pause(for_pauses, found)
     elif action.verb == "fence-on":
-        fence.refuse_while_fencing(cluster, action.name)  # this leaves the key unused
+        fencing.refuse_while_fencing(cluster, action.name)  # this leaves the key unused
         await attempt.begin()
         await visit.audit("fence-on-attempt", target)  # a device may obey and not answer
         now = replace(cluster, records=await read_run(visit.connection))
-        await fence.switch_on(_cli(visit), now, action.name)
+        await fencing.switch_on(visit.types, visit.connection.clock, now, action.name)
     else:
         prefix = keys.operations
         connection = attempt.connection(prefix, lambda put: put.key.removeprefix(prefix))
         return await request(connection, **_fields(action, cluster))
     return ""
-
-
-def _cli(visit: Visit) -> CliContext:
-    return CliContext(clock=visit.connection.clock, types=lambda: visit.types)

@@ -9,8 +9,9 @@ from typing import Any, TypeVar, cast
 
 from clusterctl.client.connection import Connection
 from clusterctl.client.objects import KINDS
-from clusterctl.render.events import parse_event
-from clusterctl.views.cluster_state import ClusterState, close, parse_kinds
+from clusterctl.client.watches import close
+from clusterctl.views.cluster_state import ClusterState, parse_kinds
+from clusterctl.views.events import parse_event
 from clusterctl.views.health import Health, cluster_health
 from clusterctl.views.stored import StoredRecords, read_records
 from clusterctl.web.access.outputs import event_without_output, records_without_output

@@ -33,7 +33,7 @@ def paused(current: FakeCluster) -> FakeCluster:
     """The same during a pause, which all servers confirm at once."""
     pause = Pause(target=CLUSTER, until_wall=WALL + 60, who="ann", why="libc\x1b[2J", revision=1)
     current.put(KEYS.pause(CLUSTER), pause)
-    current.monkeypatch.setattr("clusterctl.cli.commands.resume.unconfirmed", lambda *_: [])
+    current.monkeypatch.setattr("clusterctl.actions.maintenance.pauses.unconfirmed", lambda *_: [])
     return current
 
 

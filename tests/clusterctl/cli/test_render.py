@@ -1,9 +1,9 @@
 """Tables, marks and the failover timeline."""
 
-from clusterctl.render.columns import width
-from clusterctl.render.style import Style, Tone, tone_of
-from clusterctl.render.table import age, clean, table
 from clusterctl.render.timeline import failover_steps, outage_lines, timeline_lines
+from clusterctl.text.columns import width
+from clusterctl.text.style import Style, Tone, tone_of
+from clusterctl.text.table import age, clean, table
 from reconciler.decide.records import EventRecord
 
 

@@ -16,8 +16,8 @@ from clusterctl.language import catalogue, translated, use_language
 from clusterctl.language.sentences import FIELD, Translator
 from clusterctl.quick_status import service
 from clusterctl.quick_status.client import TERMINAL_VARIABLES
-from clusterctl.render.columns import width
-from clusterctl.render.table import table
+from clusterctl.text.columns import width
+from clusterctl.text.table import table
 from reconciler.plugin import Registry
 from specs.schema import json_schema, topics
 from tests.clusterctl.language import catalogues

@@ -5,12 +5,12 @@ from typing import Any, Literal
 
 from pydantic import Field, RootModel
 
-from clusterctl.cli.commands import why
 from clusterctl.client.objects import Ref, parse_kind, parse_ref
-from clusterctl.render.events import concerns, severity
 from clusterctl.render.rows import document
 from clusterctl.views.cluster_state import ClusterState
+from clusterctl.views.events import concerns, severity
 from clusterctl.views.group import iso
+from clusterctl.views.why import EXPLAINED_KINDS, explained
 from clusterctl.web.access.roles import Caller, NotFound, Role
 from clusterctl.web.access.visibility import group_of
 from clusterctl.web.api.actions import require_object
@@ -150,9 +150,9 @@ async def explain_object(visit: Visit, kind: str, name: str) -> Explanation:
     """Explain the state of a group, resource, server or monitor."""
     view, ref = await visit.view(), Ref(parse_kind(kind), name)
     require_object(view.cluster, ref)
-    if ref.kind not in why.KINDS:
+    if ref.kind not in EXPLAINED_KINDS:
         raise NotFound(f"nothing is decided about {ref.short}")
-    return Explanation(**why.explained(ref, view.cluster, list(view.events)).to_json() | seen(view))
+    return Explanation(**explained(ref, view.cluster, list(view.events)).to_json() | seen(view))
 
 
 async def get_operation(visit: Visit, name: str, query: Waiting) -> OneObject:

@@ -4,8 +4,8 @@ from functools import partial
 
 from starlette.responses import Response
 
-from clusterctl.cli.spec_files import RevisionNumber
 from clusterctl.client.failure import Failure
+from clusterctl.client.objects import parse_revision
 from clusterctl.planning.changes import MARKS, change_lines, short
 from clusterctl.planning.edits import Content, Edit
 from clusterctl.planning.plan import Plan, plan_rollback
@@ -37,7 +37,7 @@ async def show_one(space: Workspace) -> Response:
     repository = space.connection.repository
     new, kept = await _revision(space), [one.revision for one in await repository.history()]
     parent = max((number for number in kept if number < new.revision), default=0)
-    old = await repository.read(RevisionNumber(0)(space.query("from") or str(parent)))
+    old = await repository.read(parse_revision(space.query("from") or str(parent), 0))
     changes = await in_worker(changes_between, old, new, space.types)
     return space.page(
         "configure/revision.html",
@@ -90,7 +90,7 @@ def _token(plan: Plan) -> str:
 
 
 async def _revision(space: Workspace) -> StoredSet:
-    number = RevisionNumber()(space.request.path_params["revision"])
+    number = parse_revision(space.request.path_params["revision"])
     return await space.connection.repository.read(number)
 
 

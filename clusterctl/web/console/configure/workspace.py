@@ -14,7 +14,7 @@ from clusterctl.client.connection import Connection
 from clusterctl.planning.changes import change_lines, short
 from clusterctl.planning.edits import Content, Edit, Edits
 from clusterctl.planning.plan import Plan
-from clusterctl.render.table import clean
+from clusterctl.text.table import clean
 from clusterctl.views.stored import StoredRecords
 from clusterctl.web.access.roles import ANY_GROUP, Role
 from clusterctl.web.access.visibility import group_of

@@ -5,7 +5,7 @@ from functools import cached_property
 from itertools import islice
 
 from clusterctl.client.objects import Ref
-from clusterctl.render.events import concerns
+from clusterctl.views.events import concerns
 from clusterctl.views.group import GroupView
 from clusterctl.views.health import WORDS, Attention, Severity
 from clusterctl.views.mirror import MirrorView

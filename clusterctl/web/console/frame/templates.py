@@ -11,10 +11,10 @@ from urllib.parse import quote, urlencode
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 
 from clusterctl.language.jinja import install
-from clusterctl.render.events import severity
 from clusterctl.render.mirrors import TONE_OF_MIRROR
 from clusterctl.render.progress import amount
-from clusterctl.render.style import tone_of
+from clusterctl.text.style import tone_of
+from clusterctl.views.events import severity
 from clusterctl.views.group import iso
 from clusterctl.views.timeline import is_told, sentence_of
 from clusterctl.web.console.frame.assets import static

@@ -3,7 +3,7 @@
 from itertools import islice
 
 from clusterctl.language import translated
-from clusterctl.render.events import concerns, severity
+from clusterctl.views.events import concerns, severity
 from clusterctl.views.failover import changes_of_owner
 from clusterctl.views.timeline import sentence_of
 from clusterctl.web.console.frame.live import Query, Values, live_page

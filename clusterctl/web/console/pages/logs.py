@@ -1,12 +1,12 @@
 """The last lines that `clusterctl logs` shows of an object, from all servers."""
 
-import click
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
-from clusterctl.cli.commands.logs import KINDS, query_about
 from clusterctl.client.logs import asking
+from clusterctl.text.style import unstyle
+from clusterctl.views.logs import KINDS, query_about
 from clusterctl.web.access.roles import Role
 from clusterctl.web.access.visibility import group_of
 from clusterctl.web.api.visit import visit_of
@@ -29,7 +29,7 @@ async def _show(request: Request) -> Response:
     query = query_about(LogQuery(lines=LINES), ref, now.state)
     async with asking(visit.connection, servers, query) as answers:
         logs = await answers.first()
-    lines = [line._replace(text=click.unstyle(line.text)) for line in logs.lines[-LINES:]]
+    lines = [line._replace(text=unstyle(line.text)) for line in logs.lines[-LINES:]]
     return render(request, "pages/logs.html", ref=ref, lines=lines, notes=logs.notes)
 
 

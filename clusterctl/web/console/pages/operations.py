@@ -1,6 +1,6 @@
 """Running and past operations; and one operation, which is watched here until it ends."""
 
-from clusterctl.render.events import concerns
+from clusterctl.views.events import concerns
 from clusterctl.web.console.frame.live import Query, Values, live_page
 from clusterctl.web.console.frame.moment import Moment, missing
 from clusterctl.web.console.frame.render import local_path

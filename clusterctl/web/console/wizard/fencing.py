@@ -4,7 +4,7 @@ import asyncio
 import json
 from typing import Any
 
-from clusterctl.actions.fence_devices import check_level
+from clusterctl.actions.fencing import check_level
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.web.console.configure.worker import in_worker

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from clusterctl.cli.commands import fence
+from clusterctl.actions import fencing
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from tests.clusterctl.web.api.changes_setup import KEY, changes, slow_writes
@@ -25,7 +25,7 @@ class Device:
 @pytest.fixture
 def device(monkeypatch: pytest.MonkeyPatch) -> Device:
     made = Device()
-    monkeypatch.setattr(fence, "switch_on", made.switch_on)
+    monkeypatch.setattr(fencing, "switch_on", made.switch_on)
     return made
 
 

@@ -188,7 +188,7 @@ async def test_generated_requests_get_no_server_error(world: World) -> None:
     world.cluster.monkeypatch.setattr(
         "clusterctl.web.access.limits.RateLimit.take", lambda *_: None
     )
-    world.cluster.monkeypatch.setattr("clusterctl.cli.commands.resume.ENDS_WITHIN_S", 0.01)
+    world.cluster.monkeypatch.setattr("clusterctl.actions.maintenance.pauses.ENDS_WITHIN_S", 0.01)
     site = site_of(world.cluster.state, timeout_s=2.0)
     options = (
         "--checks not_a_server_error,response_schema_conformance,content_type_conformance"

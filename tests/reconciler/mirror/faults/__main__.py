@@ -16,7 +16,7 @@ from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
-from clusterctl.render.table import table
+from clusterctl.text.table import table
 from tests.reconciler.mirror.faults.checks import violations
 from tests.reconciler.mirror.faults.kinds import KINDS
 from tests.reconciler.mirror.faults.place import Place, place

@@ -3,7 +3,7 @@
 import re
 import unicodedata
 
-import click
+from clusterctl.text.style import unstyle
 
 # Japanese and Chinese break after any character, but not before closing punctuation.
 _UNBREAKABLE = r" *[\uff08\u300c]*(?:[!-~]+|\S)[\u3001\u3002\u300d\u30fc\uff09\uff0c\uff1a\uff1b]*"
@@ -13,7 +13,7 @@ def width(text: str) -> int:
     """Return the columns that the text takes on a terminal. Colour codes take none."""
     return sum(
         0 if unicodedata.combining(c) else 2 if unicodedata.east_asian_width(c) in "WF" else 1
-        for c in click.unstyle(text)
+        for c in unstyle(text)
     )
 
 

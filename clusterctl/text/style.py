@@ -1,25 +1,24 @@
 """Defines marks and colours. Every state has a shape and a word, so colours are not needed."""
 
 import os
+import re
 import sys
 from dataclasses import dataclass
 from enum import Enum
 from typing import IO
 
-import click
-
 from clusterctl.language import translated
 
 
 class Tone(Enum):
-    """The kinds of states, each with (shape, ASCII shape, colour)."""
+    """The kinds of states, each with (shape, ASCII shape, ANSI colour code)."""
 
-    OK = ("●", "[ok]", "green")
-    CHANGING = ("◐", "[..]", "blue")
-    WARNING = ("▲", "[!!]", "yellow")
-    FAILED = ("✖", "[XX]", "red")
-    STOPPED = ("○", "[--]", "bright_black")
-    UNKNOWN = ("?", "[??]", "magenta")
+    OK = ("●", "[ok]", 32)  # green
+    CHANGING = ("◐", "[..]", 34)  # blue
+    WARNING = ("▲", "[!!]", 33)  # yellow
+    FAILED = ("✖", "[XX]", 31)  # red
+    STOPPED = ("○", "[--]", 90)  # grey
+    UNKNOWN = ("?", "[??]", 35)  # magenta
 
 
 _TONES = {
@@ -45,7 +44,7 @@ class Style:
     ascii_only: bool = False
 
     def paint(self, text: str, tone: Tone) -> str:
-        return click.style(text, fg=tone.value[2]) if self.color else text
+        return f"\x1b[{tone.value[2]}m{text}\x1b[0m" if self.color else text
 
     def mark(self, state: str, text: str | None = None) -> str:
         """Return the state with its mark, such as `● online`. `text` replaces the word."""
@@ -58,6 +57,11 @@ class Style:
         if not self.ascii_only:
             return text
         return text.replace("→", "->").replace("·", "-").encode("ascii", "replace").decode()
+
+
+def unstyle(text: str) -> str:
+    """Return the text without ANSI escape sequences."""
+    return re.sub(r"\x1b\[[;?0-9]*[a-zA-Z]", "", text)
 
 
 def style_for(stream: IO[str], *, no_color: bool, ascii_only: bool) -> Style:

@@ -2,9 +2,9 @@
 
 from collections.abc import Collection, Iterable, Sequence
 
-from clusterctl.cli.terminal import phrases, verbatim
 from clusterctl.language import translated
-from clusterctl.render.columns import padded, width
+from clusterctl.text.columns import padded, width
+from clusterctl.text.translating import phrases, verbatim
 
 GAP = "  "
 # These columns hold our own words. The others hold names, numbers, or what somebody else wrote.

@@ -1,0 +1,104 @@
+"""Tests and switches fence devices from this machine, and checks a manual confirmation."""
+
+from typing import TYPE_CHECKING, Any
+
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.text.table import clean
+from clusterctl.views.cluster_state import ClusterState
+from clusterctl.views.server import server_view
+from clusterctl.views.stored import StoredRecords
+from reconciler.decide.servers.membership import any_boot
+from reconciler.ports.clock import Clock
+
+if TYPE_CHECKING:
+    from reconciler.ports.power import FenceDevice
+    from specs.loading.load import TypeCatalogue
+
+
+async def check_level(
+    types: "TypeCatalogue", clock: Clock, server: str, number: int, level: dict[str, Any]
+) -> dict[str, Any]:
+    from reconciler.ports.power import FenceError
+
+    shown: dict[str, Any] = {"server": server, "level": number, "type": str(level.get("type"))}
+    try:
+        result = await device_of(types, clock, level).self_test()
+    except (FenceError, OSError) as error:
+        return {**shown, "ok": False, "detail": " ".join(str(error).split())}
+    return {
+        **shown,
+        "ok": result.ok,
+        "detail": result.detail,
+        "guid": result.guid,
+        "power": str(result.power) if result.power else None,
+        "durationMs": result.duration_ms,
+    }
+
+
+def device_of(types: "TypeCatalogue", clock: Clock, level: dict[str, Any]) -> "FenceDevice":
+    """Return the device of a fence level. Raises `FenceError` if its type is not installed here."""
+    from pydantic import ValidationError
+
+    from reconciler.plugin import FenceType
+    from reconciler.ports.power import FenceError
+
+    model = types.fence_model(str(level.get("type")))
+    try:
+        made = model.model_validate(level) if model else None
+    except ValidationError as error:
+        raise FenceError(str(error)) from None
+    if not isinstance(made, FenceType):
+        raise FenceError("this type is not installed here")
+    return made.device(clock)
+
+
+def refuse_while_fencing(cluster: ClusterState, server: str) -> None:
+    if running := cluster.server(server).fence_in_progress:
+        text = f"refused: {server} is being fenced right now ({running})"
+        raise Failure(text, ExitCode.REFUSED, "clusterctl fence status")
+
+
+async def switch_on(
+    types: "TypeCatalogue", clock: Clock, cluster: ClusterState, server: str
+) -> str:
+    """Use the first fence level that works. Raises `Failure` with the error of each level."""
+    from reconciler.ports.power import FenceError
+
+    refuse_while_fencing(cluster, server)
+    fencing = cluster.specs.servers[server].spec.fencing if cluster.specs else None
+    said = []
+    for level in fencing.levels if fencing else ():
+        try:
+            await device_of(types, clock, level).power_on()
+        except (FenceError, OSError) as error:
+            said.append(f"{level.get('type')}: {clean(' '.join(str(error).split()))}")
+            continue
+        return f"{server} is switched on ({level.get('type')})"
+    why = "; ".join(said) or "no fence device in its spec"
+    raise Failure(f"{server} could not be switched on: {why}", ExitCode.DIFFERENT)
+
+
+def boot_to_confirm(server: str, records: StoredRecords) -> str:
+    """Return the boot that the proof is for. Raises `Failure` (5) while the server is heard."""
+    view = server_view(server, records)
+    look = f"clusterctl describe server/{server}"
+    if server in records.sessions:
+        text = (
+            f"refused: {server} has a session in the store. If its power is gone, the session ends"
+            " by itself after timing.sessionTTL: try again then"
+        )
+        raise Failure(text, ExitCode.REFUSED, look)
+    if view.heard_by:
+        text = f"refused: {', '.join(view.heard_by)} still hears {server}; it is not off"
+        raise Failure(text, ExitCode.REFUSED, look)
+    owned = [own for own in records.groups.values() if own.owner == server and own.boot_id]
+    newest = max(owned, key=lambda own: own.since_wall, default=None)
+    boot_id = newest.boot_id if newest else view.boot_id
+    life = records.store_life
+    if life is not None and server in life.doubted:
+        boot_id = any_boot(life.generation)
+    if not boot_id:
+        text = f"refused: no boot of {server} is known, so nothing waits for this"
+        raise Failure(text, ExitCode.REFUSED, look)
+    return boot_id

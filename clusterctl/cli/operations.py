@@ -1,0 +1,155 @@
+"""Requests an operation from the command line, waits for it, and prints its result."""
+
+import asyncio
+import functools
+import json
+from dataclasses import dataclass
+from typing import Any
+
+import click
+
+from clusterctl.actions.maintenance.records import require_new_agents
+from clusterctl.actions.operations import DEFAULT_WAIT_S, finished, reason_of, request, require
+from clusterctl.cli.global_options import SECONDS, output_option
+from clusterctl.client.connection import CliContext, Connection, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.client.objects import Ref
+from clusterctl.views.cluster_state import (
+    read_run,
+)
+from clusterctl.views.group import group_view, operation_json
+from reconciler.decide.records import (
+    Operation,
+    OperationKind,
+    OperationPhase,
+    Phase,
+)
+
+
+@dataclass(frozen=True)
+class OperationOptions:
+    """The options that all commands with an operation share; see `operation_options`."""
+
+    wait: bool
+    """Wait for the result, `timeout_s` at most; otherwise print the operation's id only."""
+    timeout_s: float
+    why: str
+    output: str
+
+
+async def carry_out(
+    connection: Connection, cli: CliContext, operation_id: str, options: OperationOptions
+) -> ExitCode:
+    """Wait for the result if `options` say so, print it, and return the exit code."""
+    output = options.output
+    if not options.wait:
+        _print(Operation(id=operation_id, kind=OperationKind.CLEAR, target=""), output, cli, True)
+        return ExitCode.DONE
+    operation = await finished(connection, operation_id, options.timeout_s)
+    if output == "json":
+        _print(operation, output, cli, False)
+    if operation.phase is OperationPhase.DONE:
+        if output != "json":
+            _print(operation, output, cli, False)
+        return ExitCode.DONE
+    text, following = reason_of(operation)
+    if not operation.begun:  # ended before it began: a guard of the coordinator said no
+        raise Failure(f"refused: {text}", ExitCode.REFUSED, following)
+    # Why a group left a server often begins with that word, too.
+    raise Failure(f"failed: {text.removeprefix('failed: ')}", ExitCode.FAILED, following)
+
+
+def _print(operation: Operation, output: str, cli: CliContext, only_id: bool) -> None:
+    if output == "json":
+        shown = {"id": operation.id}
+        if not only_id:
+            shown |= {"kind": str(operation.kind), "target": operation.target}
+            shown |= operation_json(operation)
+        click.echo(json.dumps(shown))
+    elif only_id:
+        click.echo(operation.id)
+    else:
+        text = operation.result or f"{operation.kind} {operation.target}"
+        click.echo(cli.style.plain(cli.style.mark("done", text)))
+
+
+def operate(
+    cli: CliContext, kind: OperationKind, ref: Ref | None, options: OperationOptions, **more: Any
+) -> ExitCode:
+    """Request an operation for one object (None: the cluster), and carry it through."""
+
+    async def work() -> ExitCode:
+        async with connected(cli) as connection:
+            if ref is not None:
+                await require(connection, ref)
+            if more.get("to"):
+                await require(connection, Ref("Server", str(more["to"])))
+            target = ref.short if ref else "cluster"
+            if options.wait and ref is not None and ref.kind == "Group":
+                await _say_if_blocked(connection, ref.name)
+            operation_id = await request(connection, kind, target, why=options.why, **more)
+            return await carry_out(connection, cli, operation_id, options)
+
+    return asyncio.run(work())
+
+
+async def _say_if_blocked(connection: Connection, group: str) -> None:
+    """Warn that an operation for a blocked group waits, since it may wait for a person."""
+    view = group_view(group, await read_run(connection))
+    if view.phase is Phase.BLOCKED:
+        why = view.reasons[0] if view.reasons else "no reason is known yet"
+        text = f"group/{group} is blocked ({why}); the operation waits until it is not"
+        click.echo(text + (f"; next: {view.next_command}" if view.next_command else ""), err=True)
+
+
+def preempt_option(command: Any) -> Any:
+    """Add --preempt to a command whose operation waits for other groups, or for a recovery."""
+    text = (
+        "Wait neither for other groups (`after`, `stopAfter`) nor for a monitor's recovery of the "
+        "group, which ends."
+    )
+    return click.option("--preempt", is_flag=True, help=text)(command)
+
+
+def operation_options(command: Any, wait_s: float = DEFAULT_WAIT_S) -> Any:
+    """Add --wait, --timeout, --why and -o to a command that writes an operation.
+
+    The command receives them as one value, `options`.
+    """
+
+    @functools.wraps(command)
+    def with_options(
+        *args: Any, wait: bool, timeout_s: float, why: str, output: str, **others: Any
+    ) -> Any:
+        options = OperationOptions(wait, timeout_s, why, output)
+        return command(*args, options=options, **others)
+
+    wrapped: Any = with_options
+    for option in (
+        output_option("text", "json"),
+        click.option("--why", default="", metavar="TEXT", help="Reason, kept with the operation."),
+        click.option(
+            "--timeout",
+            "timeout_s",
+            type=SECONDS,
+            default=wait_s,
+            metavar="DURATION",
+            help=f"How long to wait for the result (default {wait_s:.0f}s).",
+        ),
+        click.option(
+            "--wait/--no-wait", default=True, help="Wait for the result, or print the id only."
+        ),
+    ):
+        wrapped = option(wrapped)
+    return wrapped
+
+
+def check_agents(cli: CliContext, what: str) -> None:
+    """Do `require_new_agents` for a command that has no connection yet."""
+
+    async def work() -> None:
+        async with connected(cli) as connection:
+            require_new_agents(await read_run(connection), what)
+
+    asyncio.run(work())

@@ -1,0 +1,69 @@
+"""Reads what `simulate` and `rehearse` are given: a cluster, live or as files, and its faults."""
+
+import asyncio
+import sys
+from collections.abc import Callable, Sequence
+from typing import Any, TypeVar
+
+import click
+
+from clusterctl.client.connection import CliContext, connected
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.forecast.scenario import Subject, history_of
+from clusterctl.planning.rules.proposals import propose
+from clusterctl.views.cluster_state import read_cluster_state
+from clusterctl.views.events import read_events
+from reconciler.decide.effective_specs import specs_of
+from reconciler.decide.snapshot import Specs
+from reconciler.spec_revisions import StoredSet
+from specs.loading.load import SpecSet, load, read_sources
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+
+def scenario_options(command: F) -> F:
+    for names, metavar, text in (
+        (("-f", "--file", "paths"), "PATH", "Use these specs; with a Cluster, no store is asked."),
+        (("--no-fence",), "SERVER", "Its fence devices fail, as when it loses all power."),
+        (("--cut",), "[SERVER/]NETWORK", "A network fails, or one cable; SERVER/all: all of them."),
+        (("--kill",), "SERVER", "This server dies; or all those of a server group."),
+    ):
+        command = click.option(*names, multiple=True, metavar=metavar, help=text)(command)
+    return command
+
+
+def read_subject(cli: CliContext, paths: Sequence[str]) -> Subject:
+    """Return the files alone if they have a Cluster, else the live cluster with them applied."""
+    types = cli.types()
+    given = load(read_sources(paths, sys.stdin.buffer), types)
+    if any(ref.kind == "Cluster" for ref in given.objects):
+        from clusterctl.bootstrap.admission import STORE_MEMBER_LIMIT
+
+        specs = _effective(propose(given, StoredSet(0), types, source="").new)
+        members = sorted(specs.servers)[:STORE_MEMBER_LIMIT]
+        return Subject(specs, dict.fromkeys(members, True), cli.clock.wall())
+
+    async def live() -> Subject:
+        async with connected(cli) as connection:
+            cluster, members, events = await asyncio.gather(
+                read_cluster_state(connection), connection.store.members(), read_events(connection)
+            )
+        proposal = propose(given, cluster.stored, types, source="", force=True)
+        return Subject(
+            specs=_effective(proposal.new),
+            members={member.server: member.reachable for member in members},
+            wall=cluster.wall,
+            records=cluster.records,
+            history=history_of(events, cluster.records),
+            has_new_specs=bool(proposal.changes),
+        )
+
+    return asyncio.run(live())
+
+
+def _effective(found: SpecSet) -> Specs:
+    specs = specs_of(found, 1)
+    if specs is None:
+        raise Failure("no specs have been applied yet", ExitCode.USAGE, "give them with -f PATH")
+    return specs

@@ -1,0 +1,1 @@
+"""Formats text for a terminal: colours, columns and tables. Knows no cluster."""
