@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from clusterctl.actions.maintenance import procedures
+from clusterctl.cli import procedures
 from reconciler.decide.records.maintenance import CLUSTER, Procedure, ProcedureState
 
 
