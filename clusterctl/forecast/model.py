@@ -13,8 +13,9 @@ from typing import Any, Self
 
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.forecast.model_store import LONG_AGO, ModelStore
+from clusterctl.forecast.model_store import ModelStore
 from clusterctl.forecast.scenario import FENCE, START, STOP, Faults, Subject
+from clusterctl.forecast.tables import LONG_AGO
 from clusterctl.forecast.wiring import Wiring
 from reconciler.decide.actions import Decision, ExecuteFence, LocalWant, Reason, ResetSelf, Want
 from reconciler.decide.decide import decide

@@ -3,18 +3,17 @@
 from collections.abc import Mapping
 from typing import Any
 
-from clusterctl.forecast.preview import LEFT_OUT
 from clusterctl.forecast.scenario import Subject
+from clusterctl.forecast.tables import LONG_AGO, snapshot_tables
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.keys import Keys
 from reconciler.decide.mirrors import tail
 from reconciler.decide.records import Coordinator, GroupStatus, Identity, Record, Session
 from reconciler.decide.records.links import LinkReport
-from reconciler.decide.records.table import RUN, in_snapshot
+from reconciler.decide.records.table import in_snapshot
 from reconciler.decide.servers import promises
 from reconciler.decide.snapshot import Specs, Stored
 
-LONG_AGO = -1e6
 _SINGLES = {"coordinator": "coordinator", "fence-slot": "fence_slot", "store": "store_life"}
 
 
@@ -24,22 +23,14 @@ class ModelStore:
     def __init__(self, subject: Subject) -> None:
         records = subject.records or _just_installed(subject.specs)
         self.keys, self.revision = Keys(subject.specs.cluster.metadata.name), 1
-        tables: dict[str, Any] = {
-            "coordinator": records.coordinator and Stored(records.coordinator, 1, LONG_AGO),
+        self.tables: Mapping[str, Any] = snapshot_tables(records) | {
             "store_life": records.store_life and Stored(records.store_life, 1, LONG_AGO),
-            "group_status": records.group_status,
-            "monitor_status": records.monitor_status,
-            "mirror_status": records.mirror_status,
-            "readiness": records.server_readiness,
-            "links": records.server_links,
             "unreadable": frozenset(records.unreadable),
             "absent_since": {},
+            "procedures": {},
+            # A pause that began long ago would have expired.
+            "pauses": {name: Stored(one, 1, 0.0) for name, one in records.pauses.items()},
         }
-        for area in RUN:
-            found = {} if area in (*LEFT_OUT, "procedures") else getattr(records, area)
-            seen_at = 0.0 if area == "pauses" else LONG_AGO  # one of long ago would be over
-            tables[in_snapshot(area)] = {n: Stored(one, 1, seen_at) for n, one in found.items()}
-        self.tables: Mapping[str, Any] = tables
 
     def area(self, name: str) -> Mapping[str, Stored[Any]]:
         found: Mapping[str, Stored[Any]] = self.tables[in_snapshot(name)]

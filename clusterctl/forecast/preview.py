@@ -7,13 +7,14 @@ Sessions stand for heartbeats here, so this is a forecast, never a proof.
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from enum import StrEnum
-from typing import Any, TypeVar
+from typing import TypeVar
 
+from clusterctl.forecast.tables import snapshot_tables
 from clusterctl.views.maintenance import pause_for
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.decide import decide
 from reconciler.decide.hearing import PathView, PeersView, PeerView
-from reconciler.decide.local.ordering import Ordered, OrderError, dependencies
+from reconciler.decide.local.ordering import OrderError
 from reconciler.decide.records import (
     GroupStatus,
     Ownership,
@@ -24,21 +25,17 @@ from reconciler.decide.records import (
     Verdict,
     Wanted,
 )
-from reconciler.decide.records.table import RUN, in_snapshot
 from reconciler.decide.snapshot import OwnSession, Snapshot, Specs, Stored
+from reconciler.loops.start_order import with_dependents
 from specs.diff import disturbs
 from specs.resource import Resource
 from specs.scalars import format_size
 
 R = TypeVar("R", bound=Record)
 
-LONG_AGO = -1e6
 ROUNDS = 12
 GROUP_ROUNDS = 150_000
 """One decision changes only a few groups. Rounds go on until so many groups were planned in all."""
-DEFAULT_LEVEL = 60
-LEFT_OUT = ("operations", "preparations", "challenges", "answers", "inquiries")
-"""Areas of run/ that a forecast ignores: requests under way, and questions to servers in doubt."""
 
 
 class ImpactKind(StrEnum):
@@ -202,20 +199,10 @@ def _grown(
 
 
 def _with_dependents(names: set[str], resources: Mapping[str, Resource]) -> list[str]:
-    ordered = {
-        name: Ordered(
-            int(getattr(resource.spec, "level", DEFAULT_LEVEL)), resource.spec.depends_on
-        ).within(set(resources))
-        for name, resource in resources.items()
-    }
     try:
-        needs = dependencies(ordered)
+        return with_dependents(names, resources)
     except OrderError:
         return sorted(names)
-    chosen = set(names)
-    while more := {name for name, on in needs.items() if on & chosen} - chosen:
-        chosen |= more
-    return sorted(chosen)
 
 
 # -- how long ------------------------------------------------------------------------------------
@@ -322,9 +309,6 @@ def coordinators_view(records: StoredRecords, specs: Specs, wall: float) -> Snap
         path = {"forecast": PathView(heard_at, missed)}
         if name != me:
             peers[name] = PeerView(name, path, heard_at, away, away, boot_id)
-    tables: dict[str, Any] = {
-        in_snapshot(area): _stored(getattr(records, area)) for area in RUN if area not in LEFT_OUT
-    }
     return Snapshot(
         now=0.0,
         wall=wall,
@@ -335,15 +319,5 @@ def coordinators_view(records: StoredRecords, specs: Specs, wall: float) -> Snap
         own_session=OwnSession(mine.incarnation, mine.lease, 1, 1.0),
         fresh_at=0.0,
         proof_at=0.0,
-        coordinator=Stored(records.coordinator, 1, LONG_AGO) if records.coordinator else None,
-        group_status=records.group_status,
-        monitor_status=records.monitor_status,
-        mirror_status=records.mirror_status,
-        readiness=records.server_readiness,
-        links=records.server_links,
-        **tables,
+        **snapshot_tables(records),
     )
-
-
-def _stored(records: Mapping[str, R]) -> dict[str, Stored[R]]:
-    return {name: Stored(record, 1, LONG_AGO) for name, record in records.items()}
