@@ -1,11 +1,12 @@
 """Shows the cluster during a demo: a line for each change, and on a terminal a table below."""
 
 import asyncio
+import os
+import shutil
 import sys
 import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING
 
 import click
 
@@ -16,13 +17,11 @@ from clusterctl.text.table import table
 from clusterctl.views.cluster_state import ClusterState, follow
 from reconciler.ports.store import StoreError
 
-if TYPE_CHECKING:
-    from rich.text import Text
-
 FIRST_S = 10.0
 """How long a demo waits for the first state of the cluster."""
 
 WIDTH = 78
+REFRESH_S = 0.1
 
 More = Callable[[ClusterState, Style], tuple[str, ...]]
 
@@ -43,31 +42,34 @@ async def live_table(
     `more` adds cells, for which the specs of `kinds` are read. `count` returns a text with a number
     that grows by itself.
     """
-    screen = _Screen(sys.stdout.isatty(), cli.style, more, count)
+    terminal = sys.stdout.isatty() and os.environ.get("TERM") != "dumb"
+    screen = _Screen(terminal, cli.style, more, count)
     task = asyncio.create_task(_show(cli, kinds, screen))
+    refresh = asyncio.create_task(screen.refresh())
     try:
         await asyncio.wait({task, asyncio.ensure_future(screen.began.wait())}, timeout=FIRST_S)
         screen.restart_clock()
         yield
     finally:
         task.cancel()
-        await asyncio.gather(task, return_exceptions=True)
+        refresh.cancel()
+        await asyncio.gather(task, refresh, return_exceptions=True)
+        screen.draw()
 
 
 async def _show(cli: CliContext, kinds: Sequence[str], screen: "_Screen") -> None:
     types = cli.types() if kinds else None
-    with screen:
-        while True:
-            try:
-                async with connected(cli) as connection:
-                    # The demo ends a store member on purpose, so do not report its silence.
-                    states = follow(connection, kinds, types, on_silence=lambda _: None)
-                    async for cluster in states:
-                        screen.update(cluster)
-            except StoreError as error:
-                # Go on, because outages of the store are a part of the demo.
-                click.echo(f"  the store does not answer: {error}", err=True)
-                await asyncio.sleep(0.2)
+    while True:
+        try:
+            async with connected(cli) as connection:
+                # The demo ends a store member on purpose, so do not report its silence.
+                states = follow(connection, kinds, types, on_silence=lambda _: None)
+                async for cluster in states:
+                    screen.update(cluster)
+        except StoreError as error:
+            # Go on, because outages of the store are a part of the demo.
+            screen.print(f"  the store does not answer: {error}", err=True)
+            await asyncio.sleep(0.2)
 
 
 class _Screen:
@@ -82,20 +84,8 @@ class _Screen:
         self._table: list[str] = []
         self._since = time.monotonic()
         self.began = asyncio.Event()
-        self._live = None
-        if terminal:
-            from rich.live import Live
-
-            self._live = Live(get_renderable=self._drawn, refresh_per_second=10)
-
-    def __enter__(self) -> "_Screen":
-        if self._live is not None:
-            self._live.start()
-        return self
-
-    def __exit__(self, *_: object) -> None:
-        if self._live is not None:
-            self._live.stop()
+        self._is_terminal = terminal
+        self._drawn: list[str] = []
 
     def restart_clock(self) -> None:
         self._since = time.monotonic()
@@ -112,18 +102,32 @@ class _Screen:
 
     def _say(self, cells: tuple[str, ...]) -> None:
         seconds = time.monotonic() - self._since if self.began.is_set() else 0.0
-        text = "\n".join(change_lines(seconds, (*cells, self._count())))
-        if self._live is None:
-            click.echo(text)
-            return
-        from rich.text import Text
+        self.print("\n".join(change_lines(seconds, (*cells, self._count()))))
 
-        self._live.console.print(Text.from_ansi(text), highlight=False)
+    def print(self, text: str, *, err: bool = False) -> None:
+        """Print text above the table."""
+        self._replace([])
+        click.echo(text, err=err)
+        self.draw()
 
-    def _drawn(self) -> "Text":
-        from rich.text import Text as Shown
+    async def refresh(self) -> None:
+        while self._is_terminal:
+            self.draw()
+            await asyncio.sleep(REFRESH_S)
 
-        return Shown.from_ansi("\n".join(["", *self._table, self._count()]))
+    def draw(self) -> None:
+        if self._is_terminal:
+            # The cursor cannot return to lines that have scrolled out of the window.
+            room = shutil.get_terminal_size().lines - 1
+            self._replace(["", *self._table, self._count()][:room])
+
+    def _replace(self, lines: list[str]) -> None:
+        if lines != self._drawn:
+            up = f"\x1b[{len(self._drawn)}F" if self._drawn else ""
+            text = "".join(f"{line}\n" for line in lines)
+            # Wrapping is off meanwhile, so that each line takes exactly one row.
+            click.echo(f"{up}\x1b[J\x1b[?7l{text}\x1b[?7h", nl=False, color=True)
+            self._drawn = lines
 
 
 def change_lines(seconds: float, cells: Sequence[str]) -> list[str]:
