@@ -13,6 +13,7 @@ from pydantic import Field, ValidationError
 from clusterctl.client.connection import Connection
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
+from clusterctl.client.requests import posted
 from clusterctl.client.watches import close
 from clusterctl.planning.edits import Edit
 from clusterctl.sync.committing import NotCommitted, Repository
@@ -52,10 +53,11 @@ def committing_syncer(records: StoredRecords) -> str:
 async def request_commit(connection: Connection, syncer: str, request: CommitRequest) -> str:
     """Return the commit. Raises `Failure`. To repeat a request makes no second commit."""
     store, key = connection.store, _prefix(connection, syncer) + secrets.token_hex(8)
-    lease = (await store.grant(PATIENCE_S + 5)).lease
     try:
-        await store.commit(Transaction((), (Put(key, request.to_bytes(), lease),)))
-        async with asyncio.timeout(PATIENCE_S):
+        async with (
+            posted(connection, key, lambda _: request, PATIENCE_S + 5),
+            asyncio.timeout(PATIENCE_S),
+        ):
             while not (request.commit or request.refusal):
                 await connection.clock.sleep(_ASK_EVERY_S)
                 if found := await store.get(key):
@@ -63,9 +65,6 @@ async def request_commit(connection: Connection, syncer: str, request: CommitReq
     except TimeoutError:
         text = f"the syncer has not answered within {PATIENCE_S:g} s; it may have made the commit"
         raise Failure(text, ExitCode.TIMEOUT, _LOOK) from None
-    finally:
-        with suppress(StoreError):
-            await store.revoke(lease)
     if request.refusal:
         raise Failure(f"the commit has failed: {request.refusal}", ExitCode.CONFLICT, _LOOK)
     return request.commit

@@ -3,25 +3,17 @@
 Heartbeats use UDP, and are their own test: see the check `ports` in `doctor_checks`.
 """
 
-import asyncio
-import secrets
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass
-
-from pydantic import ValidationError
 
 from clusterctl.bootstrap.layout import ENROLMENT_PORT
 from clusterctl.client.connection import Connection
+from clusterctl.client.requests import agent_answer, inquire
 from clusterctl.planning.doctor.checks import Check, CheckContext, Result
 from reconciler.decide.records.port_tests import FEATURE, PortAnswer, PortState, PortTest
 from reconciler.decide.records.readiness import Inquiry
-from reconciler.decide.ulid import RANDOM_BYTES, ulid
-from reconciler.ports.store import Put, StoreError, Transaction
 
 PATIENCE_S = 15.0
-ASK_EVERY_S = 0.1
-LEASE_S = 30.0
 CHECK = "tcp-ports"
 
 
@@ -130,21 +122,10 @@ async def check_ports(connection: Connection, context: CheckContext) -> tuple[Ch
 
 async def _ask(connection: Connection, tests: Sequence[PortTest]) -> dict[str, PortAnswer]:
     """Return the answers by server, without those that are silent."""
-    store, keys = connection.store, connection.keys
-    name = ulid(connection.clock.wall(), secrets.token_bytes(RANDOM_BYTES))
-    asked = {source for test in tests for source in test.sources}
-    answers, lease = dict[str, PortAnswer](), 0
-    with suppress(StoreError, TimeoutError, ValidationError):
-        lease = (await store.grant(LEASE_S)).lease
-        put = Put(keys.inquiry(name), Inquiry(ports=tuple(tests), lease=lease).to_bytes(), lease)
-        await store.commit(Transaction((), (put,)))
-        async with asyncio.timeout(PATIENCE_S):
-            while waiting := sorted(asked - set(answers)):
-                await connection.clock.sleep(ASK_EVERY_S)
-                for server in waiting:
-                    if (found := await store.get(keys.agent_answer(server, name))) is not None:
-                        answers[server] = PortAnswer.from_bytes(found.value)
-    if lease:
-        with suppress(StoreError):
-            await store.revoke(lease)
-    return answers
+    return await inquire(
+        connection,
+        lambda lease: Inquiry(ports=tuple(tests), lease=lease),
+        (source for test in tests for source in test.sources),
+        agent_answer(connection, PortAnswer),
+        PATIENCE_S,
+    )

@@ -3,21 +3,17 @@
 This only warns: a report may be wrong, and somebody may install what is missing a moment later.
 """
 
-import asyncio
-import secrets
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 
 from clusterctl.client.connection import Connection
+from clusterctl.client.requests import inquire
 from clusterctl.planning.changes import Proposal
 from clusterctl.views.readiness import reports, unready
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Session
 from reconciler.decide.records.readiness import Findings, Inquiry, Lack, LackCode, ServerReadiness
-from reconciler.decide.ulid import RANDOM_BYTES, ulid
-from reconciler.ports.store import Put, StoreError, Transaction
 from specs.errors import SpecProblem
 from specs.resource import Resource
 from specs.spec_set import ObjectRef, SpecSet
@@ -25,8 +21,6 @@ from specs.spec_set import ObjectRef, SpecSet
 PATIENCE_S = 3.0
 """Servers that have not answered by then are named. A healthy one takes about 0.1 s."""
 
-ASK_EVERY_S = 0.05
-LEASE_S = 30.0
 LARGEST = 1 << 20
 """The store refuses larger records. So many scripts at once are checked after the apply only."""
 
@@ -156,32 +150,19 @@ async def _ask(
 
     Agents that never report their readiness are not asked.
     """
-    store, keys = connection.store, connection.keys
-    dumped = {r.metadata.name: _as_written(r) for r in resources}
-    value, waiting = Inquiry(resources=dumped).to_bytes(), sorted(reports(records))
-    answers: dict[str, Mapping[str, Sequence[Lack]]] = {}
+    inquiry = Inquiry(resources={r.metadata.name: _as_written(r) for r in resources})
+    asked = sorted(reports(records))
+    if not asked or len(inquiry.to_bytes()) > LARGEST:
+        return Survey(resources, {}, ())
     findings: dict[str, Mapping[str, Findings]] = {}
-    if not waiting or len(value) > LARGEST:
-        return Survey(resources, answers, ())
-    name, lease = ulid(connection.clock.wall(), secrets.token_bytes(RANDOM_BYTES)), 0
-    try:
-        lease = (await store.grant(LEASE_S)).lease
-        await store.commit(Transaction((), (Put(keys.inquiry(name), value, lease),)))
-        async with asyncio.timeout(PATIENCE_S):
-            while waiting:
-                await connection.clock.sleep(ASK_EVERY_S)
-                for server in tuple(waiting):
-                    found = await store.get(keys.server_readiness(server))
-                    report = ServerReadiness.from_bytes(found.value) if found else None
-                    said = report.answers if report else {name: {}}
-                    if name in said:
-                        answers[server] = said[name]
-                        findings[server] = report.findings.get(name, {}) if report else {}
-                        waiting.remove(server)
-    except (StoreError, TimeoutError, ValueError):
-        pass  # a warning less is no reason to fail
-    finally:
-        if lease:
-            with suppress(StoreError):
-                await store.revoke(lease)
-    return Survey(resources, answers, waiting, findings)
+
+    async def read(server: str, name: str) -> Mapping[str, Sequence[Lack]] | None:
+        found = await connection.store.get(connection.keys.server_readiness(server))
+        report = ServerReadiness.from_bytes(found.value) if found else None
+        if report and name not in report.answers:
+            return None
+        findings[server] = report.findings.get(name, {}) if report else {}
+        return report.answers[name] if report else {}
+
+    answers = await inquire(connection, lambda _: inquiry, asked, read, PATIENCE_S)
+    return Survey(resources, answers, [name for name in asked if name not in answers], findings)
