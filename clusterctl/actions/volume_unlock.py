@@ -15,20 +15,19 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from clusterctl.actions.operations import require, who
 from clusterctl.client.connection import CliContext, Connection, connected
+from clusterctl.client.event_writer import EventWriter
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import Ref
 from clusterctl.views.cluster_state import read_cluster_state
 from reconciler.adapters.linux.disks import LinuxDisks
 from reconciler.adapters.linux.volumes import LinuxVolumes
-from reconciler.decide.records import DELETED, EventRecord, Ownership, Phase, StoreLife, Wanted
+from reconciler.decide.records import DELETED, Ownership, Phase, StoreLife, Wanted
 from reconciler.decide.records.unlocks import VolumeUnlock
 from reconciler.decide.servers.store_life import COUNTER_BITS
-from reconciler.decide.ulid import RANDOM_BYTES, ulid
 from reconciler.ports.driver import Permit
 from reconciler.ports.host import HostError
 from reconciler.ports.store import Put, StoreError, Transaction, Unchanged
@@ -233,31 +232,11 @@ class _Opened:
         with contextlib.suppress(StoreError):  # the lease ends by itself
             await self._connection.store.revoke(self._right.lease)
 
-    def publish(self, *guards: Unchanged) -> "_Publisher":
-        return _Publisher(self._connection, guards)
-
-
-class _Publisher:
-    """Writes one event into the store, if the guards hold."""
-
-    def __init__(self, connection: Connection, guards: tuple[Unchanged, ...]) -> None:
-        self._connection, self._guards = connection, guards
-
-    async def emit(self, event: str, /, **fields: Any) -> None:
-        """Store the event. Raises `Failure` if the group's ownership has changed, and
-        `StoreError`."""
-        connection = self._connection
-        wall = connection.clock.wall()
-        record = EventRecord(
-            id=ulid(wall, secrets.token_bytes(RANDOM_BYTES)),
-            nonce=secrets.token_hex(8),
-            name=event,
-            server=socket.gethostname(),
-            at_wall=wall,
-            fields=fields,
+    def publish(self, *guards: Unchanged) -> EventWriter:
+        return EventWriter(
+            self._connection,
+            guards=guards,
+            refusal="refused: its group is being started",
+            keep_s=KEEP_EVENT_S,
+            keep_empty_fields=True,
         )
-        lease = await connection.store.grant(KEEP_EVENT_S)
-        put = Put(connection.keys.event(record.id), record.to_bytes(), lease.lease)
-        result = await connection.store.commit(Transaction(self._guards, (put,)))
-        if not result.succeeded:
-            raise Failure("refused: its group is being started", ExitCode.CONFLICT)

@@ -15,6 +15,7 @@ from typing import Any
 
 from clusterctl.actions.operations import who
 from clusterctl.client.connection import Connection
+from clusterctl.client.event_writer import EventWriter
 from clusterctl.client.failure import Failure, explained
 from clusterctl.client.objects import Ref
 from clusterctl.client.watches import close
@@ -30,9 +31,7 @@ from clusterctl.sync.origin import Origin, Reading, Stalled
 from clusterctl.sync.plan import Plan, Policy, Situation, make_plan, may_lead, with_stops
 from clusterctl.views.cluster_state import read_stored_specs
 from clusterctl.views.sync import CONFIRM, STALLED, state_lines
-from reconciler.decide.records import EventRecord
 from reconciler.decide.records.sync import Baseline, Syncer, SyncState, SyncStatus
-from reconciler.decide.ulid import RANDOM_BYTES, ulid
 from reconciler.ports.store import Denied, LeaseLost, Put, StoreError, Transaction, Unchanged
 from reconciler.spec_revisions import HeadInfo, RepositoryError
 from specs.errors import SpecError
@@ -40,7 +39,6 @@ from specs.loading.load import TypeCatalogue
 
 LEASE_S = 15.0
 RETRY_S = 2.0
-EVENTS_KEPT_S = 24 * 3600.0
 MOST_PROBLEMS = 20
 _MEND = "correct the files, then: clusterctl sync now"
 
@@ -349,13 +347,8 @@ class SyncLoop:
         return Transaction(self._still_elected(seen), writes, keys.sync_status)
 
     async def _emit(self, name: str, **fields: Any) -> None:
-        wall = self._clock.wall()
-        number = ulid(wall, secrets.token_bytes(RANDOM_BYTES))
-        event = EventRecord(id=number, name=name, server=self._host, at_wall=wall, fields=fields)
         with suppress(StoreError):  # the status and the history say the same
-            lease = (await self._store.grant(EVENTS_KEPT_S)).lease
-            write = Put(self._keys.event(number), event.to_bytes(), lease)
-            await self._store.commit(Transaction((), (write,)))
+            await EventWriter(self._connection, keep_empty_fields=True).emit(name, **fields)
 
     def _log(self, lines: list[str]) -> None:
         if lines != self._said:
