@@ -17,6 +17,7 @@ from specs.loading.fields import path_text
 from specs.loading.yaml_text import Path, Positions
 from specs.monitor import Monitor
 from specs.notifier import Notifier
+from specs.object_ref import ObjectRef as ObjectRef
 from specs.resource import Resource
 from specs.server import Server
 from specs.server_group import ServerGroup
@@ -30,25 +31,6 @@ _MOST_COMPARED = 100
 _NEIGHBOURS = 8
 
 D = TypeVar("D", bound=Document)
-
-
-@dataclass(frozen=True, slots=True, order=True)
-class ObjectRef:
-    """Kind and name; `str` is `Kind/name`."""
-
-    kind: str
-    name: str
-
-    def __str__(self) -> str:
-        return f"{self.kind}/{self.name}"
-
-    @classmethod
-    def parse(cls, text: str) -> Self:
-        """Parse `Kind/name`. Raises ValueError if there is no slash."""
-        kind, slash, name = text.partition("/")
-        if not slash:
-            raise ValueError(f"{text!r} is not Kind/name")
-        return cls(kind, name)
 
 
 @dataclass(frozen=True, slots=True)

@@ -145,8 +145,7 @@ async def _forget_spec(connection: "Connection", types: "TypeCatalogue", ref: Re
     """
     from clusterctl.planning.apply import apply_plan, refuse_unconfirmed
     from clusterctl.planning.plan import plan_removal
-    from specs.spec_set import ObjectRef
 
-    plan = await plan_removal(connection, ObjectRef(ref.kind, ref.name), types)
+    plan = await plan_removal(connection, ref, types)
     refuse_unconfirmed(plan, f"confirm it first: clusterctl delete {ref.short} --yes")
     await apply_plan(connection, plan, author=who(), message=f"{ref.name} leaves the cluster")

@@ -1,11 +1,11 @@
 """Reads names of objects as people type them: `group/web`, `groups`, `sg`, `Resource/web-ip`."""
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure, UsageError
 from specs.errors import nearest
+from specs.object_ref import ObjectRef
 
 # Kind as in files: (its lower-case names in commands).
 KINDS: dict[str, tuple[str, ...]] = {
@@ -22,19 +22,7 @@ KINDS: dict[str, tuple[str, ...]] = {
 _BY_NAME = {name: kind for kind, names in KINDS.items() for name in names}
 
 
-@dataclass(frozen=True, slots=True, order=True)
-class Ref:
-    """One object; `str` is `Group/web` as in manifests, `short` is `group/web` as people type."""
-
-    kind: str
-    name: str
-
-    def __str__(self) -> str:
-        return f"{self.kind}/{self.name}"
-
-    @property
-    def short(self) -> str:
-        return f"{self.kind.lower()}/{self.name}"
+Ref = ObjectRef
 
 
 class NoKind(UsageError):
@@ -73,7 +61,7 @@ def parse_revision(text: str, least: int = 1) -> int:
 
 def refs_of(names: Iterable[str]) -> list[Ref]:
     """Return the objects that a manifest names as `Kind/name`."""
-    return sorted(Ref(*name.split("/", 1)) for name in names)
+    return sorted(Ref.parse(name) for name in names)
 
 
 def find_ref(text: str, names: Iterable[str]) -> Ref:

@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from clusterctl.client.objects import Ref
 from clusterctl.planning.changes import Proposal, change_lines
 from clusterctl.planning.plan import Plan as ApplyPlan
 from clusterctl.planning.rules.proposals import propose
@@ -207,7 +206,7 @@ def _content(specs: StoredSet, ref: str) -> object:
 
 
 def _names(refs: Iterable[ObjectRef]) -> str:
-    names = [Ref(ref.kind, ref.name).short for ref in sorted(refs)]
+    names = [ref.short for ref in sorted(refs)]
     more = f" and {len(names) - _MOST_NAMES} more" if len(names) > _MOST_NAMES else ""
     return ", ".join(names[:_MOST_NAMES]) + more
 

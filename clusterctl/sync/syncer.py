@@ -301,7 +301,7 @@ class SyncLoop:
             commit=made,
             unended=tuple(sorted(map(_storable, now.reading.unended))),
         )
-        names = {Ref(*ref.split("/", 1)).short for ref in held}
+        names = {Ref.parse(ref).short for ref in held}
         left = tuple(one for one in plan.differences if one.object in names)
         update = {"state": SyncState.SYNCED, "baseline": baseline, "differences": left}
         update["problems"] = tuple(map(_storable, now.reading.left_out[:MOST_PROBLEMS]))

@@ -42,7 +42,7 @@ class ClusterState:
         """Return the objects of a kind, sorted by name."""
         if kind == "Operation":
             return [Ref(kind, name) for name in sorted(self.records.operations)]
-        found = {Ref(*name.split("/", 1)) for name in self.stored.objects}
+        found = {Ref.parse(name) for name in self.stored.objects}
         if kind == "Group":
             found |= {Ref(kind, name) for name in self._derived}
         return sorted(ref for ref in found if ref.kind == kind)
@@ -91,7 +91,7 @@ class ClusterState:
         if ref.kind == "Group" and (origin := self._derived.get(ref.name)) is not None:
             main = self.specs.objects[ObjectRef(ref.kind, origin)].model.to_json()
             return {**main, "metadata": {"name": ref.name}}
-        return self.specs.objects[ObjectRef(ref.kind, ref.name)].model.to_json()
+        return self.specs.objects[ref].model.to_json()
 
 
 async def read_run(connection: Connection) -> StoredRecords:

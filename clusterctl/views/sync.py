@@ -63,7 +63,7 @@ def circumstances(records: StoredRecords, wall: float) -> Iterator[tuple[str, st
     if suspension := control.suspended(wall):
         yield "sync", f"suspended {exemption_words(suspension)}", "clusterctl sync resume"
     for name, override in control.overridden(wall).items():
-        ref = Ref(*name.split("/", 1)).short
+        ref = Ref.parse(name).short
         text = f"overridden {exemption_words(override)}; then the files are applied again"
         yield ref, text, f"clusterctl override {ref} --end"
     if status is None:
@@ -112,7 +112,7 @@ def sync_json(records: StoredRecords, status: SyncStatus, wall: float) -> dict[s
 
 def overrides_json(control: SyncControl, wall: float) -> list[dict[str, Any]]:
     return [
-        {"object": Ref(*name.split("/", 1)).short, **_exemption_json(one)}
+        {"object": Ref.parse(name).short, **_exemption_json(one)}
         for name, one in control.overridden(wall).items()
     ]
 

@@ -30,10 +30,9 @@ def command(cli: CliContext, ref: str, dry_run: bool, yes: bool, message: str) -
         from clusterctl.planning.apply import apply_plan, refuse_unconfirmed
         from clusterctl.planning.changes import on_newest
         from clusterctl.planning.plan import plan_removal
-        from specs.spec_set import ObjectRef
 
         async def change() -> int:
-            plan = await plan_removal(connection, ObjectRef(wanted.kind, wanted.name), cli.types())
+            plan = await plan_removal(connection, wanted, cli.types())
             if plan.refusal is not None:
                 raise plan.refusal
             if not yes:

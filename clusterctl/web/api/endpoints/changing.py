@@ -19,7 +19,7 @@ from clusterctl.web.api.applying import apply_specs, plan_specs
 from clusterctl.web.api.endpoint import Endpoint
 from clusterctl.web.api.visit import Visit
 from specs.document import Model
-from specs.loading.load import ObjectRef, load
+from specs.loading.load import load
 from specs.loading.sources import Source
 
 _EXAMPLE = "{apiVersion: clusterctl/v1, kind: Group, metadata: {name: db}, spec: {servers: [n1]}}"
@@ -122,7 +122,7 @@ async def _plan(visit: Visit, body: Specs) -> Plan:
     for ref in refs:
         if str(ref) not in cluster.stored.objects:
             require_object(cluster, ref)
-    remove = frozenset(ObjectRef(ref.kind, ref.name) for ref in refs)
+    remove = frozenset(refs)
     request = Request(given, body.source, body.prune, body.force, body.stop, body.if_revision)
     return await plan_specs(visit, replace(request, remove=remove))
 
