@@ -3,13 +3,13 @@
 If not everything can be handed over, the group stays where its data is.
 """
 
-from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
 from tests.support.mirror.mirror_lab_setup import SPECS, _is_mounted
+from tests.support.mirror.mirror_lab_setup import lab as lab
 from tests.support.mirror.operator_lab_setup import is_in, mirror, online, row, rows
 from tests.support.mirror.pair import usable
 
@@ -25,13 +25,6 @@ ASYNC = SPECS.replace("  stopTimeout: 60s\n", "  stopTimeout: 20s\n") + (
 ENGINES = (
     "for p in /proc/[0-9]*; do grep -qs 'reconciler[.]mirror' $p/cmdline && echo ${p#/proc/}; done"
 )
-
-
-@pytest.fixture
-def lab(tmp_path: Path) -> Iterator[LabUnderTest]:
-    shown = (("mirror", "status", "data"), ("events",))
-    with LabUnderTest.running(tmp_path / "lab", "--servers", "3", shown=shown) as found:
-        yield found
 
 
 def signal_engine(lab: LabUnderTest, node: str, name: str) -> None:

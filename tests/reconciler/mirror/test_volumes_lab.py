@@ -14,6 +14,7 @@ import pytest
 from clusterctl.lab import inside
 from clusterctl.lab.plan import LabError
 from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, eventually, needs_lab
+from tests.support.mirror.mirror_lab_setup import lab as lab
 from tests.support.mirror.operator_lab_setup import is_in, online
 from tests.support.mirror.pair import usable
 
@@ -69,13 +70,6 @@ MORE = SPECS.replace(
     "    - {name: more, size: 16MiB, mountPoint: /srv/more}\n  formatConsent: one-more",
 )
 ROUNDS = (("n1", "n2"), ("n2", "n1"), ("n1", "n2"))
-
-
-@pytest.fixture
-def lab(tmp_path: Path) -> Iterator[LabUnderTest]:
-    shown = (("mirror", "status", "data"), ("events",))
-    with LabUnderTest.running(tmp_path / "lab", "--servers", "3", shown=shown) as found:
-        yield found
 
 
 def mounts(lab: LabUnderTest, node: str) -> dict[str, str]:

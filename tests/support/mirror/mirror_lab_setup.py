@@ -1,4 +1,4 @@
-"""Setup that `test_mirror_lab.py` shares with other tests."""
+"""A lab of three servers for tests of the mirror `data`, with its specs and helpers."""
 
 import struct
 import subprocess
@@ -38,7 +38,7 @@ READ = 'print(open("/srv/data/counter", "rb").read().hex())'
 
 @pytest.fixture
 def lab(tmp_path: Path) -> Iterator[LabUnderTest]:
-    shown = [("events",)]
+    shown = [("mirror", "status", "data"), ("events",)]
     with LabUnderTest.running(tmp_path / "lab", "--servers", "3", shown=shown) as found:
         yield found
         for node in ("n1", "n2"):  # pytest shows this if the test fails
