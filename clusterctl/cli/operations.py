@@ -8,17 +8,17 @@ from typing import Any
 
 import click
 
-from clusterctl.actions.maintenance.records import require_new_agents
 from clusterctl.actions.operations import DEFAULT_WAIT_S, finished, reason_of, request, require
+from clusterctl.actions.verbs import Call, action_of, check, named_objects, perform
 from clusterctl.cli.global_options import SECONDS, output_option
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.client.objects import Ref
+from clusterctl.client.objects import Ref, no_such
 from clusterctl.views.cluster_state import (
-    read_run,
+    read_cluster_state,
 )
-from clusterctl.views.group import group_view, operation_json
+from clusterctl.views.group import GroupView, operation_json
 from reconciler.decide.records import (
     Operation,
     OperationKind,
@@ -74,32 +74,50 @@ def _print(operation: Operation, output: str, cli: CliContext, only_id: bool) ->
         click.echo(cli.style.plain(cli.style.mark("done", text)))
 
 
+def act(
+    cli: CliContext, verb: str, ref: Ref | None, options: OperationOptions, **fields: Any
+) -> ExitCode:
+    """Perform a verb of `VERBS` on one object (None: the cluster). `fields` are of `Action`."""
+    action = action_of(verb, ref, why=options.why, **fields)
+
+    async def work() -> ExitCode:
+        async with connected(cli) as connection:
+            cluster = await read_cluster_state(connection)
+            for named in named_objects(action, cluster):
+                if not cluster.exists(named):
+                    raise no_such(named, cluster.refs(named.kind))
+            call = Call(action, connection, cli.types, cluster)
+            check(call)
+            if options.wait and ref is not None and ref.kind == "Group":
+                _say_if_blocked(cluster.group(ref.name))
+            if operation_id := await perform(call):
+                return await carry_out(connection, cli, operation_id, options)
+            return ExitCode.DONE
+
+    return asyncio.run(work())
+
+
 def operate(
     cli: CliContext, kind: OperationKind, ref: Ref | None, options: OperationOptions, **more: Any
 ) -> ExitCode:
-    """Request an operation for one object (None: the cluster), and carry it through."""
+    """Request an operation that only the command line offers. `more` are fields of `Operation`."""
 
     async def work() -> ExitCode:
         async with connected(cli) as connection:
             if ref is not None:
                 await require(connection, ref)
-            if more.get("to"):
-                await require(connection, Ref("Server", str(more["to"])))
             target = ref.short if ref else "cluster"
-            if options.wait and ref is not None and ref.kind == "Group":
-                await _say_if_blocked(connection, ref.name)
             operation_id = await request(connection, kind, target, why=options.why, **more)
             return await carry_out(connection, cli, operation_id, options)
 
     return asyncio.run(work())
 
 
-async def _say_if_blocked(connection: Connection, group: str) -> None:
+def _say_if_blocked(view: GroupView) -> None:
     """Warn that an operation for a blocked group waits, since it may wait for a person."""
-    view = group_view(group, await read_run(connection))
     if view.phase is Phase.BLOCKED:
         why = view.reasons[0] if view.reasons else "no reason is known yet"
-        text = f"group/{group} is blocked ({why}); the operation waits until it is not"
+        text = f"group/{view.name} is blocked ({why}); the operation waits until it is not"
         click.echo(text + (f"; next: {view.next_command}" if view.next_command else ""), err=True)
 
 
@@ -143,13 +161,3 @@ def operation_options(command: Any, wait_s: float = DEFAULT_WAIT_S) -> Any:
     ):
         wrapped = option(wrapped)
     return wrapped
-
-
-def check_agents(cli: CliContext, what: str) -> None:
-    """Do `require_new_agents` for a command that has no connection yet."""
-
-    async def work() -> None:
-        async with connected(cli) as connection:
-            require_new_agents(await read_run(connection), what)
-
-    asyncio.run(work())

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Iterator
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from clusterctl.actions.maintenance.records import (
     change,
@@ -16,7 +17,6 @@ from clusterctl.client.connection import Connection
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import Ref, parse_ref
-from clusterctl.forecast.maintenance import after_pause
 from clusterctl.text.notes import note
 from clusterctl.text.table import clean
 from clusterctl.views.cluster_state import ClusterState, read_cluster_state
@@ -27,8 +27,11 @@ from reconciler.decide.records.maintenance import CLUSTER, Pause, pause_name, pa
 from reconciler.decide.servers.expiry import STOP
 from reconciler.ports.store import Delete, Transaction, Unchanged
 from reconciler.spec_revisions import UnknownRevision
-from specs.loading.load import TypeCatalogue
 
+if TYPE_CHECKING:
+    from specs.loading.load import TypeCatalogue
+
+TARGETS = (CLUSTER, "group", "monitor")
 ENDS_WITHIN_S = 5.0
 STRAY_CHECK_S = 30.0
 
@@ -38,7 +41,7 @@ def paused_ref(text: str) -> Ref | None:
     if text == "cluster":
         return None
     ref = parse_ref(text)
-    if ref.kind not in ("Group", "Monitor"):
+    if ref.kind == "Cluster" or ref.kind.lower() not in TARGETS:
         other = f"clusterctl drain {ref.name}" if ref.kind == "Server" else "clusterctl get groups"
         expected = "expected cluster, group/NAME or monitor/NAME"
         raise Failure(f"{ref.short} cannot be paused: {expected}", ExitCode.USAGE, other)
@@ -123,9 +126,11 @@ def store_loss_warnings(cluster: ClusterState, target: str) -> Iterator[str]:
 
 
 async def plan_resume(
-    connection: Connection, types: TypeCatalogue, target: str
+    connection: Connection, types: "TypeCatalogue", target: str
 ) -> tuple[Pause | None, list[str], list[Pause]]:
     """Return the target's pause, what its end would do, and the other pauses."""
+    from clusterctl.forecast.maintenance import after_pause  # slow to import
+
     cluster, name = await read_cluster_state(connection), pause_name(target)
     records = cluster.records
     others = [pause for key, pause in sorted(records.pauses.items()) if key != name]

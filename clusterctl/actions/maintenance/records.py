@@ -5,7 +5,7 @@ import secrets
 from collections.abc import Callable, Sequence
 from contextlib import aclosing, suppress
 from dataclasses import replace
-from typing import TypeVar
+from typing import TYPE_CHECKING, TypeVar
 
 from pydantic import ValidationError
 
@@ -13,7 +13,6 @@ from clusterctl.client.connection import Connection
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import KINDS
-from clusterctl.forecast.preview import coordinators_view
 from clusterctl.text.notes import note
 from clusterctl.views.cluster_state import (
     ClusterState,
@@ -28,7 +27,9 @@ from reconciler.decide.records import Record
 from reconciler.decide.snapshot import Snapshot, Specs, StoreMember
 from reconciler.ports.store import Put, Transaction, Unchanged
 from reconciler.repository import StoredSet
-from specs.loading.load import TypeCatalogue
+
+if TYPE_CHECKING:
+    from specs.loading.load import TypeCatalogue
 
 _R = TypeVar("_R", bound=Record)
 TRIES = 20
@@ -88,7 +89,7 @@ async def until(
     return await read_cluster_state(connection)
 
 
-def effective(types: TypeCatalogue, stored: StoredSet) -> Specs:
+def effective(types: "TypeCatalogue", stored: StoredSet) -> Specs:
     """Return the specs as the agents use them."""
     specs = specs_of(parse_kinds(stored, KINDS, types), stored.revision)
     if specs is None:
@@ -98,6 +99,8 @@ def effective(types: TypeCatalogue, stored: StoredSet) -> Specs:
 
 async def snapshot_of(connection: Connection, specs: Specs, records: StoredRecords) -> Snapshot:
     """Return about what the coordinator sees. Raises `Failure` (5) if no agent is there."""
+    from clusterctl.forecast.preview import coordinators_view  # slow to import
+
     snapshot = coordinators_view(records, specs, connection.clock.wall())
     if snapshot is None:
         raise Failure("refused: no agent is running", ExitCode.REFUSED, AGENTS)

@@ -3,11 +3,10 @@
 import click
 
 from clusterctl.cli.global_options import ClusterCommand
-from clusterctl.cli.operations import OperationOptions, operate, operation_options
+from clusterctl.cli.operations import OperationOptions, act, operation_options
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.objects import Ref, parse_ref
-from reconciler.decide.records import OperationKind
 
 
 @click.command(cls=ClusterCommand)
@@ -23,6 +22,4 @@ def command(cli: CliContext, target: str, options: OperationOptions) -> ExitCode
     A start that `status` shows as held for a possible stray instance goes ahead.
     """
     ref = parse_ref(target) if "/" in target else Ref("Group", target)
-    if ref.kind not in ("Group", "Server"):
-        raise click.UsageError(f"only groups and servers have something to clear, not {target}")
-    return operate(cli, OperationKind.CLEAR, ref, options)
+    return act(cli, "clear", ref, options)

@@ -11,8 +11,8 @@ from clusterctl.cli.global_options import ClusterCommand
 from clusterctl.cli.maintenance_options import move_back_option, seconds_until
 from clusterctl.cli.operations import (
     OperationOptions,
+    act,
     carry_out,
-    check_agents,
     operate,
     operation_options,
 )
@@ -69,17 +69,10 @@ def command(
         name, boot_id = myself(cli)
     if for_shutdown and options.wait:
         return asyncio.run(drain_for_shutdown(cli, name, boot_id or "", options))
-    if for_s or move_back:
-        check_agents(cli, "--until and --move-back")
-    return operate(
-        cli,
-        OperationKind.DRAIN,
-        Ref("Server", name),
-        options,
-        boot_id=boot_id if for_shutdown else None,
-        for_s=for_s,
-        move_back=move_back,
-    )
+    ref = Ref("Server", name)
+    if for_shutdown:
+        return operate(cli, OperationKind.DRAIN, ref, options, boot_id=boot_id)
+    return act(cli, "drain", ref, options, seconds=for_s, move_back=move_back)
 
 
 async def drain_for_shutdown(

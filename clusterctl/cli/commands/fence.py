@@ -9,13 +9,12 @@ from typing import Any
 import click
 
 from clusterctl.actions.fencing import (
-    boot_to_confirm,
     check_level,
     switch_on,
 )
-from clusterctl.actions.operations import request, require
+from clusterctl.actions.operations import require
 from clusterctl.cli.global_options import ClusterCommand, output_option
-from clusterctl.cli.operations import OperationOptions, carry_out, operate, operation_options
+from clusterctl.cli.operations import OperationOptions, act, operate, operation_options
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
@@ -23,7 +22,7 @@ from clusterctl.client.objects import Ref
 from clusterctl.render.rows import drill_words, reason_of
 from clusterctl.text.style import Style
 from clusterctl.text.table import age, clean, table
-from clusterctl.views.cluster_state import read_cluster_state, read_run
+from clusterctl.views.cluster_state import read_cluster_state
 from clusterctl.views.server import ServerView
 from reconciler.decide.records import OperationKind
 
@@ -69,7 +68,7 @@ def off(cli: CliContext, server: str, said: str | None, options: OperationOption
     SERVER stays off until `clusterctl fence on SERVER`, whatever its afterFence says.
     """
     name = _confirmed_name(server, said, f"This powers {server} off at once.")
-    return operate(cli, OperationKind.FENCE, Ref("Server", name), options)
+    return act(cli, "fence", Ref("Server", name), options)
 
 
 @command.command(cls=ClusterCommand)
@@ -106,19 +105,7 @@ def confirm(cli: CliContext, server: str, said: str | None, options: OperationOp
     """
     what = f"You swear that the power of {server} is off."
     name = _confirmed_name(server, said, what)
-    ref = Ref("Server", name)
-
-    async def work() -> ExitCode:
-        async with connected(cli) as connection:
-            await require(connection, ref)
-            records = await read_run(connection)
-            boot_id = boot_to_confirm(name, records)
-            operation_id = await request(
-                connection, OperationKind.CONFIRM_FENCE, ref.short, boot_id=boot_id, why=options.why
-            )
-            return await carry_out(connection, cli, operation_id, options)
-
-    return asyncio.run(work())
+    return act(cli, "fence-confirm", Ref("Server", name), options)
 
 
 @command.command(cls=ClusterCommand)

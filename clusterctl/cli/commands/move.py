@@ -3,11 +3,15 @@
 import click
 
 from clusterctl.cli.global_options import ClusterCommand
-from clusterctl.cli.operations import OperationOptions, operate, operation_options, preempt_option
+from clusterctl.cli.operations import (
+    OperationOptions,
+    act,
+    operation_options,
+    preempt_option,
+)
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.objects import Ref, parse_ref
-from reconciler.decide.records import OperationKind
 
 
 @click.command(cls=ClusterCommand)
@@ -29,14 +33,4 @@ def command(
 ) -> ExitCode:
     """Stop GROUP where it runs and start it on another server."""
     ref = parse_ref(group) if "/" in group else Ref("Group", group)
-    if ref.kind != "Group":
-        raise click.UsageError(f"only groups move, not {group}")
-    return operate(
-        cli,
-        OperationKind.MOVE,
-        ref,
-        options,
-        preempt=preempt,
-        even_unready=force,
-        to=to.removeprefix("server/") if to else None,
-    )
+    return act(cli, "move", ref, options, to=to, force=force, preempt=preempt)

@@ -5,19 +5,15 @@ import json
 
 import click
 
-from clusterctl.actions.operations import request
 from clusterctl.cli.global_options import ClusterCommand, output_option
-from clusterctl.cli.operations import OperationOptions, carry_out, operation_options
+from clusterctl.cli.operations import OperationOptions, act, operation_options
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
-from clusterctl.client.failure import Failure
 from clusterctl.client.objects import Ref
 from clusterctl.render.rows import document, headers, row
 from clusterctl.text.table import table
-from clusterctl.views.cluster_state import ClusterState, read_cluster_state, read_run
+from clusterctl.views.cluster_state import ClusterState, read_cluster_state
 from reconciler.decide.operations.steps import CLOSED
-from reconciler.decide.records import OperationKind
-from specs.errors import nearest
 
 
 @click.group()
@@ -56,20 +52,4 @@ def list_(cli: CliContext, all_: bool, output: str) -> ExitCode:
 @click.pass_obj
 def cancel(cli: CliContext, operation: str, options: OperationOptions) -> ExitCode:
     """Cancel the operation ID, if nothing has been done for it yet."""
-    name = operation.removeprefix("operation/")
-
-    async def work() -> ExitCode:
-        async with connected(cli) as connection:
-            known = (await read_run(connection)).operations
-            if name not in known:
-                hint = nearest(name, list(known))
-                raise Failure(
-                    f"there is no operation/{name}{hint}",
-                    ExitCode.USAGE,
-                    "clusterctl operation list",
-                )
-            target = f"operation/{name}"
-            number = await request(connection, OperationKind.CANCEL, target, why=options.why)
-            return await carry_out(connection, cli, number, options)
-
-    return asyncio.run(work())
+    return act(cli, "cancel", Ref("Operation", operation.removeprefix("operation/")), options)

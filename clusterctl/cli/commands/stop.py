@@ -3,11 +3,15 @@
 import click
 
 from clusterctl.cli.global_options import ClusterCommand
-from clusterctl.cli.operations import OperationOptions, operate, operation_options, preempt_option
+from clusterctl.cli.operations import (
+    OperationOptions,
+    act,
+    operation_options,
+    preempt_option,
+)
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.objects import Ref, parse_ref
-from reconciler.decide.records import OperationKind
 
 
 @click.command(cls=ClusterCommand)
@@ -18,6 +22,4 @@ from reconciler.decide.records import OperationKind
 def command(cli: CliContext, ref: str, preempt: bool, options: OperationOptions) -> ExitCode:
     """Stop a group (group/NAME) or a resource (resource/NAME) until it is started again."""
     found = parse_ref(ref) if "/" in ref else Ref("Group", ref)
-    if found.kind not in ("Group", "Resource"):
-        raise click.UsageError(f"stop takes group/NAME or resource/NAME, not {ref}")
-    return operate(cli, OperationKind.STOP, found, options, preempt=preempt)
+    return act(cli, "stop", found, options, preempt=preempt)

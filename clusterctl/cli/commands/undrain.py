@@ -4,11 +4,14 @@ import click
 
 from clusterctl.cli.global_options import ClusterCommand
 from clusterctl.cli.maintenance_options import move_back_option
-from clusterctl.cli.operations import OperationOptions, check_agents, operate, operation_options
+from clusterctl.cli.operations import (
+    OperationOptions,
+    act,
+    operation_options,
+)
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.objects import Ref
-from reconciler.decide.records import OperationKind
 
 
 @click.command(cls=ClusterCommand)
@@ -21,7 +24,5 @@ def command(cli: CliContext, server: str, move_back: bool, options: OperationOpt
 
     No group moves because of it, unless this or the drain says --move-back.
     """
-    if move_back:
-        check_agents(cli, "--move-back")
     ref = Ref("Server", server.removeprefix("server/"))
-    return operate(cli, OperationKind.UNDRAIN, ref, options, move_back=move_back)
+    return act(cli, "undrain", ref, options, move_back=move_back)

@@ -5,7 +5,7 @@ from typing import Any, cast
 
 import pytest
 
-from clusterctl.views import cluster_state
+from clusterctl.client import watches
 from reconciler.adapters.etcd import watch as etcd_watch
 from reconciler.adapters.etcd import wire as etcd_wire
 from reconciler.adapters.etcd.endpoints import Endpoints, Watermark
@@ -58,7 +58,7 @@ class Member:
 def soon(monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (etcd_watch, etcd_wire):
         monkeypatch.setattr(module, "_END_S", 0.05)
-    monkeypatch.setattr(cluster_state, "_END_WATCH_S", 0.05)
+    monkeypatch.setattr(watches, "_END_WATCH_S", 0.05)
 
 
 async def test_the_end_of_a_watch_waits_for_no_stream() -> None:
@@ -109,4 +109,4 @@ class Stubborn:
 
 async def test_no_command_waits_for_a_watch_that_does_not_end() -> None:
     async with asyncio.timeout(DEADLINE_S):
-        await cluster_state.close(cast("Any", Stubborn()))
+        await watches.close(cast("Any", Stubborn()))

@@ -11,9 +11,10 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
 
+from clusterctl.actions.verbs import Action
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.web.api.actions import Action, plan_action, submit
+from clusterctl.web.api.actions import plan_action, submit
 from clusterctl.web.api.visit import Visit, visit_of
 from clusterctl.web.console.frame.moment import Moment
 from clusterctl.web.console.frame.render import local_path, render

@@ -1,0 +1,63 @@
+"""Simulates an operation with the agents' own rules, to show its effects beforehand. Pure."""
+
+from clusterctl.actions.action_plan import ActionPlan, Effect
+from clusterctl.actions.operations import reason_of
+from clusterctl.client.failure import Failure
+from clusterctl.forecast.model import Model as ClusterModel
+from clusterctl.forecast.scenario import START, Faults, Subject
+from reconciler.decide.records import Operation, OperationKind, OperationPhase
+from reconciler.loops.start_order import wanted
+
+
+def forecast(subject: Subject, operation: Operation) -> ActionPlan:
+    """Return the plan, without what the cluster is about to do anyway."""
+    model = ClusterModel(subject)
+    ran = model.running()
+    try:
+        untouched = model.after(Faults(), timed=False)
+        model.store.put(model.store.keys.operation(operation.id), operation, model.now)
+        after = model.after(Faults())
+        anyway = later = untouched.running()
+        if not operation.target.startswith("server/"):
+            # Retries and failbacks of other groups may have come due while the operation ran.
+            later = untouched.after(Faults(), timed=False, until=after.now).running()
+    except Failure as error:
+        return ActionPlan(notes=(f"the effects are unknown: {error.message}",), is_known=False)
+    runs, effects = after.running(), []
+    for group in sorted(subject.specs.groups):
+        if runs.get(group) in (anyway.get(group), ran.get(group)):
+            continue
+        if runs.get(group) == later.get(group) and operation.target != f"group/{group}":
+            continue
+        was, will = (next(iter(where.get(group, ())), None) for where in (ran, runs))
+        is_known = was and will and (START, group) not in after.unmeasured
+        outage = round(after.outages.get(group, 0.0), 2) if is_known else None
+        effects.append(Effect(group=group, stops_on=was, starts_on=will, outage_seconds=outage))
+    ended: Operation = after.store.area("operations")[operation.id].record
+    if ended.phase is OperationPhase.FAILED and not ended.begun:
+        refusal, following = reason_of(ended)
+        return ActionPlan(refusal=refusal, next=following)
+    is_fence = operation.kind is OperationKind.FENCE
+    is_plain = ended.phase is OperationPhase.DONE and (effects or is_fence)
+    notes = [ended.result] if ended.result and not is_plain else []
+    if is_fence:
+        notes.append(f"{operation.target} loses its power at once, and stays off")
+    elif operation.target.startswith("resource/"):
+        notes += _of_resource(subject, operation)
+    elif ended.is_open and not notes:
+        notes.append("the operation would have to wait")
+    return ActionPlan(effects=tuple(effects), notes=tuple(notes))
+
+
+def _of_resource(subject: Subject, operation: Operation) -> list[str]:
+    name = operation.target.removeprefix("resource/")
+    group = subject.specs.resources[name].spec.group
+    owned = subject.records.groups.get(group) if subject.records else None
+    stopped = set(owned.stopped_resources if owned else ())
+    then = stopped | {name} if operation.kind is OperationKind.STOP else stopped - {name}
+    resources = subject.specs.resources_of(group)
+    before, after = (set(wanted(resources, tuple(names))) for names in (stopped, then))
+    return [
+        *(f"resource/{one} stops" for one in sorted(before - after)),
+        *(f"resource/{one} starts" for one in sorted(after - before)),
+    ]
