@@ -77,7 +77,7 @@ from reconciler.loops.specs import RepositorySpecs
 from reconciler.loops.state import AgentState
 from reconciler.loops.strays import StrayLoop
 from reconciler.loops.vocabulary import publish_vocabulary
-from reconciler.plugin import MonitorType, Place, Registry, ResourceType, Site
+from reconciler.plugin import MonitorType, Place, ResourceType, Site, installed
 from reconciler.ports.driver import Driver
 from reconciler.ports.inventory import StartCheck
 from reconciler.ports.probes import ProbeUnavailable, Sample
@@ -113,7 +113,7 @@ class Agent:
         self.config = config
         self.clock = MonotonicClock()
         self.keys = Keys(config.cluster)
-        self.registry = Registry.discover()
+        self.registry = installed()
         config.state_directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         config.run_directory.mkdir(parents=True, exist_ok=True, mode=0o700)
         self.events = Journal(
@@ -392,6 +392,12 @@ async def _main(config: AgentConfig, path: Path) -> int:
     agent.events.emit("agent_started", version=VERSION, pid=os.getpid(), boot=agent.state.boot_id)
     if refused:
         agent.events.emit("real_time_refused", reason=refused)
+    for found in agent.registry.extensions():
+        name, package = f"{found.kind}/{found.name}", found.package
+        if found.problem:
+            agent.events.emit("extension_failed", type=name, package=package, error=found.problem)
+        else:
+            agent.events.emit("extension_loaded", type=name, package=package)
     stop = asyncio.Event()
     loop = asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGINT):
@@ -423,7 +429,9 @@ def main() -> int:
     """Entry point of the `reconciler` command."""
     parser = argparse.ArgumentParser(prog="reconciler", description="The agent of one server.")
     parser.add_argument("--config", type=Path, default=DEFAULT_CONFIG, metavar="FILE")
-    parser.add_argument("--check", action="store_true", help="read the configuration and end")
+    parser.add_argument(
+        "--check", action="store_true", help="check the configuration and the extensions, then exit"
+    )
     options = parser.parse_args()
     structlog.configure(
         processors=[
@@ -440,6 +448,9 @@ def main() -> int:
         sys.stderr.write(f"{errors}\n")
         return EXIT_BAD_CONFIG
     if options.check:
+        if unusable := [found for found in installed().extensions() if found.problem]:
+            sys.stderr.writelines(f"{found}\n" for found in unusable)
+            return EXIT_BAD_CONFIG
         sys.stdout.write(f"{options.config}: ok\n")
         return 0
     return asyncio.run(_main(config, options.config))

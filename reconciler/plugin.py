@@ -1,8 +1,8 @@
-"""Bases of all types, and the registry that finds them by their place.
+"""The public interface for resource, monitor and fence types, and the registry that finds them.
 
-One file under `reconciler/resources`, `reconciler/monitors` or `reconciler/fences` is one type: its
-model, its driver and, in the class docstring, its example. The module's name is the type's name
-with `_`. Called by the agent (drivers), the loader of specs (models) and the reference generator.
+A built-in type is one file under `reconciler/resources`, `reconciler/monitors` or
+`reconciler/fences`, named after the type with `_` for `-`. Other packages declare their types as
+entry points, and import only the names in `__all__`; see docs/reference/extensions.md.
 """
 
 import importlib.util
@@ -11,33 +11,88 @@ from abc import abstractmethod
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass
 from enum import IntEnum
-from functools import cache
+from functools import cache, cached_property
 from pathlib import Path
 from types import MappingProxyType, ModuleType
 from typing import Any, ClassVar, Generic, Literal, Self, TypeVar, cast, get_args
 
-from pydantic import BaseModel, field_validator
+from pydantic import BaseModel, Field, field_validator
 
 from reconciler.config_sync.archive import ConfigArchive
 from reconciler.decide.local.circumstances import Circumstances
 from reconciler.decide.local.elsewhere import Elsewhere
 from reconciler.decide.records import MonitorStatus
+from reconciler.decide.records.readiness import Lack, LackCode, ReadinessWarning
+from reconciler.extensions import Extension, load_extensions
+from reconciler.ports.claims import ResourceClaim
 from reconciler.ports.clock import Clock
 from reconciler.ports.disks import Consents, NoConsents
-from reconciler.ports.driver import Observation, Permit
+from reconciler.ports.driver import Observation, Permit, PermitExpired, ResourceError, ResourceState
 from reconciler.ports.events import Events
-from reconciler.ports.host import Host
+from reconciler.ports.host import Host, HostError, RunnerState, StopPlan, Workload
 from reconciler.ports.inventory import Need, StartCheck
 from reconciler.ports.jobs import JobRecords
 from reconciler.ports.mirrors import MirrorRecords, NoRecords
-from reconciler.ports.power import FenceDevice
-from reconciler.ports.probes import Probes, Sample
+from reconciler.ports.power import FenceDevice, FenceError, PowerOffReport, PowerState, SelfTest
+from reconciler.ports.probes import Probes, ProbeUnavailable, Sample
 from reconciler.ports.strays import Stray
-from specs.declaration import field, live_field
+from reconciler.secret_source import SecretSource, SecretUnavailable
+from specs.declaration import field, group_field, live_field, monitor_field, resource_field
 from specs.document import Model
 from specs.monitor import MonitorSpec
 from specs.resource import Resource, ResourceSpec
+from specs.scalars import Address, ByteSize, Duration, Name, Port
 from specs.script import Script
+
+__all__ = [
+    "ResourceType",
+    "ResourceContext",
+    "Place",
+    "StartLevel",
+    "Observation",
+    "ResourceState",
+    "Permit",
+    "PermitExpired",
+    "ResourceError",
+    "HostError",
+    "ResourceClaim",
+    "Workload",
+    "StopPlan",
+    "RunnerState",
+    "Stray",
+    "StartCheck",
+    "Need",
+    "Lack",
+    "LackCode",
+    "ReadinessWarning",
+    "MonitorType",
+    "MonitorContext",
+    "Site",
+    "Sample",
+    "ProbeUnavailable",
+    "FenceType",
+    "FenceDevice",
+    "FenceError",
+    "PowerState",
+    "PowerOffReport",
+    "SelfTest",
+    "Clock",
+    "type_field",
+    "live_field",
+    "monitor_field",
+    "resource_field",
+    "group_field",
+    "Field",
+    "field_validator",
+    "Model",
+    "Address",
+    "ByteSize",
+    "Duration",
+    "Name",
+    "Port",
+    "SecretSource",
+    "SecretUnavailable",
+]
 
 OBSERVE_TIMEOUT_S = 5.0
 
@@ -68,7 +123,7 @@ class StartLevel(IntEnum):
 
 
 @dataclass(frozen=True, slots=True)
-class Place:
+class ResourceContext:
     """Where one resource runs: its names, and this server as its driver may touch it. `probes` runs
     short commands; `circumstances` says why the group is being started or stopped now. `servers`
     are those that may run the group, each with its addresses by network, `server_groups` those of
@@ -103,6 +158,9 @@ class Place:
         """Look for what a resource needs from this server, for its `readiness`. What lies on a disk
         that the cluster mounts is only on the owner, so it is no lack. Raises `HostError`."""
         return await self.host.inventory.check(needs, self.mount_points)
+
+
+Place = ResourceContext
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,8 +210,8 @@ class _Typed(Model):
 class ResourceType(_Typed, ResourceSpec):
     """Base of resource types. Drivers keep no state of their own: what runs is asked of the host.
 
-    The methods see one `Place`; `bind` makes a `ports.driver.Driver` of both, adds the time-outs
-    and turns `HostError` into `ResourceError`.
+    Each method gets a `ResourceContext`. `bind` makes a `ports.driver.Driver` of both, adds the
+    timeouts and turns `HostError` into `ResourceError`.
     """
 
     level: ClassVar[StartLevel]
@@ -162,24 +220,24 @@ class ResourceType(_Typed, ResourceSpec):
     follows: ClassVar[bool] = False
     """Whether `follow` is to run on every server that may run the group."""
 
-    async def follow(self, place: Place) -> None:
+    async def follow(self, place: ResourceContext) -> None:
         """What a server does for the resource whether it owns the group or not, as long as the
         specs have it; ended by cancelling. Needs no permit, because it changes nothing by itself:
         it obeys the owner, whose epoch it checks. Reports its failures and goes on."""
 
-    async def unfollow(self, place: Place) -> None:
+    async def unfollow(self, place: ResourceContext) -> None:
         """The specs do not have it any more, or this server may not run the group any more: end
         what `follow` started. Raises `HostError`; then it is called again."""
 
-    async def find_stray(self, place: Place) -> Stray | None:  # noqa: ARG002 - not all can have one
+    async def find_stray(self, place: ResourceContext) -> Stray | None:  # noqa: ARG002 - not all can have one
         """Look for an instance on a server where the cluster has not started the group. Changes
         nothing. Raises `HostError` if that is unknown."""
         return None
 
-    async def stop_stray(self, place: Place, permit: Permit) -> None:
+    async def stop_stray(self, place: ResourceContext, permit: Permit) -> None:
         """Stop what `find_stray` is certain of, and nothing else. Check the permit right before."""
 
-    async def stray_check_is_costly(self, place: Place) -> bool:  # noqa: ARG002 - most only read
+    async def stray_check_is_costly(self, place: ResourceContext) -> bool:  # noqa: ARG002 - most only read
         """Whether `find_stray` runs a program, so that a large cluster must call it less often."""
         return False
 
@@ -207,52 +265,52 @@ class ResourceType(_Typed, ResourceSpec):
         """Seconds that one `observe` may take; afterwards the state is unknown."""
         return OBSERVE_TIMEOUT_S
 
-    async def start_limit(self, place: Place) -> float:  # noqa: ARG002 - most need not ask
+    async def start_limit(self, place: ResourceContext) -> float:  # noqa: ARG002 - most need not ask
         """Seconds that one start may take. Bounded; raises nothing."""
         return self.start_timeout
 
-    async def stop_limit(self, place: Place) -> float:  # noqa: ARG002 - most need not ask
+    async def stop_limit(self, place: ResourceContext) -> float:  # noqa: ARG002 - most need not ask
         """Seconds that one stop may take. Bounded; raises nothing."""
         return self.stop_timeout
 
     @abstractmethod
-    async def observe(self, place: Place) -> Observation:
+    async def observe(self, place: ResourceContext) -> Observation:
         """What the host shows now; changes nothing."""
 
-    async def prepare(self, place: Place) -> None:
+    async def prepare(self, place: ResourceContext) -> None:
         """What can be checked or made ready before the permit exists, in parallel with the grant.
         Starts nothing. Raises `ResourceError` when `activate` could not succeed."""
 
-    async def warm_up(self, place: Place) -> None:
+    async def warm_up(self, place: ResourceContext) -> None:
         """Do what only pays ahead of the grant. No start waits for it, and it never fails."""
 
-    async def readiness(self, place: Place) -> StartCheck:  # noqa: ARG002 - some need nothing
+    async def readiness(self, place: ResourceContext) -> StartCheck:  # noqa: ARG002 - some need nothing
         """What this server lacks to start the resource now, and facts that should be equal on all
-        servers; see `Place.look_for`. Starts and changes nothing. Called on every server that may
+        servers; see `look_for`. Starts and changes nothing. Called on every server that may
         run the group, every few minutes and when a path that was `looked` at changes. Raises
         `HostError` when it could not look."""
         return StartCheck()
 
     @abstractmethod
-    async def activate(self, place: Place, permit: Permit) -> None:
+    async def activate(self, place: ResourceContext, permit: Permit) -> None:
         """Start; returns when the resource serves. `permit.check()` right before each irreversible
         step. Idempotent; `prepare` ran before it, unless the resource was active already."""
 
-    async def refresh_observation(self, place: Place, permit: Permit) -> bool:  # noqa: ARG002
+    async def refresh_observation(self, place: ResourceContext, permit: Permit) -> bool:  # noqa: ARG002
         """Repeat the periodic check whose result `observe` returns, if the type has one.
 
         Called before a later resource of the group starts. Return False if this one is down.
         """
         return True
 
-    async def give_up(self, place: Place, epoch: int) -> str:  # noqa: ARG002 - most need not
+    async def give_up(self, place: ResourceContext, epoch: int) -> str:  # noqa: ARG002 - most need not
         """`activate` was cancelled at its time-out: end what still works on the start. What it says
         is added to the reason. Bounded; raises `HostError`."""
         return ""
 
     async def migrate(
         self,
-        place: Place,  # noqa: ARG002 - most can't
+        place: ResourceContext,  # noqa: ARG002 - most can't
         epoch: int,  # noqa: ARG002
         to: str,  # noqa: ARG002
         tell: Callable[[str], None],  # noqa: ARG002
@@ -263,12 +321,12 @@ class ResourceType(_Typed, ResourceSpec):
         return False
 
     @abstractmethod
-    async def deactivate(self, place: Place, epoch: int) -> None:
+    async def deactivate(self, place: ResourceContext, epoch: int) -> None:
         """Stop what was started at an epoch <= `epoch`; returns when it is gone. Idempotent."""
 
     async def adapt(
         self,
-        place: Place,  # noqa: ARG002 - most types cannot
+        place: ResourceContext,  # noqa: ARG002 - most types cannot
         new: ResourceSpec,  # noqa: ARG002
         permit: Permit,  # noqa: ARG002
     ) -> bool:
@@ -278,15 +336,15 @@ class ResourceType(_Typed, ResourceSpec):
         return False
 
     @abstractmethod
-    async def changed(self, place: Place) -> None:
+    async def changed(self, place: ResourceContext) -> None:
         """Returns when the kernel reports something that may have changed the state."""
 
-    async def health(self, site: "Site", name: str, timeout_s: float) -> Sample:  # noqa: ARG002
+    async def health(self, site: "MonitorContext", name: str, timeout_s: float) -> Sample:  # noqa: ARG002
         """Check the resource `name` more deeply than `observe`, for the monitor of its type.
         Changes nothing. Raises `HostError` when it could not look."""
         return Sample(None, f"a {self.type} has no check of its own")
 
-    async def keep(self, place: Place, permit: Permit) -> None:
+    async def keep(self, place: ResourceContext, permit: Permit) -> None:
         """Periodic work while active (such as announcing an address), run after `activate` until
         `deactivate`. Does nothing while the permit is not valid."""
 
@@ -338,7 +396,7 @@ class FenceType(_Typed):
 
 
 @dataclass(frozen=True, slots=True)
-class Site:
+class MonitorContext:
     """Where one monitor probes: its name, this server with its server groups, and the resources of
     the specs. `monitors` returns the status of each monitor on this server."""
 
@@ -353,11 +411,14 @@ class Site:
     """Returns what outside monitors have posted for a monitor on this server."""
 
 
+Site = MonitorContext
+
+
 class MonitorType(_Typed, MonitorSpec):
     """Base of monitor types: `sample` only; thresholds, timing and recovery are common."""
 
     @abstractmethod
-    async def sample(self, site: Site) -> Sample:
+    async def sample(self, site: MonitorContext) -> Sample:
         """One look, within `timeout`; changes nothing. What can hang goes through `site.probes`.
         Raises `ProbeUnavailable` or `HostError` when it could not look."""
 
@@ -372,29 +433,50 @@ class _Family(Generic[_Base]):
         self._base = base
         self._loaded: dict[str, type[_Base]] = {}  # by name and by alias
         self._modules: dict[str, str] = {}  # by the type's name
+        self._kind: TypeKind | None = None
         for found in types:
             self._add(found)
 
-    def look_in(self, package: str) -> None:
+    def discover(self, kind: TypeKind) -> None:
+        self._kind, package = kind, PACKAGES[kind]
         for info in pkgutil.iter_modules(importlib.import_module(package).__path__):
             if not info.name.startswith("_"):
                 self._modules[info.name.replace("_", "-")] = f"{package}.{info.name}"
 
+    @cached_property
+    def extensions(self) -> Mapping[str, Extension]:
+        if self._kind is None:
+            return {}
+        return load_extensions(self._kind, self._base, lambda name: bool(self._built_in(name)))
+
     def names(self) -> tuple[str, ...]:
-        return tuple(sorted(self._modules or {found.tag() for found in self._loaded.values()}))
+        built_in = self._modules or {found.tag() for found in self._loaded.values()}
+        usable = (name for name, found in self.extensions.items() if found.model)
+        return tuple(sorted((*built_in, *usable)))
 
     def all(self) -> tuple[type[_Base], ...]:
-        return tuple(self._load(name) for name in self.names())
+        return tuple(found for name in self.names() if (found := self.get(name)))
 
     def get(self, name: str) -> type[_Base] | None:
-        if name in self._modules or name in self._loaded:
+        if name in self._loaded:
+            return self._loaded[name]
+        if found := self._built_in(name):
+            return found
+        if (extension := self.extensions.get(name)) is not None:
+            if extension.model is not None:
+                self._loaded[name] = extension.model
+            return extension.model
+        return self._by_alias(name, self._modules)
+
+    def _built_in(self, name: str) -> type[_Base] | None:
+        if name in self._modules:
             return self._load(name)
-        # Only a type knows its aliases. Begin with the files that have the word.
-        others = [other for other in self._modules if other not in self._loaded]
-        for other in sorted(others, key=lambda other: not _quotes(self._modules[other], name)):
-            if name in self._load(other).aliases:
-                break
-        return self._loaded.get(name)
+        # Only a type knows its aliases. Import only the files that contain the word.
+        likely = (other for other, module in self._modules.items() if _quotes(module, name))
+        return self._by_alias(name, likely)
+
+    def _by_alias(self, alias: str, names: Iterable[str]) -> type[_Base] | None:
+        return next((found for found in map(self._load, names) if alias in found.aliases), None)
 
     def _load(self, name: str) -> type[_Base]:
         if name not in self._loaded:
@@ -432,10 +514,10 @@ class Registry:
 
     @classmethod
     def discover(cls) -> Self:
-        """Find the types by the names of their files, without importing any."""
+        """Return the registry of this installation. Nothing is imported until it is needed."""
         registry = cls()
         for kind, family in registry._families.items():
-            family.look_in(PACKAGES[kind])
+            family.discover(kind)
         return registry
 
     def resource_types(self) -> tuple[type[ResourceType], ...]:
@@ -456,6 +538,16 @@ class Registry:
     def names(self, kind: TypeKind) -> tuple[str, ...]:
         """Names of all types of a kind, without aliases, sorted."""
         return self._families[kind].names()
+
+    def extensions(self) -> tuple[Extension, ...]:
+        """Import the types of other packages, and return them. Some may be unusable."""
+        families = self._families.values()
+        return tuple(found for family in families for found in family.extensions.values())
+
+    def problem(self, kind: TypeKind, name: str) -> str:
+        """Return why an installed extension cannot be used, or ""."""
+        found = self._families[kind].extensions.get(name)
+        return str(found) if found and found.problem else ""
 
     def fence_settings(self, level: Mapping[str, Any]) -> FenceType:
         """One `fencing.levels` entry. Raises `KeyError` for an unknown type and pydantic's

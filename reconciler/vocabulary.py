@@ -12,18 +12,22 @@ from pathlib import Path
 
 from reconciler.decide.records.vocabulary import PublishedVocabulary
 from reconciler.plugin import PACKAGES, installed
-from specs.vocabulary import vocabulary_of
+from specs.vocabulary import terms_of_type, vocabulary_of
 
 
 @cache
 def vocabulary_id() -> str:
-    """Return a digest of the files that define the models. Equal files read the same specs."""
+    """Return a digest of the installed models. Installations with one digest read equal specs."""
     files = [Path(__file__).with_name(name) for name in ("__init__.py", "plugin.py")]
     for package in ("specs", *PACKAGES.values()):
         found = importlib.util.find_spec(package)
         for folder in (found and found.submodule_search_locations) or ():
             files += sorted(Path(folder).glob("*.py"))
-    return hashlib.sha256(b"\0".join(path.read_bytes() for path in files)).hexdigest()[:16]
+    parts = [path.read_bytes() for path in files]
+    # An extension counts only where it can be imported.
+    usable = (one for one in installed().extensions() if one.model is not None)
+    parts += (repr((one.kind, sorted(terms_of_type(one.model)))).encode() for one in usable)
+    return hashlib.sha256(b"\0".join(parts)).hexdigest()[:16]
 
 
 if __name__ == "__main__":

@@ -23,6 +23,10 @@ class TypeCatalogue(Protocol):
         """Return the canonical names of the installed types, sorted."""
         ...
 
+    def problem(self, kind: TypeFamily, name: str) -> str:
+        """Return why an installed extension cannot be used, or ""."""
+        ...
+
 
 def model_for(types: TypeCatalogue, family: TypeFamily, name: str) -> type[BaseModel] | None:
     """Return the model of one type, or None if it is not installed."""

@@ -29,7 +29,7 @@ def vocabulary_of(types: TypeCatalogue) -> dict[str, list[str]]:
     found = {kind: sorted(_of_kind(kind)) for kind in KINDS if kind not in _TYPED_KINDS}
     for family in get_args(TypeFamily):
         for name in types.names(family):
-            found[f"{family}/{name}"] = sorted(_of_type(model_for(types, family, name)))
+            found[f"{family}/{name}"] = sorted(terms_of_type(model_for(types, family, name)))
     return found
 
 
@@ -53,7 +53,7 @@ def _of_kind(kind: str) -> set[str]:
     return set(_terms(KINDS[kind].model_fields["spec"].annotation, ""))
 
 
-def _of_type(model: type[BaseModel] | None) -> set[str]:
+def terms_of_type(model: type[BaseModel] | None) -> set[str]:
     return {*_terms(model, ""), *(f"type={alias}" for alias in getattr(model, "aliases", ()))}
 
 
@@ -88,7 +88,7 @@ def _typed_needs(
     written = str(data.get("type"))
     if (model := model_for(types, family, written)) is not None:
         topic = f"{family}/{canonical_name(model, written)}"
-        yield from _needs(topic, _of_type(model), "", data, types)
+        yield from _needs(topic, terms_of_type(model), "", data, types)
 
 
 def _needs(

@@ -242,6 +242,8 @@ def _find_type(
     model = model_for(types, family, given)
     if model is not None:
         return model, ""
+    if problem := types.problem(family, given):
+        return None, problem
     names = types.names(family)
     if not names:
         return None, f"unknown type {given[:60]!r}: no {family} types are installed"

@@ -131,6 +131,7 @@ def test_the_tours_are_short_and_go_back_to_no_file() -> None:
 def test_the_places_that_architecture_names_exist() -> None:
     """Files, and what is said to be in them: `name` in `file`, or beside each other in a table."""
     page = text_of("docs/internals/architecture.md").partition("## Where to put a change")[2]
+    page += text_of("docs/reference/extensions.md")
     files = re.findall(r"`([a-z_/]+/[a-z_]+\.py)`", page)
     assert [name for name in files if not (ROOT / name).is_file()] == []
     places = re.findall(r"((?:`\w+`(?:, | and )?)+)(?:\s+in\s+| \| )`([a-z_/]+\.py)`", page)

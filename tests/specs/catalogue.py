@@ -59,6 +59,9 @@ class Catalogue:
     def monitor_model(self, type_or_alias: str) -> type[MonitorSpec] | None:
         return None
 
+    def problem(self, kind: str, name: str) -> str:
+        return ""
+
     def fence_model(self, type_or_alias: str) -> type[BaseModel] | None:
         return Ipmi if type_or_alias == "ipmi" else None
 

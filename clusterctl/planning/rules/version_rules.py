@@ -22,6 +22,7 @@ from clusterctl.views.maintenance import older_agents
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Session
 from reconciler.decide.records.maintenance import FEATURE
+from reconciler.plugin import installed
 from reconciler.vocabulary import vocabulary_id
 from specs.catalogue import TypeCatalogue
 from specs.cluster import NEWER_FIELDS
@@ -44,7 +45,7 @@ def refuse_beside_older_agents(
         asked = (one for one in others if published[one.server] or topic not in foreign)
         if unable := [one for one in asked if not understands(known[one.server], topic, term)]:
             is_sure = any(published[one.server] or not one.vocabulary for one in unable)
-            raise _refusal(item, unable, _in_words(topic, term), is_sure=is_sure)
+            raise _refusal(item, unable, topic, term, is_sure=is_sure)
     _refuse_newer_forms(proposal, records)
 
 
@@ -124,9 +125,15 @@ def _in_words(topic: str, term: str) -> str:
     return f"type {topic.partition('/')[2]}" if "/" in topic else f"kind {topic}"
 
 
-def _refusal(item: LoadedObject, unable: list[Session], what: str, *, is_sure: bool) -> Failure:
-    names = ", ".join(session.server for session in unable)
+def _refusal(
+    item: LoadedObject, unable: list[Session], topic: str, term: str, *, is_sure: bool
+) -> Failure:
+    names, what = ", ".join(session.server for session in unable), _in_words(topic, term)
     text = f"the agent of {names} is too old for {what}; upgrade it first"
+    for one in installed().extensions():
+        if one.model is not None and topic == f"{one.kind}/{one.name}":
+            text = f"the agent of {names} cannot read {what}; "
+            text += f"install {one.package} there and restart the agent"
     if not is_sure:
         text = f"the agent of {names} has not reported yet whether it reads {what}; try again soon"
     where = f"{item.source}:{item.line}"

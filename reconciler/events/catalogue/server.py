@@ -5,6 +5,13 @@ from reconciler.events.entry import EventType, error, info, warning
 EVENTS: tuple[EventType, ...] = (
     info("agent_started", "version pid boot", "The agent runs."),
     info("agent_stopped", "", "The agent was asked to end. What it started runs on."),
+    info("extension_loaded", "type package", "The agent has loaded a type from another package."),
+    error(
+        "extension_failed",
+        "type package error",
+        "The agent cannot use a type from another package, and refuses specs that need it.",
+        "Fix or remove the package, run `reconciler --check`, and restart the agent.",
+    ),
     warning(
         "real_time_refused",
         "reason",

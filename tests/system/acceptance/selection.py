@@ -50,6 +50,7 @@ LONG_TESTS: tuple[str, ...] = (
     "tests/reconciler/mirror/test_consent_lab.py",
     "tests/system/integration/test_first_server_lab.py",
     "tests/system/integration/test_recover_lab.py",
+    "tests/system/integration/test_extension_lab.py",
     (
         "tests/system/integration/test_member_restart.py"
         " tests/reconciler/config_sync/test_real_store.py -m long"

@@ -29,7 +29,7 @@ spec:
     - n2   # slow
     startup: manual  # until March
 """
-EXAMPLES = sorted((Path(__file__).parents[4] / "examples").iterdir())
+EXAMPLES = sorted((Path(__file__).parents[4] / "examples").glob("[0-9]*"))
 
 
 def typed(text: str, *forms: dict[str, Any]) -> str:

@@ -1,0 +1,145 @@
+"""Types of other packages are found through entry points. A bad one affects no other type."""
+
+import ast
+import subprocess
+import sys
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from reconciler import extensions, plugin
+from reconciler.plugin import HostError, Registry
+from reconciler.resources.floating_ip import FloatingIp
+from reconciler.vocabulary import vocabulary_id
+from specs.errors import SpecErrors
+from specs.loading.load import Source, load
+
+ROOT = Path(__file__).parents[2]
+EXAMPLE = (ROOT / "examples/extension/clusterctl_marker/__init__.py").read_text()
+SPECS = Source("shop.yaml", (ROOT / "examples/extension/shop.yaml").read_bytes())
+MARKER = "[clusterctl.resources]\nmarker-file = added:MarkerFile\n"
+BOTH = f"{MARKER}[clusterctl.monitors]\nfile-handles = added:FileHandles\n"
+FENCE = """
+from typing import Literal
+from reconciler.plugin import FenceType, live_field, type_field
+class Pdu(FenceType):
+    type: Literal["pdu"] = type_field("pdu", impact="none")
+    outlet: int = live_field("The outlet.", example=1)
+    def device(self, clock): ...
+"""
+
+Install = Callable[..., Registry]
+
+
+@pytest.fixture
+def install(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Install]:
+    monkeypatch.setattr(extensions, "DIRECTORY", tmp_path)
+    monkeypatch.setattr(sys, "path", sys.path.copy())
+
+    def installed(points: str, source: str = EXAMPLE, package: str = "added") -> Registry:
+        (tmp_path / "added.py").write_text(source)
+        (info := tmp_path / f"{package}-1.0.dist-info").mkdir()
+        (info / "METADATA").write_text(f"Name: {package}\nVersion: 1.0\n")
+        (info / "entry_points.txt").write_text(points)
+        return Registry.discover()
+
+    yield installed
+    sys.modules.pop("added", None)
+
+
+def test_resource_and_monitor_types_are_found(install: Install) -> None:
+    types = install(BOTH)
+    assert load([SPECS], types).resources["primary"].spec.type == "marker-file"
+    assert {"marker-file", "floating-ip"} <= set(types.names("resource"))
+    assert [found.problem for found in types.extensions()] == ["", ""]
+
+
+def test_a_fence_type_is_found(install: Install) -> None:
+    types = install("[clusterctl.fences]\npdu = added:Pdu\n", FENCE)
+    assert types.fence_settings({"type": "pdu", "outlet": 3}).model_dump()["outlet"] == 3
+
+
+@pytest.mark.parametrize(
+    ("source", "problem"),
+    [
+        ("import absent", "No module named 'absent'"),
+        ("raise SystemExit(1)", "SystemExit"),
+        ("class MarkerFile: ...", "not a subclass of ResourceType"),
+        (EXAMPLE.replace("def changed", "def other"), "does not implement changed"),
+        (EXAMPLE.replace("async def observe", "def observe"), "async def"),
+        (EXAMPLE.replace('"marker-file"', '"other"'), "defines the type 'other'"),
+        (EXAMPLE.replace("    level: ", "    other: "), "does not set `level`"),
+        (EXAMPLE.replace("    level: ", "    aliases = ('fip',)\n    level: "), "aliases"),
+        (EXAMPLE.replace("text: str", "text: 'Absent'"), "Absent"),
+    ],
+    ids=range(9),
+)
+def test_a_faulty_extension_is_reported(install: Install, source: str, problem: str) -> None:
+    types = install(MARKER, source)
+    assert "marker-file" not in types.names("resource")
+    with pytest.raises(SpecErrors, match=f"'marker-file' of added 1.0 cannot be used.*{problem}"):
+        load([SPECS], types)
+
+
+@pytest.mark.parametrize("name", ["floating-ip", "fip"])
+def test_a_built_in_name_cannot_be_taken(install: Install, name: str) -> None:
+    types = install(MARKER.replace("marker-file", name), EXAMPLE.replace("marker-file", name))
+    assert [found.problem for found in types.extensions()] == ["a built-in type has this name"]
+    assert types.resource_model(name) is FloatingIp
+
+
+def test_neither_of_two_packages_gets_a_name(install: Install) -> None:
+    install(MARKER)
+    types = install(MARKER, package="second")
+    assert types.resource_model("marker-file") is None
+    assert "added 1.0 and second 1.0" in types.problem("resource", "marker-file")
+
+
+def test_damaged_metadata_is_reported(install: Install) -> None:
+    types = install("[clusterctl.resources]\nno equals sign\n")
+    assert "floating-ip" in types.names("resource")
+    assert "cannot be listed" in types.extensions()[0].problem
+
+
+async def test_an_exception_fails_only_the_resource(install: Install) -> None:
+    spec = load([SPECS], install(BOTH)).resources["primary"].spec
+    with pytest.raises(HostError, match=r"MarkerFile\.observe raised AttributeError"):
+        await spec.observe(None)
+
+
+@pytest.mark.parametrize(
+    ("source", "differs"), [(EXAMPLE, True), ("import absent", False)], ids=["good", "bad"]
+)
+def test_agents_publish_only_usable_extensions(
+    install: Install, monkeypatch: pytest.MonkeyPatch, source: str, differs: bool
+) -> None:
+    monkeypatch.setattr("reconciler.vocabulary.installed", Registry.discover)
+    without = vocabulary_id.__wrapped__()
+    install(MARKER, source)
+    assert (vocabulary_id.__wrapped__() != without) is differs
+
+
+def test_built_in_types_need_no_search_for_packages() -> None:
+    code = (
+        "from reconciler import plugin; plugin.load_extensions = None\n"
+        "types = plugin.Registry.discover()\n"
+        "assert types.resource_model('fip') and types.monitor_model('ping')"
+    )
+    subprocess.run([sys.executable, "-c", code], check=True, timeout=60)
+
+
+def test_the_example_uses_only_public_names() -> None:
+    imports = [node for node in ast.walk(ast.parse(EXAMPLE)) if isinstance(node, ast.ImportFrom)]
+    (ours,) = [node for node in imports if node.module not in sys.stdlib_module_names]
+    assert ours.module == "reconciler.plugin"
+    assert {name.name for name in ours.names} <= set(plugin.__all__)
+
+
+def test_the_manual_lists_every_public_name() -> None:
+    page = (ROOT / "docs/reference/extensions.md").read_text()
+    assert [name for name in plugin.__all__ if f"`{name}`" not in page] == []
+
+
+def test_the_former_names_stay() -> None:
+    assert (plugin.Place, plugin.Site) == (plugin.ResourceContext, plugin.MonitorContext)

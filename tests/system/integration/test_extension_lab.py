@@ -1,0 +1,92 @@
+"""The example extension is installed as the manual says, used, broken, and failed over."""
+
+import json
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from reconciler.extensions import DIRECTORY
+from tests.support.lab.lab_under_test import SOURCE, LabUnderTest, eventually, needs_lab
+
+pytestmark = [*needs_lab, pytest.mark.long]
+
+EXAMPLE = SOURCE / "examples/extension"
+MARKER = "/run/clusterctl/primary.marker"
+MODULE = f"{DIRECTORY}/clusterctl_marker/__init__.py"
+WAIT_S = 120.0
+
+
+@pytest.fixture
+def lab(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LabUnderTest]:
+    options = ("--servers", "3", "--profile", "no-realtime")
+    shown = [("events", "--since", "5m")]
+    directory = tmp_path_factory.mktemp("extension") / "d"
+    with LabUnderTest.running(directory, *options, shown=shown) as made:
+        yield made
+
+
+def pip_install(target: Path) -> None:
+    offline = ("--no-index", "--no-build-isolation", "--disable-pip-version-check")
+    command = [sys.executable, "-m", "pip", "install", "-q", *offline, "--target", target, EXAMPLE]
+    subprocess.run(command, check=True, timeout=WAIT_S)
+
+
+def install(lab: LabUnderTest, server: str) -> None:
+    """The servers share this machine's /usr, so each gets its own layer on top of the folder."""
+    above = DIRECTORY.parent
+    layers = f"lowerdir=/srv/installed:{above}"
+    lab.output(server, "mount", "-t", "overlay", "overlay", "-o", layers, str(above))
+    restart_agent(lab, server, "extension_loaded")
+
+
+def events(lab: LabUnderTest, server: str, name: str) -> list[str]:
+    lines = (lab.directory / "servers" / server / "state/events.jsonl").read_text().splitlines()
+    return [line for line in lines if line.endswith("}") and json.loads(line)["name"] == name]
+
+
+def restart_agent(lab: LabUnderTest, server: str, awaited: str) -> None:
+    before = len(events(lab, server, awaited))
+    lab.lab("kill", f"{server}/agent")
+    eventually(lambda: len(events(lab, server, awaited)) > before, f"{server}: {awaited}", WAIT_S)
+
+
+def has_marker(lab: LabUnderTest, server: str) -> bool:
+    return lab.run(server, "cat", MARKER)[1] == "the shop runs here"
+
+
+def test_the_example_is_installed_and_fails_over(lab: LabUnderTest) -> None:
+    pip_install(lab.directory / "shared/installed" / DIRECTORY.name)
+    install(lab, "n1")
+    install(lab, "n2")
+
+    def apply() -> tuple[int, str, str]:
+        return lab.run("n2", "clusterctl", "apply", "-f", str(EXAMPLE / "shop.yaml"))
+
+    def is_refused() -> bool:
+        code, _, error = apply()
+        assert code == 5, error
+        return "the agent of n3 cannot read" in error and "clusterctl-marker 1.0" in error
+
+    eventually(is_refused, "apply names the server without the package", WAIT_S)
+    install(lab, "n3")
+    eventually(lambda: apply()[0] == 0, "apply accepts the types", WAIT_S)
+    eventually(lambda: has_marker(lab, "n1"), "the resource runs on n1", WAIT_S)
+
+    def is_healthy() -> bool:
+        return " healthy" in lab.output("n2", "clusterctl", "get", "monitors")
+
+    eventually(is_healthy, "the monitor has probed", WAIT_S)
+
+    # The package breaks under the running resource. The agent reports it and stops nothing.
+    lab.output("n1", "sh", "-c", f"echo import absent >/tmp/bad; mount --bind /tmp/bad {MODULE}")
+    restart_agent(lab, "n1", "specs_refused")
+    assert "No module named 'absent'" in events(lab, "n1", "extension_failed")[-1]
+    assert "No module named 'absent'" in events(lab, "n1", "specs_refused")[-1]
+    assert [has_marker(lab, name) for name in ("n1", "n2", "n3")] == [True, False, False]
+
+    lab.lab("power", "n1", "off")
+    eventually(lambda: has_marker(lab, "n2") or has_marker(lab, "n3"), "failover", WAIT_S)
+    assert has_marker(lab, "n2") != has_marker(lab, "n3")
