@@ -1,8 +1,8 @@
-"""`reconciler`: the agent of one server. The composition root: builds the ports, runs the loops.
+"""`reconciler`: the agent of one server. This module builds the ports and runs the loops.
 
-`reconciler [--config FILE] [--check]`. Ends with 0 on SIGTERM (what it runs goes on running), with
-2 for a bad configuration, with 70 for anything that its supervisor should restart it for, and with
-75 when a final action ended it: then it shall not be started again by itself.
+`reconciler [--config FILE] [--check]`. It exits with 0 on SIGTERM (workloads keep running), with 2
+for a bad configuration, with 70 if its service manager should restart it, and with 75 after a final
+action, when it must not be restarted automatically.
 """
 
 import argparse
@@ -107,7 +107,7 @@ class StoreReplaced(Exception):
 
 
 class Agent:
-    """Everything one agent is made of. `async with` is not needed: `run` cleans up."""
+    """The agent with all its adapters and loops. `run` cleans up, so no `async with` is needed."""
 
     def __init__(self, config: AgentConfig) -> None:
         self.config = config
@@ -189,7 +189,7 @@ class Agent:
         )
 
     async def run(self) -> None:
-        """Until cancelled, or until a loop fails."""
+        """Run the agent until it is cancelled or a loop fails."""
         with closing(self.probes):
             async with self.host, asyncio.TaskGroup() as tasks:
                 tasks.create_task(self.peers.run())
@@ -238,8 +238,11 @@ class Agent:
         return FactsLoop(self.state, gauges)
 
     async def leave(self) -> None:
-        """End the session at once when this server is being shut down in order: the others need
-        not wait until it runs out, also if this is the coordinator."""
+        """End the session at once if this server is shutting down gracefully.
+
+        The other servers then need not wait for the lease to expire, even if this is the
+        coordinator.
+        """
         own, cordon = self.state.own_session, self.state.cache.maps["cordons"].get(self.state.me)
         leaving = cordon is not None and cordon.record.ending_boot == self.state.boot_id
         running = [g for g in self.state.local_groups.values() if g.phase is not Phase.OFFLINE]
@@ -251,8 +254,11 @@ class Agent:
             self.events.emit("session_not_ended", error=str(error))
 
     async def _end_when_replaced(self) -> None:
-        """Behind the endpoints is another store, restored from a backup: the next agent begins with
-        what it says. Not at once, for a single wrong endpoint is no reason to end."""
+        """Exit when the endpoints lead to a different store, such as one restored from a backup.
+
+        The next agent starts with that store. The exit is not immediate, because a single wrong
+        endpoint does not justify it.
+        """
         seen = 0
         while True:
             await self.clock.sleep(self.state.next_look(1.0))
@@ -268,7 +274,7 @@ class Agent:
             return None
         try:
             stored = await repository.read()
-        except RepositoryError as error:  # collected while we read, or written by pieces
+        except RepositoryError as error:  # garbage-collected while we read, or only partly written
             raise Unavailable(str(error)) from error
         # Thousands of objects take seconds to parse: challenges must be answered meanwhile.
         return stored.revision, await asyncio.to_thread(load_stored, stored, self.registry)
@@ -296,7 +302,7 @@ class Agent:
         return await resource.spec.readiness(place)
 
     def _addresses(self, group: str) -> Mapping[str, Mapping[str, str]]:
-        """Servers that may run the group, each with its addresses by network."""
+        """Return the servers that may run the group, each with its addresses by network."""
         snapshot = self.state.snapshot()
         if snapshot is None:
             return {}
@@ -344,7 +350,7 @@ class Agent:
         )
 
     async def _sample(self, monitor: Monitor, specs: Specs) -> Sample:
-        """One probe of a monitor; see `loops.monitors.TakeSample`."""
+        """Run one probe of a monitor; see `loops.monitors.TakeSample`."""
         if not isinstance(monitor.spec, MonitorType):
             raise ProbeUnavailable(f"monitor type {monitor.spec.type!r} is not installed")
         name, server = monitor.metadata.name, self.config.server
@@ -362,7 +368,7 @@ class Agent:
         timeout_s: float,
         directory: str,
     ) -> Sample:
-        """A script beside the resources' own; see `loops.recovery_script.RunScript`."""
+        """Run a script outside any resource's runner; see `loops.recovery_script.RunScript`."""
         log = self.config.run_directory / "scripts" / f"{name}.log"
         settings = {
             "command": [*script.interpreter, await self.host.scripts.place(script.text)],
@@ -385,7 +391,7 @@ class Agent:
 async def _main(config: AgentConfig, path: Path) -> int:
     agent = Agent(config)
     build_models(Record, Model)
-    # What was loaded stays for good: a collection that looks through it would delay an answer.
+    # Loaded objects are permanent; a garbage collection that scanned them would delay answers.
     gc.collect()
     gc.freeze()
     refused = raise_priority()
@@ -426,7 +432,7 @@ async def _main(config: AgentConfig, path: Path) -> int:
 
 
 def main() -> int:
-    """Entry point of the `reconciler` command."""
+    """Run the `reconciler` command."""
     parser = argparse.ArgumentParser(prog="reconciler", description="The agent of one server.")
     parser.add_argument("--config", type=Path, default=DEFAULT_CONFIG, metavar="FILE")
     parser.add_argument(

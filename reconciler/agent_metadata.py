@@ -1,7 +1,7 @@
-"""Reads the metadata that resource agents and fence agents print: XML of the OCF standard.
+"""Parses the OCF XML metadata that resource agents and fence agents print.
 
-Agents write them by hand, so they are read kindly: what is missing has its default, and only a text
-that is no metadata at all is refused.
+The XML is often hand-written, so parsing is lenient: missing parts get their defaults, and only a
+text that is not metadata at all is refused.
 """
 
 import re

@@ -1,4 +1,4 @@
-"""Makes a `ports.driver.Driver` of a resource's model and the place where it runs.
+"""Builds a `ports.driver.Driver` from a resource's model and its context on this server.
 
 Called by the group runner, once for each resource of a group that this server owns.
 """
@@ -24,7 +24,7 @@ PREPARED_FOR_S = 1.0
 
 
 class BoundDriver:
-    """One resource on this server (`ports.driver.Driver`), and its upkeep while it is active."""
+    """The `ports.driver.Driver` of one resource, which also runs its background tasks."""
 
     def __init__(self, spec: ResourceType, place: Place) -> None:
         self.spec = spec
@@ -36,13 +36,16 @@ class BoundDriver:
         self._upkeep_epoch = 0
 
     async def observe(self) -> Observation:
-        """Changes nothing. What can't be observed in time is `UNKNOWN`, with the reason."""
+        """Return the state, changing nothing. On a timeout it is `UNKNOWN`, with the reason."""
         self._seen = await self._observe()
         return self._seen
 
     async def prepare(self) -> None:
-        """Run the checks of an activation before the permit exists, while the old owner goes. An
-        `activate` within a second does not repeat them. Raises `ResourceError`."""
+        """Run the activation checks in advance, while the previous owner is still stopping.
+
+        They need no permit. An `activate` within a second does not repeat them. Raises
+        `ResourceError`.
+        """
         await self._end_preparation()
         preparing = self._preparing = asyncio.create_task(
             self._prepare(), name=f"preparation of resource {self.place.name}"
@@ -69,8 +72,11 @@ class BoundDriver:
             await _ended(preparing)
 
     async def activate(self, permit: Permit) -> None:
-        """Start, or adopt what runs at this epoch already (after a restart of the agent), and do
-        its upkeep from now on. Raises `ResourceError` or `PermitExpired`."""
+        """Start the resource and its background tasks.
+
+        If it already runs at this epoch, as after a restart of the agent, it is adopted. Raises
+        `ResourceError` or `PermitExpired`.
+        """
         permit.check()
         limit = await self.spec.start_limit(self.place)
         try:
@@ -112,8 +118,10 @@ class BoundDriver:
             return False
 
     async def deactivate(self, epoch: int) -> None:
-        """Stop what was started at an epoch <= `epoch`; returns when it is gone. Raises
-        `ResourceError` when it does not go, or not within the stop time-out."""
+        """Stop what was started at `epoch` or earlier, and wait until it is gone.
+
+        Raises `ResourceError` if the stop fails or times out.
+        """
         if self._upkeep_epoch <= epoch:
             await self.close()
         limit = await self.spec.stop_limit(self.place)
@@ -126,7 +134,7 @@ class BoundDriver:
             raise ResourceError(f"stop took longer than {limit:g} s") from None
 
     async def kill(self, epoch: int) -> None:
-        """See `ports.driver.Kills`. It reaches the same processes as the dead-man."""
+        """Kill the same processes as the dead-man would; see `ports.driver.Kills`."""
         host, name = self.place.host, self.place.name
         domains = host.virtual_machines.domains
         try:
@@ -144,7 +152,7 @@ class BoundDriver:
             raise ResourceError(str(error), output=error.output) from error
 
     async def adapt(self, new: Resource, permit: Permit) -> bool:
-        """Returns whether it runs by the new spec now; whatever fails, a restart puts it right."""
+        """Apply the new spec without a restart. Return False if a restart is needed after all."""
         if type(new.spec) is not type(self.spec):
             return False
         limit = await self.spec.start_limit(self.place)
@@ -156,12 +164,14 @@ class BoundDriver:
             return False
 
     async def changed(self) -> None:
-        """Returns as soon as the state differs from the last `observe` (at once when there was
-        none), so that nothing that happened in between is missed."""
+        """Wait until the state differs from the last `observe`; return at once if there was none.
+
+        That way no change between the two calls is missed.
+        """
         while True:
             waiter = asyncio.ensure_future(self.spec.changed(self.place))
             try:
-                # Let the waiter register before the state is read: no gap to lose a change in.
+                # Let the waiter register before the state is read, so that no change is missed.
                 await asyncio.sleep(0)
                 if self._differs(await self._observe()):
                     return
@@ -174,7 +184,10 @@ class BoundDriver:
                 await _ended(waiter)
 
     async def close(self) -> None:
-        """End the upkeep; what runs goes on. Call when the agent ends or the group leaves."""
+        """End the background tasks, but not the resource.
+
+        Call this when the agent exits or the group leaves.
+        """
         await self._end_preparation()
         upkeep, self._upkeep = self._upkeep, None
         if upkeep is not None:
@@ -223,13 +236,13 @@ class BoundDriver:
 
 
 def _see(task: "asyncio.Task[None]") -> None:
-    """Its failure is known, also when nobody waits for it any more."""
+    """Retrieve a task's exception, so that asyncio does not log it as never retrieved."""
     if not task.cancelled():
         task.exception()
 
 
 async def _ended(task: "asyncio.Future[None]") -> None:
-    """Cancel and wait, without taking a cancellation of the caller for the task's own."""
+    """Cancel a task and wait for it, without swallowing a cancellation of the caller."""
     task.cancel()
     await asyncio.wait([task])
     if not task.cancelled():
@@ -237,7 +250,7 @@ async def _ended(task: "asyncio.Future[None]") -> None:
 
 
 class LeftoverDriver:
-    """A resource of which only the name is known: it can be seen and stopped, never started."""
+    """The driver of a resource known only by name. It can observe and stop it, but not start it."""
 
     def __init__(self, host: Host, name: str) -> None:
         self._host, self._name = host, name
@@ -254,7 +267,7 @@ class LeftoverDriver:
         return Observation(ResourceState.ACTIVE, "its settings are not known", epoch)
 
     async def prepare(self) -> None:
-        """Nothing is ever started."""
+        """Do nothing, because this driver never starts a resource."""
 
     async def activate(self, permit: Permit) -> None:  # noqa: ARG002 - nothing is ever started
         raise ResourceError("its settings are not known", retry=False)
@@ -275,20 +288,23 @@ class LeftoverDriver:
         await asyncio.get_running_loop().create_future()
 
     async def close(self) -> None:
-        """Nothing is kept up."""
+        """Do nothing, because this driver has no background tasks."""
 
 
 def bind(resource: Resource, place: Place) -> BoundDriver:
-    """Raises `TypeError` when the resource was loaded without its type's model."""
+    """Return the resource's driver.
+
+    Raises `TypeError` if it was loaded without its type's model.
+    """
     if not isinstance(resource.spec, ResourceType):
         raise TypeError(f"resource {resource.metadata.name} has no driver: {resource.spec.type}")
     return BoundDriver(resource.spec, place)
 
 
 async def leftovers(host: Host) -> dict[str, int]:
-    """What resources hold on this server, by name, with the epoch it was started at (0: unknown).
+    """Map each resource that holds something on this server to its start epoch (0: unknown).
 
-    The disk of a mirror on two servers is not among it: engines are only found by their name.
+    The disk of a mirror on two servers is not included: engines can only be found by name.
     """
     found = {held.owner: held.epoch or 0 for held in await host.network.addresses() if held.owner}
     found.update((name, claim.epoch) for name, claim in host.disks.claims().items())
@@ -302,9 +318,11 @@ async def leftovers(host: Host) -> dict[str, int]:
 
 
 async def clear(host: Host, name: str, epoch: int) -> None:
-    """Stop what the named resource holds from an epoch <= `epoch`, without its spec: the runner
-    gets SIGTERM and 20 s, a unit of systemd is stopped, a disk is unmounted, its mirror's engine
-    ends, addresses go. Raises `HostError` when something does not go."""
+    """Stop what the named resource holds from `epoch` or earlier, without using its spec.
+
+    The runner gets SIGTERM and 20 s, a systemd unit is stopped, a disk is unmounted, its mirror
+    engine is terminated, and addresses are removed. Raises `HostError` if any of that fails.
+    """
     await _end_claim(host, name, epoch)
     await host.runners.stop(name, epoch, StopPlan())
     if name not in host.runners.names():
@@ -338,8 +356,10 @@ async def clear(host: Host, name: str, epoch: int) -> None:
 
 
 async def _end_claim(host: Host, name: str, epoch: int) -> None:
-    """Unmount a remote file system while its FUSE program can still write back. A name stays in
-    the DNS until the next owner replaces it."""
+    """Unmount a remote file system while its FUSE program can still write back.
+
+    A name stays in the DNS until the next owner replaces it.
+    """
     claim = host.claims.all().get(name)
     if claim is None or claim.epoch > epoch:
         return
@@ -357,13 +377,13 @@ async def _end_claim(host: Host, name: str, epoch: int) -> None:
 
 
 async def _served_since(host: Host, mirror: str) -> int | None:
-    """Return the epoch at which this server began to serve the mirror; None if it does not."""
+    """Return the epoch at which this server became the mirror's primary; None if it is not."""
     view = await host.mirrors.view(mirror)
     return view.epoch if view is not None and view.serves else None
 
 
 async def _see_free(host: Host, claim: Claim) -> None:
-    """Raises `HostError` when the disk is in use, or when that is not known."""
+    """Raise `HostError` if the disk is in use, or if that is unknown."""
     if claim.directory:
         await host.volumes.release(claim.node or claim.device, (claim.directory,), UNMOUNT_GRACE_S)
     if not claim.is_device:
@@ -378,8 +398,11 @@ async def _see_free(host: Host, claim: Claim) -> None:
 
 
 async def _end_engine(host: Host, name: str) -> bool:
-    """End the engine of a mirror. On a disk that other servers see, it must not write any more when
-    the disk counts as free. Both roles have one; the one that serves keeps it: False."""
+    """Stop a mirror's engine, so that nothing writes to a shared disk once it counts as free.
+
+    Both roles of a hybrid disk use the same engine. If `name` is the secondary's and the primary
+    role holds the disk, the engine keeps running and the result is False.
+    """
     mirror = name.removesuffix(STANDBY_SUFFIX)
     if mirror != name and mirror in host.disks.claims():
         return False

@@ -1,4 +1,4 @@
-"""Tells one cluster from all others, also after its CA was rotated.
+"""Identifies a cluster, even after its CA was rotated.
 
 The identity is the SHA-256 of the cluster's first CA certificate. Reservations of shared disks are
 derived from it, so it must never change: each later CA carries it as its subject's serial number.

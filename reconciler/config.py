@@ -73,7 +73,7 @@ def load_config(path: Path) -> AgentConfig:
 
 
 def dump_config(config: AgentConfig) -> str:
-    """The file's text, every default filled in."""
+    """Return the text of the configuration file, with every default filled in."""
     lines = []
     for name, value in config.to_json().items():
         if isinstance(value, list):

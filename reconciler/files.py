@@ -1,6 +1,6 @@
-"""Replacing a file as a whole: who reads it sees the old content or the new one, never half of it.
+"""Replaces a file atomically, so that readers see either the old or the new content.
 
-Standard library only, and no `pathlib`: the pulse uses it, too.
+Standard library only, and no `pathlib`: the heartbeat daemon uses it, too.
 """
 
 import os
@@ -12,7 +12,8 @@ def replace_file(
 ) -> None:
     """Write `data` beside `path`, then rename it. Raises `OSError`, and leaves nothing behind.
 
-    `durable`: return only once a power loss cannot undo it. Files under /run need none of that.
+    With `durable`, return only once the change would survive a power loss. Files under /run do not
+    need that.
     """
     directory, name = os.path.split(os.fspath(path))
     temporary = os.path.join(directory, f".{name}.{os.urandom(4).hex()}")
@@ -26,7 +27,7 @@ def replace_file(
                 file.flush()
                 os.fsync(file.fileno())
         os.replace(temporary, path)
-    except BaseException:  # however it ends, no half file may stay: it may hold a secret
+    except BaseException:  # leave no partial file behind: it may hold a secret
         with suppress(OSError):
             os.unlink(temporary)
         raise

@@ -5,7 +5,7 @@ from collections.abc import Awaitable
 
 
 async def first_of(*waits: Awaitable[object]) -> None:
-    """Return, or raise, as the first of them does. The others are cancelled."""
+    """Wait for the first awaitable to finish, pass on its outcome, and cancel the others."""
     tasks = [asyncio.ensure_future(wait) for wait in waits]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)

@@ -35,8 +35,11 @@ class LineBuffer:
         self._limit, self._rest = limit, b""
 
     def feed(self, data: bytes) -> list[bytes]:
-        """Return the lines that `data` completes. Raises `ValueError` when one is too long, also
-        before its end: the connection is of no use then."""
+        """Return the lines that `data` completes.
+
+        Raises `ValueError` as soon as a line is too long, even if it is incomplete. The connection
+        is then unusable.
+        """
         *lines, self._rest = (self._rest + data).split(b"\n")
         if max(map(len, (*lines, self._rest))) > self._limit:
             raise ValueError(f"a line is longer than {self._limit} bytes")
@@ -63,8 +66,11 @@ def try_send(connection: "socket", message: Mapping[str, Any]) -> None:
 
 
 async def receive(reader: "StreamReader") -> dict[str, Any]:
-    """Return the next message. Raises `ConnectionError` when the connection ended, maybe within a
-    line, and `ValueError` for no message, or one that is longer than the reader's limit."""
+    """Return the next message.
+
+    Raises `ConnectionError` if the connection ended, even within a line, and `ValueError` if the
+    line is not a message or exceeds the reader's limit.
+    """
     line = await reader.readline()
     if not line.endswith(b"\n"):
         raise ConnectionError("the other side closed the connection")

@@ -1,7 +1,7 @@
-"""Timeouts that count neither a stall of this server nor the wait for a turn.
+"""Timeouts that exclude stalls of this server and time spent waiting for a free slot.
 
-`binding` limits a start or a stop. Who lets it wait, because too much runs at once, says for how
-long: otherwise a busy server would call healthy resources broken.
+`binding` sets a timeout for each start or stop. Code that queues such an action, because too much
+runs at once, reports the wait: otherwise a busy server would declare healthy resources failed.
 """
 
 import asyncio
@@ -13,7 +13,7 @@ _LOOK_S = 0.5
 _LATE_S = 0.25
 _BEFORE_END_S = 0.001
 _MOST_STALLED_S = 120.0
-"""The longest `stallTolerance`. A server that is always late must time out, too."""
+"""The maximum `stallTolerance`. Even a server that stalls constantly must time out."""
 
 _timer: ContextVar[asyncio.Timeout | None] = ContextVar("timer", default=None)
 _tell: ContextVar[Callable[[str], None] | None] = ContextVar("tell", default=None)
@@ -21,9 +21,9 @@ _tell: ContextVar[Callable[[str], None] | None] = ContextVar("tell", default=Non
 
 @asynccontextmanager
 async def awake_timeout(seconds: float | None) -> AsyncIterator[asyncio.Timeout]:
-    """Like `asyncio.timeout`, but without the time for which this process stood still.
+    """Time out like `asyncio.timeout`, but exclude the time for which this process was stalled.
 
-    The work has stood still too, and a stop that fails for it would reset a healthy server.
+    The work was stalled too, and a stop that failed for that reason would reset a healthy server.
     """
     loop, credit_s = asyncio.get_running_loop(), _MOST_STALLED_S
     handle: asyncio.TimerHandle | None = None
@@ -39,7 +39,7 @@ async def awake_timeout(seconds: float | None) -> AsyncIterator[asyncio.Timeout]
             until += stalled_s
             timer.reschedule(until)
         due = now + _LOOK_S
-        # After a stall, overdue calls run in the order of their times, and this one must be first.
+        # After a stall, overdue callbacks run in time order, and this one must be first.
         if until is not None and until - now > 2 * _BEFORE_END_S:
             due = min(due, until - _BEFORE_END_S)
         handle = loop.call_at(due, look, now, due)
@@ -55,7 +55,7 @@ async def awake_timeout(seconds: float | None) -> AsyncIterator[asyncio.Timeout]
 
 @asynccontextmanager
 async def limited(seconds: float) -> AsyncIterator[None]:
-    """Raise `TimeoutError` if the block takes longer, without stalls and `in_turn`."""
+    """Raise `TimeoutError` if the block takes too long, not counting stalls and `in_turn` waits."""
     async with awake_timeout(seconds) as timer:
         token = _timer.set(timer)
         try:
@@ -74,7 +74,7 @@ def extend(seconds: float) -> None:
 
 @contextmanager
 def reporting(tell: Callable[[str], None]) -> Iterator[None]:
-    """Pass on to `tell` what the block says with `report`, and "" at its end."""
+    """Forward the block's `report` messages to `tell`, and send "" when the block ends."""
     token = _tell.set(tell)
     try:
         yield
@@ -91,7 +91,7 @@ def report(progress: str) -> None:
 
 @asynccontextmanager
 async def in_turn(turns: asyncio.Semaphore) -> AsyncIterator[None]:
-    """Wait for a turn, without any limit, then run the block."""
+    """Wait for a free slot, without a timeout, then run the block."""
     timer, loop = _timer.get(), asyncio.get_running_loop()
     until, began = timer.when() if timer is not None else None, loop.time()
     if timer is not None and until is not None:

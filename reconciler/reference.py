@@ -29,19 +29,19 @@ _COMMON: dict[str, type[BaseModel]] = {"resource": ResourceSpec, "monitor": Moni
 
 
 def pages(types: Registry) -> dict[str, str]:
-    """Every page by its file name."""
+    """Return every page by its file name."""
     names = topics(types)
     made = {file_name(topic): page(topic, types) for topic in names}
     return {"README.md": index(names, types), **made}
 
 
 def file_name(topic: str) -> str:
-    """`resource-floating-ip.md` of `resource/floating-ip`, `servergroup.md` of `ServerGroup`."""
+    """Return a topic's file name, such as `resource-floating-ip.md` for `resource/floating-ip`."""
     return topic.lower().replace("/", "-") + ".md"
 
 
 def index(names: tuple[str, ...], types: Registry) -> str:
-    """The list of pages, and the fields that every object has."""
+    """Return the index page: the list of pages, and the fields that every object has."""
     rows = [f"- [{topic}]({file_name(topic)}): {_summary(topic, types)}" for topic in names]
     metadata = "".join(
         row
@@ -59,7 +59,7 @@ def index(names: tuple[str, ...], types: Registry) -> str:
 
 
 def page(topic: str, types: Registry) -> str:
-    """One kind or type: what it is, its example, its fields."""
+    """Return the page of one kind or type, with its description, example and fields."""
     model = _model(topic, types)
     family = topic.partition("/")[0]
     base = _COMMON.get(family)
@@ -100,7 +100,7 @@ def _table(title: str, topic: str, keys: list[str], types: Registry) -> str:
 def _rows(
     topic: str, path: str, model: type[BaseModel], key: str, types: Registry, shown: str
 ) -> Iterator[str]:
-    """The field's own row, then those of the models below it."""
+    """Build the field's own table row, then the rows of its nested models."""
     info = fields_of(model)[key]
     facts = _facts(explain(f"{topic}.{path}", types, width=10_000))
     meaning = info.description or ""
@@ -120,7 +120,7 @@ def _rows(
 
 
 def _facts(text: str) -> dict[str, str]:
-    """The indented `label  words` lines of an explanation."""
+    """Parse the indented `label words` lines of an explanation."""
     block = next((part for part in text.split("\n\n") if part.startswith("  type")), "")
     pairs = (line.strip().partition(" ") for line in block.splitlines())
     return {label: words.strip() for label, _, words in pairs}
@@ -131,7 +131,7 @@ def _cell(text: str) -> str:
 
 
 def stale(directory: Path, wanted: dict[str, str]) -> list[str]:
-    """File names that are missing, different, or of a type that is gone."""
+    """Return the names of pages that are missing, outdated, or describe a removed type."""
     found = {path.name: path.read_text() for path in directory.glob("*.md")}
     return sorted(
         name for name in found.keys() | wanted.keys() if found.get(name) != wanted.get(name)

@@ -70,7 +70,7 @@ _JITTER = random.SystemRandom()
 
 @dataclass(frozen=True, slots=True)
 class _State:
-    """What an apply starts from."""
+    """The stored state on which an apply is based."""
 
     revision: int
     head_mod: int
@@ -79,7 +79,7 @@ class _State:
 
 
 class SpecRepository:
-    """`wall` gives seconds since the epoch, for people to read."""
+    """Reads and writes spec revisions. `wall` returns Unix time, which is only displayed."""
 
     def __init__(self, store: Store, keys: Keys, wall: Callable[[], float] = time.time) -> None:
         self._store = store
@@ -87,14 +87,14 @@ class SpecRepository:
         self._wall = wall
 
     async def head(self) -> HeadInfo | None:
-        """None before the first apply."""
+        """Return the current revision's info; None before the first apply."""
         stored = await self._store.get(self._keys.head)
         if stored is None:
             return None
         return HeadInfo(Head.from_bytes(stored.value).revision, stored.mod_revision)
 
     async def read(self, revision: int | None = None) -> StoredSet:
-        """A revision, by default the current one. Raises `UnknownRevision`."""
+        """Read a revision, by default the current one. Raises `UnknownRevision`."""
         for attempt in range(_TRIES):
             head = await self.head()
             wanted = revision if revision is not None else (head.revision if head else 0)
@@ -142,7 +142,7 @@ class SpecRepository:
         return found
 
     async def history(self) -> tuple[RevisionInfo, ...]:
-        """The kept revisions, newest first."""
+        """Return the retained revisions, newest first."""
         listing = await self._store.list(self._keys.revisions)
         return tuple(Revision.from_bytes(item.value).info() for item in reversed(listing.items))
 
@@ -160,12 +160,12 @@ class SpecRepository:
         commit: Commit | None = None,
         along: Transaction | None = None,
     ) -> int:
-        """Add or replace `texts` ("Kind/name": YAML) and remove others; the new revision. `files`
-        are what the texts name: "Kind/name" -> name of a file -> its content.
+        """Add or replace `texts` ("Kind/name": YAML), remove others, and return the new revision.
 
-        What is the same already makes no revision. `expected_head` is what the change was
-        computed from (None: nothing was ever applied). Raises `Conflict` when the head is another
-        one, or when an object belongs to another source and `force` is off; forcing takes it over.
+        `files` are the files that the texts name: "Kind/name" -> file name -> content. If nothing
+        changes, no revision is created. `expected_head` is the revision that the change was
+        computed from (None: nothing was ever applied). Raises `Conflict` if the head has moved, or
+        if an object belongs to another source and `force` is off; forcing takes it over.
 
         `along` becomes part of the transaction that moves the head, if there is one. If one of its
         compares fails, that is a `Conflict` too.
@@ -204,7 +204,7 @@ class SpecRepository:
     async def rollback(
         self, to: int, *, author: str = "", message: str = "", expected_head: HeadInfo | None = None
     ) -> int:
-        """A new revision with the objects of `to`. Raises `UnknownRevision` and `Conflict`."""
+        """Create a revision with the objects of `to`. Raises `UnknownRevision` and `Conflict`."""
         old = await self._revision(to)
         record = old.model_copy(
             update={
@@ -239,8 +239,8 @@ class SpecRepository:
             if manifest == state.manifest and state.revision:
                 return state.revision
             chunks = split_manifest(manifest)
-            # Everything that the head does not hold is written (again): only what the head holds
-            # is safe from a collection that runs meanwhile, as that one moves the head's key.
+            # Write everything that the head does not reference, even if it exists: only referenced
+            # data is safe from a concurrent garbage collection.
             wanted = _digests(manifest) - _digests(state.manifest)
             pieces = {self._keys.spec_object(name): objects[name] for name in sorted(wanted)}
             pieces |= {
@@ -281,7 +281,7 @@ class SpecRepository:
         raise AssertionError("unreachable")
 
     async def _write(self, pieces: Mapping[str, bytes], state: _State) -> bool:
-        """Store what is invisible yet, in batches; False when the head has moved."""
+        """Store the new, still unreferenced data in batches. Return False if the head has moved."""
         batch: list[Put] = []
         size = 0
         for key, data in pieces.items():
@@ -308,7 +308,7 @@ class SpecRepository:
         raise AssertionError("unreachable")
 
     async def _move_head(self, new: Revision, state: _State, along: Transaction) -> bool:
-        """The flip; False when the head moved before."""
+        """Switch the head to the new revision. Return False if it has moved meanwhile."""
         key = self._keys.revision(new.revision)
         operations: list[Put | Delete] = [
             Put(key, new.to_bytes()),
@@ -331,10 +331,10 @@ class SpecRepository:
         return result.succeeded
 
     async def collect(self) -> int:
-        """Delete objects and chunks that no kept revision names; how many. Stops at any change.
+        """Delete objects and chunks that no retained revision references, and return their number.
 
-        Each batch rewrites the head's key, so that an apply under way, whose pieces nobody names
-        yet, sees it at its flip and writes them again.
+        This stops at any concurrent change. Each batch rewrites the head's key, so that an apply in
+        progress, whose data is not referenced yet, notices it and writes that data again.
         """
         revisions = await self._store.list(self._keys.revisions)
         records = [Revision.from_bytes(item.value) for item in revisions.items]
@@ -347,7 +347,7 @@ class SpecRepository:
                 named |= {self._keys.spec_object(digest) for digest in digests}
         unnamed = [i.key for i in (*chunks.items, *objects.items) if i.key not in named]
         head = await self._store.get(self._keys.head)
-        # Whoever applied since the listing may name what looked unnamed.
+        # An apply since the listing may reference what seemed unreferenced.
         if head is None or head.mod_revision > revisions.revision:
             return 0
         return await self._delete(unnamed, head)
@@ -377,7 +377,7 @@ def _entry(text: str, source: str, files: Mapping[str, str] | None) -> Entry:
 
 
 def _digests(manifest: Manifest) -> set[str]:
-    """Names of all pieces that the manifest's objects are made of."""
+    """Return the digests of all blobs that the manifest's objects consist of."""
     return {digest for entry in manifest.values() for digest in entry.digests}
 
 

@@ -1,4 +1,4 @@
-"""Where a server finds a secret that specs only refer to: a file or a variable of its agent."""
+"""Reads a secret that specs only refer to, from a file or the agent's environment."""
 
 import os
 from typing import ClassVar
@@ -14,7 +14,7 @@ class SecretSource(SecretReference):
     """The place of a secret, the same on every server. Give exactly one of both."""
 
     what: ClassVar[str] = "secret"
-    """What messages call it."""
+    """The word that messages use for this secret."""
 
     def read(self) -> str:
         """Return the secret. Raises `SecretUnavailable`."""
@@ -35,7 +35,7 @@ class SecretSource(SecretReference):
         return secret
 
     def warning(self) -> str | None:
-        """Return a sentence if others than the owner of the file may read the secret."""
+        """Return a warning if users other than the file's owner can read the secret."""
         if self.file is None:
             return None
         try:

@@ -1,4 +1,4 @@
-"""Defines what an agent tells its sidecars, the processes for HTTP and for notices.
+"""Defines the messages between an agent and its sidecars, the HTTP and notification processes.
 
 A sidecar's standard input is a socket to its agent, with one JSON object a line. The agent sends
 `{"setup": Setup}` and `{"outlook": Outlook}` when they change, and `{"answer": ...}` for each
@@ -34,8 +34,8 @@ class Setup(BaseModel, frozen=True):
 class Outlook(BaseModel, frozen=True):
     """How the agent sees the cluster.
 
-    `online` servers can send notices. `troubled` ones are dead or unhealthy. `fencing` is being
-    fenced now. `unstored` are this server's events that the store does not take.
+    `online` servers can send notifications. `troubled` ones are dead or unhealthy. `fencing` is
+    being fenced now. `unstored` are this server's events that the store does not take.
     """
 
     online: tuple[str, ...] = ()
@@ -45,7 +45,7 @@ class Outlook(BaseModel, frozen=True):
 
 
 class Gauges(BaseModel, frozen=True):
-    """What only the agent knows, for the metrics. `heard` is by peer and path."""
+    """The metrics that only the agent knows. `heard` is keyed by peer and path."""
 
     version: str
     session: bool

@@ -22,7 +22,7 @@ class RepositoryError(Exception):
 
 
 class Conflict(RepositoryError):
-    """Nothing was applied. `owned` names objects of other sources; else the head has moved."""
+    """Nothing was applied: the head has moved, or other sources own the objects in `owned`."""
 
     def __init__(self, message: str, owned: Mapping[str, str] | None = None) -> None:
         super().__init__(message)
@@ -34,7 +34,7 @@ class UnknownRevision(RepositoryError):
 
 
 class Incomplete(RepositoryError):
-    """A piece of the revision is not there (yet): read again."""
+    """A part of the revision is missing, perhaps only for now; read it again."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,9 +57,10 @@ class StoredObject:
 
 @dataclass(frozen=True, slots=True)
 class RevisionInfo:
-    """Who made a revision, when (seconds since the epoch) and why. `rollback_of` is its model.
+    """Who created a revision, when (Unix time) and why.
 
-    `commit` is the commit of git that a syncer read; `dirty` means that the files differed from it.
+    `rollback_of` is the revision that it restored. `commit` is the git commit that a syncer read;
+    `dirty` means that the files differed from it.
     """
 
     revision: int
@@ -84,7 +85,7 @@ class StoredSet:
 
 
 class Head(Record):
-    """spec/head."""
+    """spec/head: names the current revision."""
 
     revision: int
 
@@ -128,7 +129,7 @@ class Entry(NamedTuple):
 
     @property
     def digests(self) -> frozenset[str]:
-        """Everything that this entry keeps from being collected."""
+        """The digests that this entry references, which protects them from garbage collection."""
         return frozenset({self.sha256, *(digest for _, digest in self.files)})
 
 
@@ -136,12 +137,12 @@ Manifest = dict[str, Entry]
 
 
 def load_stored(stored: StoredSet, types: TypeCatalogue) -> SpecSet:
-    """Validate a stored revision; places in errors read "Kind/name:line". Raises `SpecErrors`."""
+    """Validate a stored revision. Raises `SpecErrors`, with positions as "Kind/name:line"."""
     return load([source_of(ref, item) for ref, item in sorted(stored.objects.items())], types)
 
 
 def source_of(name: str, item: StoredObject) -> Source:
-    """A stored object as the loader reads it, with its files as they were applied."""
+    """Return a stored object as input for the loader, with its files as they were applied."""
 
     def read(path: str) -> bytes:
         if path not in item.files:
@@ -171,7 +172,10 @@ def stored_set(
 
 
 def split_manifest(manifest: Manifest) -> dict[str, bytes]:
-    """Chunks by digest. An object's place depends on its name only, so chunks stay the same."""
+    """Split a manifest into chunks, by digest.
+
+    An object's chunk depends only on its name, so unchanged chunks keep their digests.
+    """
     size = sum(
         len(ref) + len(e.source) + 100 + sum(len(path) + 100 for path, _ in e.files)
         for ref, e in manifest.items()

@@ -32,9 +32,9 @@ NAMED_CHANGES = 3
 CALL_S = 5.0
 LISTED_BLOBS = 32
 RACES = 1000
-"""How often a step of `encrypt` may lose to a publisher, which is slowed down long before that."""
+"""How often a step of `encrypt` is retried after a conflict with a publisher."""
 TICK_S = 0.001
-"""A version is dated at least this much after the one that it follows, whatever the clocks say."""
+"""The minimum gap between the timestamps of consecutive versions, whatever the clocks say."""
 
 _R = TypeVar("_R", bound=Record)
 
@@ -48,7 +48,7 @@ class Overtaken(ArchiveError):
 
 
 class DamagedHead(ArchiveError):
-    """No version can be found any more. `unchanged` holds while the head is the damaged one."""
+    """The head is damaged, so no version can be found. `unchanged` holds until it is replaced."""
 
     def __init__(self, resource: str, unchanged: Unchanged) -> None:
         super().__init__(
@@ -59,8 +59,11 @@ class DamagedHead(ArchiveError):
 
 
 class Version(BaseModel):
-    """One line of the history. `author` is a server, or the person who `restored` an older version.
-    `changed` names the first of its `changes`."""
+    """One entry of the version history.
+
+    `author` is a server, or the person who `restored` an older version. `changed` names the first
+    of its `changes`.
+    """
 
     model_config = ConfigDict(frozen=True, defer_build=True)
 
@@ -76,9 +79,12 @@ class Version(BaseModel):
 
 
 class Head(Record):
-    """config/<resource>/head: the versions, oldest first. `pending` means that a person has chosen
-    the newest one, and that no owner has written it to its files yet. `converter` names the last
-    run of `encrypt`: only that one may add or delete blobs of another key."""
+    """config/<resource>/head: the versions, oldest first.
+
+    `pending` means that an operator has chosen the newest one, and that no owner has written it to
+    its files yet. `converter` names the last run of `encrypt`: only that one may add or delete
+    blobs of another key.
+    """
 
     model_config = ConfigDict(defer_build=True)
 
@@ -90,7 +96,7 @@ class Head(Record):
 
 @dataclass(frozen=True, slots=True)
 class Publisher:
-    """A server that believes to own the group at this epoch."""
+    """A server that publishes files as the presumed owner of the group at this epoch."""
 
     server: str
     group: str
@@ -98,8 +104,11 @@ class Publisher:
 
 
 class ConfigArchive:
-    """One reader and writer, for one task at a time. Call `refresh` first: everything else works on
-    the `head` that it has read. Methods raise `StoreError` or `ArchiveError`."""
+    """Reads and writes the versions of one resource. Only one task may use it at a time.
+
+    Call `refresh` first: everything else works on the `head` that it has read. Methods raise
+    `StoreError` or `ArchiveError`.
+    """
 
     def __init__(
         self,
@@ -153,7 +162,7 @@ class ConfigArchive:
         return self._store.watch(self._key)
 
     async def check_access(self) -> None:
-        """Raise `Denied` unless this server may publish. The transaction can never succeed."""
+        """Raise `Denied` unless this server may publish. The test writes nothing."""
         impossible = (Unchanged(self._key, 0), Unchanged(self._key, 1))
         await self._store.commit(Transaction(impossible, (Delete(self._blob("none", None)),)))
 
@@ -166,7 +175,7 @@ class ConfigArchive:
         return found
 
     async def newest(self) -> Manifest:
-        """Return the newest version, or one that covers nothing."""
+        """Return the newest version, or an empty one."""
         return await self.manifest(self.head.versions[-1]) if self.head.versions else Manifest()
 
     async def contents(self, digests: Iterable[str]) -> dict[str, bytes]:
@@ -224,7 +233,7 @@ class ConfigArchive:
         return version
 
     async def confirm(self, who: Publisher) -> None:
-        """Record that the files are those of the chosen version."""
+        """Record that the owner has written the chosen version to its files."""
         await self._commit(await self._ownership(who), (), pending=False)
 
     async def forget(self, *only_if: Unchanged) -> None:
@@ -233,10 +242,10 @@ class ConfigArchive:
         await self._store.commit(Transaction(only_if, everything), timeout_s=CALL_S)
 
     async def encrypt(self, key_id: str) -> None:
-        """Encrypt all versions with this key. They stay whole as they were until the head changes.
+        """Encrypt all versions with this key. The old blobs stay valid until the head changes.
 
-        Every step rewrites the head, so of this and a publisher one is `Overtaken`. Only that step
-        is then repeated, or files that keep changing would never get the key.
+        Every step rewrites the head, so either this or a concurrent publisher is `Overtaken`. Only
+        that step is then repeated, or files that keep changing would never be encrypted.
         """
         if not self._revision:
             return
@@ -252,7 +261,7 @@ class ConfigArchive:
         await self._delete_other_blobs(run)
 
     async def _convert(self, run: str, new: Cipher | None, packed: Mapping[str, bytes]) -> None:
-        """Copy these blobs and those that are published meanwhile; then give the head the key."""
+        """Re-encrypt these blobs and any published meanwhile, then switch the head to the key."""
         copied: set[str] = set()
         for _ in range(RACES):
             if packed:
@@ -340,7 +349,7 @@ class ConfigArchive:
         try:
             pairs = differences((await self.newest()).entries, new.entries)
         except ArchiveError:
-            pairs = []  # going back is the way out of a damaged version
+            pairs = []  # restoring an older version is how a damaged one is repaired
         return Version(
             number=self.head.versions[-1].number + 1 if self.head.versions else 1,
             manifest=name,
@@ -351,7 +360,7 @@ class ConfigArchive:
         )
 
     async def _ownership(self, who: Publisher) -> tuple[Unchanged, ...]:
-        """Return what must not change for the publisher to be the owner still."""
+        """Return the transaction conditions that the publisher still owns the group."""
         group, release = self._keys.group(who.group), self._keys.release(who.group)
         (owned_at, owned), (released_at, released) = await asyncio.gather(
             self._record(group, Ownership), self._record(release, Release)

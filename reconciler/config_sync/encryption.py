@@ -18,8 +18,11 @@ _ID_LENGTH, _NONCE_BYTES = 16, 12
 
 
 class Protection(Record):
-    """spec/protection: exists once all servers can read encrypted files, and password hashes that
-    lie apart from the accounts. `files_key` is the id of the key for the files."""
+    """spec/protection: marks that all servers support encryption in the store.
+
+    They can read encrypted files, and password hashes stored separately from the accounts.
+    `files_key` is the id of the key for the files.
+    """
 
     files_key: str
 
@@ -40,7 +43,7 @@ def key_for_files(heartbeat_key: str) -> str:
 
 
 def read_files_keys(*paths: Path) -> list[str]:
-    """Return the keys for files in those of these copies of cluster.key that can be read."""
+    """Return the file encryption keys from all readable copies of cluster.key."""
     found = []
     for path in paths:
         try:
@@ -61,10 +64,13 @@ def key_id_in(value: bytes) -> str:
 
 
 class Cipher:
-    """One key. A value is bound to its `place`, so it cannot be passed off as another."""
+    """Encrypts with one key.
+
+    A value is bound to its `place`, so it cannot be swapped for another.
+    """
 
     def __init__(self, key_id: str, keys: Iterable[str]) -> None:
-        """Raise `KeyError` if none of the keys has this id."""
+        """Select the key with this id. Raises `KeyError` if there is none."""
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # most agents never need it
 
         self._key = {id_of(key): key for key in keys}[key_id]
@@ -73,7 +79,10 @@ class Cipher:
         self._aes = AESGCM(_derive(self._key, b"contents"))
 
     def name_of(self, digest: str) -> str:
-        """Return a blob's name. Its plain digest would confirm a guess of a short password."""
+        """Return a blob's keyed name.
+
+        A plain digest would let an attacker guess a short password.
+        """
         return _derive(self._key, b"name " + digest.encode()).hex()
 
     def encrypt(self, value: bytes, place: str) -> bytes:

@@ -11,7 +11,7 @@ from reconciler.config_sync.manifest import Baseline, Entry, History, Manifest, 
 from reconciler.config_sync.merge import describes, unread_paths
 
 ONE_OPERATION_S = 0.02
-"""Creating or renaming a file dates it and its directory within this time."""
+"""Creating or renaming a file updates its timestamp and its directory's within this time."""
 PACKAGED_S = 86400.0
 """Package managers keep the modification time of the build, long before the installation."""
 
@@ -20,7 +20,10 @@ Suspects = Sequence[tuple[Entry, bool, float]]
 
 
 def suspects(scan: Scan, version: Manifest, known: frozenset[str], baseline: Baseline) -> Suspects:
-    """Return what differs from the version, except for unknown content, which always warns."""
+    """Return the entries that differ from the version, except those with unknown content.
+
+    Unknown content always causes a warning.
+    """
     local, unread = {one.where: one for one in scan.entries}, unread_paths(scan)
     stored, removals = {one.where: one for one in version.entries}, _removals(scan)
     found = [
@@ -45,7 +48,7 @@ def suspects(scan: Scan, version: Manifest, known: frozenset[str], baseline: Bas
 
 
 def newer_than_store(found: Suspects, history: History) -> frozenset[tuple[str, str]]:
-    """Return the suspects that neither an older version nor the time before the first explains."""
+    """Return the differences that neither match an older version nor predate the first one."""
     left = {one.where: (one, is_missing, at) for one, is_missing, at in found}
     for manifest, replaced_at in history:
         stored = {one.where: one for one in manifest.entries}

@@ -39,7 +39,7 @@ class Option:
 
 
 def is_mysql(text: str) -> bool:
-    """MySQL's option files have no continuation lines, and `-` equals `_` in their names."""
+    """Return whether this is a MySQL option file: no continuation lines, and `-` equals `_`."""
     return bool(_MYSQL_SECTION.search(text))
 
 

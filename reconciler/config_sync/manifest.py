@@ -1,4 +1,4 @@
-"""One version of synchronised files, and what follows from comparing two. Pure."""
+"""Describes one version of synchronised files, and compares two versions. Pure."""
 
 import hashlib
 from collections.abc import Iterable, Mapping, Sequence
@@ -19,7 +19,7 @@ OVER_LIMIT = (
 )
 STAGED_PREFIX = ".clusterctl-staged-"
 NEVER = (f"{STAGED_PREFIX}*", "*~", ".*.sw?", ".#*", "*.dpkg-new", "*.dpkg-tmp")
-"""Names of files that only exist while another one is written."""
+"""Patterns of temporary files, which are never synchronised."""
 
 Stamp = tuple[str, int, int, int]
 """Path, inode, size and time of the last change of a file."""
@@ -34,7 +34,7 @@ class Times(NamedTuple):
 
 
 class Selection(BaseModel):
-    """A file, a folder without what `exclude` matches, or only the `keys` of a file."""
+    """What to synchronise: a file, a folder minus `exclude`, or only the `keys` of a file."""
 
     model_config = ConfigDict(frozen=True, defer_build=True)
 
@@ -82,8 +82,11 @@ class Entry(BaseModel):
 
 
 class Manifest(Record):
-    """One version. What `selections` cover and `entries` lack did not exist, unless it is at or
-    below a path that is `unknown`. `deleted_keys` are the (path, key) that an owner has removed."""
+    """The list of files in one version.
+
+    A path that `selections` cover and `entries` lack did not exist, unless it is at or below a path
+    that is `unknown`. `deleted_keys` are the (path, key) that an owner has removed.
+    """
 
     model_config = ConfigDict(defer_build=True)
 
@@ -117,7 +120,10 @@ class Baseline(Manifest):
 
 @dataclass(frozen=True, slots=True)
 class Conflicts:
-    """The replaced `paths`, by the directory of their copies. New ones appear in `looked`."""
+    """The overwritten `paths`, keyed by the directory of their copies.
+
+    New ones appear in `looked`.
+    """
 
     paths: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     looked: tuple[str, ...] = ()
@@ -125,9 +131,11 @@ class Conflicts:
 
 @dataclass(frozen=True, slots=True)
 class Scan:
-    """What a server has now. `contents` are by digest. `skipped` says for each path that cannot be
-    published why; `is_unfinished` means that one of them is still being written. `directories` are
-    those to watch, with their inodes. What is `settled` need not be read again.
+    """The current state of a server's selected files.
+
+    `contents` are by digest. `skipped` says for each path that cannot be published why;
+    `is_unfinished` means that one of them is still being written. `directories` are those to watch,
+    with their inodes. What is `settled` need not be read again.
 
     `unsupported` are the skipped files that are not damaged, only too large or ambiguous. In the
     folders that are `over_limit`, only the paths that were synchronised before have been read.
@@ -166,8 +174,11 @@ class RestorePlan:
 
 
 class RestoreResult(BaseModel):
-    """`copies` is the directory with the saved files, if any. `conflicts` are the paths whose local
-    changes were replaced. `refused` gives the reason for each file whose keys could not be set."""
+    """The result of a restore.
+
+    `copies` is the directory with the saved files, if any. `conflicts` are the paths whose local
+    changes were replaced. `refused` gives the reason for each file whose keys could not be set.
+    """
 
     model_config = ConfigDict(frozen=True, defer_build=True)
 
@@ -232,7 +243,7 @@ def skip_paths(scan: Scan, reasons: Mapping[str, str]) -> Scan:
 
 
 def unpublished(scan: Scan) -> list[str]:
-    """Explain everything that the spec selects and a version of this scan lacks."""
+    """Explain each path that the spec selects but that this scan cannot publish."""
     found = {entry.where for entry in scan.entries}
     problems = [f"{path} is not published: {why}" for path, why in sorted(scan.skipped.items())]
     problems += [

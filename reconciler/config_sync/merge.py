@@ -35,12 +35,12 @@ def plan_restore(
     damaged: frozenset[str] = frozenset(),
     suspected: frozenset[_Where] = frozenset(),
 ) -> RestorePlan:
-    """Return what brings a server up to a version, as far as it and today's spec cover a path.
+    """Plan how to update a server's files to a version, for paths that it and the spec cover.
 
     `known` are the digests that the store has. Without a `baseline` no local change is kept,
-    because a person has chosen this version. `oldest` is the number of the oldest stored version.
-    Local changes of `damaged` paths are not kept. What is `suspected` of a local change that the
-    baseline does not show is a conflict.
+    because an operator has chosen this version. `oldest` is the number of the oldest stored
+    version. Local changes of `damaged` paths are not kept. What is `suspected` of a local change
+    that the baseline does not show is a conflict.
     """
     changes = _changes(scan, version, known)
     kept, conflicts = (
@@ -108,7 +108,7 @@ def overlay(older: Manifest, newer: Manifest) -> Manifest:
 def next_baseline(
     scan: Scan, version: Manifest, number: int, baseline: Baseline, *, is_owner: bool
 ) -> Baseline:
-    """Record what matches the version or is seen for the first time. The rest stays as it was."""
+    """Return the next baseline, updated for entries that match the version or are new."""
     unread = unread_paths(scan)
     stored = {entry.where: entry for entry in version.entries}
     entries = {one.where: one for one in baseline.entries if is_covered(one, scan.selections)}
@@ -147,7 +147,7 @@ def _changes(scan: Scan, version: Manifest, known: frozenset[str]) -> _Changes:
 
 
 def _as_found(here: Entry | None, wanted: Entry | None) -> str:
-    """Describe what a copy of the content does not show."""
+    """Describe the attributes of an entry that a copy of its content does not preserve."""
     if here is None or here.key:
         return f"{here or wanted}: {'set' if here else 'absent'}"
     xattrs = "".join(f" {name}=0x{value}" for name, value in here.xattrs.items())
@@ -193,5 +193,5 @@ def describes(manifest: Manifest, entry: Entry) -> bool:
 
 
 def _same(one: Entry | None, other: Entry | None) -> bool:
-    """The mode of a key is that of each server's own file, so it does not count."""
+    """Compare two entries. A key's mode is ignored, as it is that of each server's own file."""
     return one.digest == other.digest if one and other and one.key else one == other

@@ -25,12 +25,18 @@ class Sources:
         return reduce(overlay, [await one.newest() for one in self.archives])
 
     async def stored(self) -> frozenset[str]:
-        """Older archives do not count: this resource may never have seen their content."""
+        """Return the digests in this resource's archive and in newer ones.
+
+        Older archives do not count: this resource may never have seen their content.
+        """
         current = self.archives[self.archives.index(self.own) :]
         return frozenset().union(*[await one.stored() for one in current])
 
     async def history(self) -> History:
-        """An empty manifest stands for the time before the first version, if that is stored."""
+        """Return the versions.
+
+        An empty manifest stands for the time before the first, if stored.
+        """
         found: list[tuple[Manifest, float]] = []
         versions = [(one, version) for one in self.archives for version in one.head.versions]
         versions.sort(key=lambda pair: pair[1].wall)
@@ -56,7 +62,10 @@ async def find_sources(
     seen_here: Collection[str],
     servers: Collection[str],
 ) -> Sources:
-    """`seen_here` are the resources with a baseline on this server; `servers` are the group's."""
+    """Find the archives that hold the resource's files.
+
+    `seen_here` are the resources with a baseline on this server; `servers` are the group's.
+    """
     if own.head.pending:
         return Sources(own, (own,))
     found = []

@@ -2,7 +2,7 @@
 
 A key is a path such as `mysqld/max_connections`; `~1` stands for a slash inside a name, as in a
 JSON pointer. A value is a small document in the file's format that sets only that name; agents of
-all releases exchange values in this form. Every function raises `ValueError` with a sentence that
+all releases exchange values in this form. Every function raises `ValueError` with a message that
 quotes nothing of the text.
 """
 

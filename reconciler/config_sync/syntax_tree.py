@@ -21,8 +21,11 @@ _JSON_TOKEN = re.compile(r'"(?:[^"\\]|\\.)*"|[{}\[\]]|[^\s,:{}\[\]]+')
 
 @dataclass(slots=True)
 class Node:
-    """A value at `start:end`. The `children` of a mapping alternate between names and values.
-    `text` is a scalar's content or an alias's name, and `target` is what an alias refers to."""
+    """A value at `start:end`.
+
+    The `children` of a mapping alternate between names and values. `text` is a scalar's content or
+    an alias's name, and `target` is what an alias refers to.
+    """
 
     kind: Literal["mapping", "list", "plain", "string", "alias"]
     start: int
@@ -48,7 +51,7 @@ class Node:
             yield from child.walk()
 
     def content(self) -> list[tuple[str, str, str, int]]:
-        """Return what two equal values have in common, however they are laid out."""
+        """Return a node's content in a form that can be compared regardless of layout."""
         return [(one.kind, one.tag, one.text, len(one.children)) for one in self.walk()]
 
 

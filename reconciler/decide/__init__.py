@@ -1,2 +1,4 @@
-"""Makes pure decisions: a frozen snapshot in, actions and reasons out. No I/O, no clock, no
-randomness."""
+"""Makes pure decisions: a frozen snapshot in, actions and reasons out.
+
+No I/O, no clock, no randomness.
+"""

@@ -1,5 +1,4 @@
-"""Defines what a decision asks the loops to do: guarded writes, effects on the world, wanted
-groups."""
+"""Defines the results of a decision: conditional writes, side effects and desired group states."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -12,7 +11,7 @@ from reconciler.decide.records import Cause, FenceIntent, Record
 
 @dataclass(frozen=True, slots=True)
 class Reason:
-    """One explained step. It becomes the event `name` once the step was taken."""
+    """The explanation of one step. It is emitted as the event `name` after the step is taken."""
 
     name: str
     fields: tuple[tuple[str, Any], ...] = ()
@@ -24,7 +23,7 @@ class Reason:
 
 @dataclass(frozen=True, slots=True)
 class Advice:
-    """A sentence for people, and the command that helps them."""
+    """A message for the operator, with the command to run next."""
 
     text: str
     next_command: str
@@ -35,9 +34,10 @@ class Advice:
 
 @dataclass(frozen=True, slots=True)
 class Write:
-    """Put `record` (or delete, when None) if the key still has `expected` (0 = does not exist).
+    """A conditional write: store `record`, or delete the key if it is None.
 
-    `depends` are further (key, mod_revision) pairs that the decision was based on.
+    It applies only if the key's revision is still `expected` (0 = does not exist). `depends` are
+    further (key, mod_revision) pairs that the decision was based on.
     """
 
     key: str
@@ -49,8 +49,10 @@ class Write:
 
 @dataclass(frozen=True, slots=True)
 class ExecuteFence:
-    """Power off the intent's victim, judge the answer, probe the addresses. `known` tells whether a
-    device belongs to the victim."""
+    """Power off the intent's victim, judge the answer, probe the addresses.
+
+    `known` tells whether a device belongs to the victim.
+    """
 
     intent: FenceIntent
     mod_revision: int
@@ -61,8 +63,10 @@ class ExecuteFence:
 
 @dataclass(frozen=True, slots=True)
 class PrepareFence:
-    """Open the session to this server's fence device early. With `look_again_s`, also read whether
-    it is off, and wait that long before the next time."""
+    """Open the session to this server's fence device in advance.
+
+    With `look_again_s`, also poll the power state at that interval.
+    """
 
     server: str
     known: Known = field(default=Known(), compare=False)
@@ -71,7 +75,7 @@ class PrepareFence:
 
 @dataclass(frozen=True, slots=True)
 class PowerOn:
-    """Switch a server on again after the fence of that time (`FenceRecord.at_wall`)."""
+    """Power a server on again after the fence identified by `FenceRecord.at_wall`."""
 
     server: str
     fenced_wall: float = 0.0
@@ -79,7 +83,7 @@ class PowerOn:
 
 @dataclass(frozen=True, slots=True)
 class ProbeAddresses:
-    """Ask the network whether somebody still answers for these addresses."""
+    """Probe whether any host on the network still answers for these addresses."""
 
     operation: str
     addresses: tuple[str, ...]
@@ -92,15 +96,17 @@ class AskMembers:
 
 @dataclass(frozen=True, slots=True)
 class MoveStoreLeader:
-    """Hand the store's lead to this server's member."""
+    """Transfer the etcd leadership to this server's member."""
 
     server: str
 
 
 @dataclass(frozen=True, slots=True)
 class StretchDeadline:
-    """Let this server's pulse wait until then (monotonic; 0 = no longer) before it ends what runs.
-    `hold` names the request. Its first deadline stays, however often it is sent."""
+    """Extend the dead-man deadline to this monotonic time; 0 ends the extension.
+
+    `hold` identifies the request. Sending it again does not move its first deadline.
+    """
 
     hold: str
     until: float
@@ -108,8 +114,10 @@ class StretchDeadline:
 
 @dataclass(frozen=True, slots=True)
 class ResetSelf:
-    """Reset this machine, because a stop failed. `tell_first` means that it is safe to store the
-    reason first, for a limited time."""
+    """Reset this machine, because a stop failed.
+
+    `tell_first` means that it is safe to store the reason first, for a limited time.
+    """
 
     reason: str
     tell_first: bool = False
@@ -127,7 +135,7 @@ class ActOnMachine:
 
 @dataclass(frozen=True, slots=True)
 class ForgetMachineActions:
-    """Forget this server's final actions up to then, because an operator cleared their count."""
+    """Discard this server's final actions up to this time; an operator cleared their count."""
 
     through_wall: float
 
@@ -147,8 +155,7 @@ Effect = (
 
 
 class Want(StrEnum):
-    """The possible orders for a group on a server: run it, stop and release it, or stop and keep
-    still."""
+    """The desired state of a group on a server: run, stop and release, or stop only."""
 
     RUN = "run"
     RELEASE = "release"
@@ -157,13 +164,12 @@ class Want(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class LocalWant:
-    """The order for one group on this server, at `epoch`. STOP ends everything at any epoch up to
-    it.
+    """The desired state of one group on this server, at `epoch`.
 
-    `proven` are digests of resources that came up once. `partial` tells whether the rest may run
-    without one of them; see `Ownership`. `cleared` is the last `clear` of the group: a new one
-    triggers the next try at once. `migrate_to` is the server to which the group can go while it
-    runs; "" if it has to stop first.
+    STOP applies to every epoch up to that one. `proven` are digests of resources that have started
+    successfully before. `partial` tells whether the rest may run without one of them; see
+    `Ownership`. `cleared` is the last `clear` of the group: a new one triggers a retry at once.
+    `migrate_to` is the target of a live migration; "" if the group has to stop first.
     """
 
     want: Want

@@ -10,7 +10,7 @@ _Value = TypeVar("_Value")
 
 
 class Changes(Generic[_Key, _Value]):
-    """Follows one table. Records are frozen, so the same object need not be looked into."""
+    """Tracks changes in one table. Records are immutable, so they are compared by identity."""
 
     def __init__(self) -> None:
         self._known: dict[_Key, _Value] = {}
@@ -21,7 +21,8 @@ class Changes(Generic[_Key, _Value]):
         if not known:
             known.update(table)
             return dict.fromkeys(known)
-        # Side by side while the keys are the same, which spares a look-up for each.
+        # While the keys are the same, iterate over both tables in parallel to save a look-up per
+        # key.
         is_aligned = list(table) == list(known)
         earlier = known.values() if is_aligned else map(known.get, table)
         replaced = list(compress(table, map(is_not, table.values(), earlier)))

@@ -1,5 +1,6 @@
-"""The one decision function. It runs the rules in a fixed order; branching by role happens only
-here.
+"""The one decision function.
+
+It runs the rules in a fixed order; branching by role happens only here.
 
 The agent's act loop, the simulator and `clusterctl diff` call it. Equal snapshots give equal
 decisions, byte for byte.
@@ -96,7 +97,7 @@ Steps = Generator[Decision, None, Decision]
 
 
 def decide(snapshot: Snapshot, settled: Settled | None = None) -> Decision:
-    """Return everything that this server should do now, and when to look again at the latest."""
+    """Return everything that this server should do now, and the latest time to decide again."""
     steps = decide_in_steps(snapshot, settled)
     try:
         while True:
@@ -107,14 +108,14 @@ def decide(snapshot: Snapshot, settled: Settled | None = None) -> Decision:
 
 
 def decide_in_steps(snapshot: Snapshot, settled: Settled | None = None) -> Steps:
-    """Decide, with a pause before each group's plan. `settled` spares those that need none."""
+    """Make a decision, yielding before each group is planned. Groups in `settled` are skipped."""
     snapshot = with_memo(snapshot)
     keys = Keys(snapshot.specs.cluster.metadata.name)
     if settled:
         settled.follow_owners(snapshot)
     mine = role(snapshot)
     if unreadable(snapshot, keys.coordinator, keys.fence_slot) is not None:
-        mine = Role.NONE  # somebody newer may decide, or be fencing us
+        mine = Role.NONE  # a newer coordinator may exist, or be fencing us
     if doubt(snapshot) is not None:
         mine = Role.NONE
     fencing = plan_fencing(snapshot, keys, mine, cold=barrier_reason(snapshot) is not None)
@@ -133,7 +134,8 @@ def decide_in_steps(snapshot: Snapshot, settled: Settled | None = None) -> Steps
     if mine is Role.DEPUTY:
         return _as_deputy(snapshot, base, fencing)
     if _victim(fencing.intent) == snapshot.me:
-        # An operator asked for it. Who is being fenced decides nothing, not even together with it.
+        # An operator requested it. A server that is being fenced decides nothing, not even in this
+        # step.
         own = base.own_writes + fencing.challenges
         fenced = replace(base, own_writes=own, writes=(fencing.intent,) if fencing.intent else ())
         return replace(fenced, take_coordinator=mine is Role.VACANT)
@@ -149,8 +151,10 @@ def _victim(intent: Write | None) -> str | None:
 
 
 def decide_locally(snapshot: Snapshot) -> Decision:
-    """Return only what concerns this server's own groups. It is asked at each change, because a
-    grant must not wait for verdicts about other groups. Only this function says what to `prepare`.
+    """Return only the part of the decision that concerns this server's own groups.
+
+    It runs on every change, because a grant must not wait for verdicts about other groups. Only
+    this function fills `prepare`.
     """
     snapshot = with_memo(snapshot)
     keys = Keys(snapshot.specs.cluster.metadata.name)
@@ -160,8 +164,10 @@ def decide_locally(snapshot: Snapshot) -> Decision:
 
 
 def _as_deputy(snapshot: Snapshot, base: Decision, fencing: FencingPlan) -> Decision:
-    """Challenge the coordinator at once, and depose it together with the intent to fence it. While
-    its silence is tolerated it is only deposed, so that somebody decides meanwhile."""
+    """Challenge a suspected coordinator, and depose it together with the intent to fence it.
+
+    While its silence is tolerated it is deposed but not fenced, so that decisions continue.
+    """
     own = base.own_writes + fencing.results + fencing.challenges
     holder = snapshot.coordinator
     intent = fencing.intent
@@ -196,7 +202,7 @@ def _as_coordinator(
     wake = [*fencing.wake_at, *drills_end(known), *maintenance_due(known), *waits_end(known)]
     if barrier is not None:
         wake += _barrier_end(known), known.now + LOOK_FOR_S / 4
-    # A slot that is freed right here leaves nothing to say about what is blocked until next time.
+    # If this decision frees the slot, what is blocked is known only at the next one.
     blocked = None if fencing.results else dict(fencing.blocked)
     plan = partial(_group, known, keys, blocked, fencing.unanswered, barrier, operations)
     limit = yield from _plan_groups(known, plan, settled, base, writes, wake)
@@ -232,8 +238,10 @@ def _plan_groups(
     writes: list[Write],
     wake: list[float],
 ) -> Generator[Decision, None, int]:
-    """Add what the groups need to `writes` and `wake`, until the transaction is full. Return how
-    many writes it may have."""
+    """Add what the groups need to `writes` and `wake`, until the transaction is full.
+
+    Return how many writes it may have.
+    """
     keys = Keys(known.specs.cluster.metadata.name)
     planned = Owners(known)  # all groups are planned together: later ones know of earlier grants
     places = places_of(known)
@@ -284,8 +292,11 @@ def _with_results(snapshot: Snapshot, results: tuple[Write, ...]) -> Snapshot:
 
 
 def _with_holds(snapshot: Snapshot, writes: tuple[Write, ...]) -> Snapshot:
-    """Return the snapshot with the holds that this decision records. Otherwise a group that must
-    stop without the agent could be granted together with a hold, which would then not bind."""
+    """Return the snapshot including the agent holds that this decision records.
+
+    Otherwise a group that must stop without the agent could be granted together with a hold, and
+    the hold would not protect it.
+    """
     new = {
         write.record.server: Stored(write.record, write.expected, snapshot.now)
         for write in writes
@@ -341,7 +352,11 @@ def _group(
 
 
 def _while_maybe_replaced(case: GroupCase, reason: str) -> GroupPlan:
-    """Leave a group with an owner that is here, and give it to nobody else. It can be stopped."""
+    """Restrict a group's plan while the store may have been replaced.
+
+    The group stays with an owner that is present and is granted to no other server. It can be
+    stopped.
+    """
     if case.record is not None and _is_here(case.snapshot, case.record):
         plan = unless_paused(case, plan_group(case))
         is_stop = case.operation is not None and case.operation.kind is OperationKind.STOP
@@ -431,8 +446,7 @@ def _loss_warning(verdict: Verdict, stored: Stored[Verdict] | None) -> Reason | 
 
 
 def barrier_reason(snapshot: Snapshot) -> str | None:
-    """Explain why nothing starts yet after a cold start: servers are missing, and the time is not
-    over."""
+    """Explain why the startup barrier still waits for missing servers after a cold start."""
     if is_bypassed(snapshot):
         return None
     for stored in snapshot.ownerships.values():
@@ -450,8 +464,10 @@ def barrier_reason(snapshot: Snapshot) -> str | None:
 
 
 def _is_here(snapshot: Snapshot, record: Ownership) -> bool:
-    """Return whether the boot that owns the group is heard right now, so that this is no cold
-    start. Its session alone proves nothing: it may be left from before a power loss."""
+    """Return whether heartbeats arrive from the boot that owns the group, ruling out a cold start.
+
+    Its session alone proves nothing: it may be left from before a power loss.
+    """
     if record.owner == snapshot.me:
         return record.boot_id == snapshot.boot_id
     peer = snapshot.peers.peers.get(record.owner or "")
@@ -459,8 +475,11 @@ def _is_here(snapshot: Snapshot, record: Ownership) -> bool:
 
 
 def _never_heard(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the server was not heard since this agent began. A session may be left from
-    before the power loss, because etcd prolongs all leases when it comes back."""
+    """Return whether no heartbeat has arrived from the server since this agent started.
+
+    A session may be left from before a power loss, because etcd extends all leases when it
+    restarts.
+    """
     peer = snapshot.peers.peers.get(server)
     return server != snapshot.me and (peer is None or peer.heard_at is None)
 

@@ -25,8 +25,10 @@ class Known:
     foreign: tuple[str, ...] = ()
 
     def guid(self, level: Mapping[str, Any], outlets: str) -> str | None:
-        """Return the GUID that the device must report before any command is sent: the one in the
-        spec, or else the one that was found."""
+        """Return the GUID that the device must report before any command is sent.
+
+        The GUID in the spec takes precedence over the discovered one.
+        """
         typed = typed_guid(level)
         return typed if typed is not None else dict(self.found).get(outlets)
 
@@ -35,8 +37,7 @@ class Known:
         return guid is not None and not says_nothing(guid) and is_among(guid, self.others)
 
     def identifies(self, guid: str | None, expected: str | None, outlets: str) -> bool:
-        """Return whether a device with this GUID surely belongs to this server and can be
-        believed."""
+        """Return whether a device with this GUID surely belongs to this server and is trusted."""
         if guid is None or is_among(guid, self.others) or outlets in self.lying:
             return False
         own = expected or self.uuid
@@ -44,8 +45,10 @@ class Known:
 
 
 def typed_guid(level: Mapping[str, Any]) -> str | None:
-    """Return the `guid` of a fence level, or of the first of its devices that has one. A GUID that
-    identifies no machine counts as absent."""
+    """Return the `guid` of a fence level, or of the first of its devices that has one.
+
+    A GUID that identifies no machine counts as absent.
+    """
     guids = (str(device.get("guid") or "") for _, device in fence_devices(level))
     return next((guid for guid in guids if not says_nothing(guid)), None)
 
@@ -58,6 +61,8 @@ def typed_guids(server: Server) -> Iterator[str]:
 
 
 def is_among(guid: str, others: Iterable[str]) -> bool:
-    """Return whether the GUID may belong to one of the others. A GUID that identifies no machine
-    may be anybody's."""
+    """Return whether the GUID may belong to one of the others.
+
+    A GUID that identifies no machine may be anybody's.
+    """
     return says_nothing(guid) or any(same_guid(guid, other) for other in others)

@@ -1,4 +1,4 @@
-"""Makes the specs that decisions use out of those that a user applied."""
+"""Derives the effective specs, which decisions use, from those that a user applied."""
 
 from reconciler.decide.mirrors.hybrid import with_standby_sides
 from reconciler.decide.snapshot import Specs
@@ -6,8 +6,10 @@ from specs.spec_set import SpecSet
 
 
 def specs_of(found: SpecSet, revision: int) -> Specs | None:
-    """Return the specs that decisions use: the given set and the groups that it implies; None
-    without a Cluster."""
+    """Return the effective specs: the given set plus the groups that it implies.
+
+    Return None if the set has no Cluster.
+    """
     if found.cluster is None:
         return None
     return with_standby_sides(

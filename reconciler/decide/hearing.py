@@ -1,5 +1,4 @@
-"""Defines what this server's pulse hears from the others. Plain data, produced by
-`ports.peers.Peers`."""
+"""Defines the heartbeat daemon's view of the other servers, as `ports.peers.Peers` reports it."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -16,15 +15,15 @@ class PathView:
 
 @dataclass(frozen=True, slots=True)
 class PeerView:
-    """One other server as this server's pulse sees it. Times are CLOCK_MONOTONIC seconds.
+    """One other server as the local heartbeat daemon sees it. Times are CLOCK_MONOTONIC seconds.
 
-    `suspect`: at least 2 heartbeats missed on all paths (the challenge may start).
-    `silent`: at least K missed on all paths. `heard_at`: newest heartbeat on any path.
-    `sees_silent`: the servers that this peer's own last heartbeat reports as silent.
-    `store`: what the peer says of its store: "quorum", "no-quorum" or "unknown".
-    `agent_alive`: the peer's pulse has heard from its agent within the dead-man deadline.
-    `distant`: the peer is no neighbour, so `heard_at` may be old although nothing is missed.
-    `generation`: that of the store which the peer had accepted when it was last heard.
+    `suspect`: at least 2 heartbeats missed on all paths (the challenge may start). `silent`: at
+    least K missed on all paths. `heard_at`: newest heartbeat on any path. `sees_silent`: the
+    servers that this peer's own last heartbeat reports as silent. `store`: the state of the peer's
+    store: "quorum", "no-quorum" or "unknown". `agent_alive`: the peer's heartbeat daemon has heard
+    from its agent within the dead-man deadline. `distant`: the peer is no neighbour, so `heard_at`
+    may be old although nothing is missed. `generation`: the store generation that the peer had
+    accepted when it was last heard.
     """
 
     server: str
@@ -42,25 +41,25 @@ class PeerView:
 
 @dataclass(frozen=True, slots=True)
 class PeersView:
-    """The pulse's whole view at `taken_at`.
+    """The complete view of the heartbeat daemon at `taken_at`.
 
-    `late_ms` is how late the pulse itself ran at worst within the last detection time (am I slow?).
-    `pulse_alive` is false if no view has come for longer than the pulse promises. `paused` means
-    that the pulse itself stood still for more than H.
+    `late_ms` is the daemon's worst scheduling delay within the last detection time. `pulse_alive`
+    is false if its next view is overdue. `paused` means that the daemon itself stalled for more
+    than one heartbeat interval.
 
-    `dead_man_s` is the deadline D that the pulse enforces. `proven_at` is the send time of the
-    newest renewal that it knows of, which outlives the agent. `watchdog_s` is the time-out of the
-    hardware watchdog that it feeds, 0 while none is armed. `holds` means that the pulse knows of
-    something here that must not outlive D, and will then stop feeding.
+    `dead_man_s` is the deadline D that the daemon enforces. `proven_at` is the send time of the
+    last lease renewal that it knows of, which outlives the agent. `watchdog_s` is the timeout of
+    the hardware watchdog that it feeds, 0 while none is armed. `holds` means that something here
+    must not outlive D, so the daemon will then stop feeding.
 
-    `condemned` means that the pulse found a poison pill for this boot. `stretch` is the newest
-    `agent hold` that it received, `stretched_until` its end. `asks` means that the pulse needs to
-    know which groups still belong to this server, because no majority and this server hear each
-    other, or because something is frozen here. `frozen` are the groups that the pulse keeps frozen
-    until the store has confirmed them. `thawed_at` tells when others continued.
+    `condemned` means that the daemon found a poison pill for this boot. `stretch` is the newest
+    `agent hold` that it received, `stretched_until` its end. `asks` means that the daemon needs to
+    know which groups still belong to this server, because it has no two-way contact with a
+    majority, or because something is frozen here. `frozen` are the groups that stay frozen until
+    the store has confirmed them. `thawed_at` tells when other groups were thawed.
 
-    `self_fencing` means that the pulse lets the watchdog reset this server when it is cut off; it
-    is None for a pulse that cannot. `unheard_since` tells since when no majority can have
+    `self_fencing` means that the daemon lets the watchdog reset this server when it is cut off; it
+    is None for a daemon that cannot. `unheard_since` tells since when no majority can have
     acknowledged a server; see `pulse.witnesses`.
     """
 
@@ -83,8 +82,10 @@ class PeersView:
     unheard_since: Mapping[str, float] = field(default_factory=dict)
 
     def was_frozen(self, since: float, group: str | None = None) -> bool:
-        """Return whether the group (any group, without a name) is frozen, or was at some moment
-        since then. Observations from that time say nothing."""
+        """Return whether the group (by default, any group) has been frozen since that time.
+
+        Observations made while it was frozen are meaningless.
+        """
         if group is None:
             return bool(self.frozen) or any(at >= since for at in self.thawed_at.values())
         return group in self.frozen or self.thawed_at.get(group, float("-inf")) >= since

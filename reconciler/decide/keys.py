@@ -1,5 +1,7 @@
-"""Builds every key of the store. No other module does (docs/concepts/objects.md tells who writes
-which)."""
+"""Builds every key of the store.
+
+No other module does (docs/concepts/objects.md tells who writes which).
+"""
 
 from dataclasses import dataclass
 

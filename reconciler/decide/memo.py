@@ -1,7 +1,7 @@
-"""Lets a decision ask the same question for each group, and pay for it once.
+"""Caches the results of pure rules for the duration of one decision.
 
-An agent's snapshot shows tables that change in place, so answers are kept only in a copy that is
-made for one decision. `dataclasses.replace` leaves them behind.
+An agent's snapshot refers to tables that change in place, so results are cached only in a copy made
+for one decision. `dataclasses.replace` drops the cache.
 """
 
 from collections.abc import Callable
@@ -16,7 +16,7 @@ _Answer = TypeVar("_Answer")
 
 
 def with_memo(snapshot: Snapshot) -> Snapshot:
-    """Return an equal snapshot that keeps answers. Its tables must not change while it is used."""
+    """Return an equal snapshot with a cache. Its tables must not change while it is used."""
     if snapshot.memo is None:
         snapshot = replace(snapshot)
         object.__setattr__(snapshot, "memo", {})
@@ -24,7 +24,7 @@ def with_memo(snapshot: Snapshot) -> Snapshot:
 
 
 def give_answer(snapshot: Snapshot, rule: Callable[[Snapshot], _Answer], answer: _Answer) -> None:
-    """Spare a memoized rule its work, because the caller has kept its answer up to date."""
+    """Put a result that the caller has kept up to date into the cache of a memoized rule."""
     if snapshot.memo is not None:
         snapshot.memo[rule, ()] = answer
 

@@ -1,13 +1,11 @@
-"""Explains why something cannot be done now: a text for people and, for rules, whether waiting
-helps."""
+"""Describes why something cannot be done now, and whether waiting may help."""
 
 from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
 class Obstacle:
-    """The reason. `passes` means that it may be gone in a moment, so the attempt is worth waiting
-    for."""
+    """The reason why something cannot be done now. `passes` means that it may be transient."""
 
     text: str
     passes: bool

@@ -11,7 +11,7 @@ from reconciler.decide.snapshot import Snapshot, Stored
 
 
 class OwnerIndex:
-    """What follows from ownerships and releases, carried from one decision to the next."""
+    """An index of groups by owner, kept from one decision to the next."""
 
     def __init__(self) -> None:
         self._owned: dict[str | None, dict[str, Stored[Ownership]]] = {}
@@ -20,7 +20,10 @@ class OwnerIndex:
         self._releases: Changes[str, Stored[Release]] = Changes()
 
     def follow(self, snapshot: Snapshot) -> set[str]:
-        """Answer the memoized rules about owners. Return the groups whose records have changed."""
+        """Update the index and the cached rules about owners.
+
+        Return the groups that have changed.
+        """
         ownerships = self._ownerships.take(snapshot.ownerships)
         for name, before in ownerships.items():
             if before is not None:

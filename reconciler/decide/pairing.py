@@ -1,6 +1,7 @@
-"""Connects two groups whose places depend on each other: the group that serves a hybrid disk, and
-the derived group, whose server follows on the other side. Plain data; `mirrors.hybrid` has the
-rules."""
+"""Links the primary group of a hybrid disk to the derived group that runs its secondary.
+
+This is plain data; `mirrors.hybrid` has the rules.
+"""
 
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -8,8 +9,11 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Pairing:
-    """The facts that one group of a pair needs about the other. `follows` means that this is the
-    derived one. `sites` maps the names of both server groups to their servers."""
+    """The facts that one group of a pair needs about the other.
+
+    `follows` means that this is the derived one. `sites` maps the names of both server groups to
+    their servers.
+    """
 
     partner: str
     follows: bool

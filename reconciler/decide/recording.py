@@ -1,6 +1,6 @@
-"""Writes a snapshot and a decision as JSON values, and reads the snapshot back, for `replay`.
+"""Serialises a snapshot and a decision as JSON, and loads the snapshot again for `replay`.
 
-It goes by the fields of the classes, so a new field is recorded without a line here.
+It follows the fields of the classes, so a new field needs no change here.
 """
 
 from collections.abc import Mapping, Set
@@ -17,20 +17,20 @@ _INPUTS = tuple(field.name for field in fields(Snapshot) if field.init and field
 
 
 def detached(snapshot: Snapshot) -> Snapshot:
-    """Return a copy that lasts. An agent's snapshot shows its tables, which change at any await."""
+    """Return an independent copy. An agent's snapshot shares tables that change at any await."""
     values = ((name, getattr(snapshot, name)) for name in _INPUTS)
     tables: dict[str, Any] = {name: dict(one) for name, one in values if isinstance(one, Mapping)}
     return replace(snapshot, **tables)
 
 
 def dump_inputs(snapshot: Snapshot) -> dict[str, Any]:
-    """Return all but the specs. Tables become lists of pairs, because some keys are pairs."""
+    """Serialise the snapshot without its specs. Tables become lists, as some keys are tuples."""
     values = ((name, getattr(snapshot, name)) for name in _INPUTS)
     return {n: _plain(list(one.items()) if isinstance(one, Mapping) else one) for n, one in values}
 
 
 def load_inputs(inputs: Mapping[str, Any], specs: Specs) -> Snapshot:
-    """Raise `ValueError` or `TypeError` if these are not the inputs of a decision."""
+    """Rebuild a snapshot. Raises `ValueError` or `TypeError` if the input is not a recorded one."""
     values = {}
     for name, (is_table, adapter) in _adapters().items():
         if name in inputs:
@@ -50,8 +50,10 @@ def _adapters() -> dict[str, tuple[bool, TypeAdapter[Any]]]:
 
 
 def dump_actions(decision: Decision) -> dict[str, Any]:
-    """Return what the decision writes, by key, and what else it does. Defaults are left out, so
-    that a version with more fields can be compared."""
+    """Return what the decision writes, by key, and what else it does.
+
+    Defaults are left out, so that a version with more fields can be compared.
+    """
     found: dict[str, Any] = {
         write.key: write.record and write.record.model_dump(mode="json", exclude_defaults=True)
         for write in (*decision.own_writes, *decision.writes)

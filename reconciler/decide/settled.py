@@ -40,11 +40,11 @@ class Settled:
         self._statuses: Changes[tuple[str, str], GroupStatus] = Changes()
 
     def follow_owners(self, snapshot: Snapshot) -> None:
-        """Begin a decision: answer `owned_by` from the ownership records that have changed."""
+        """Begin a decision: update the cached `owned_by` from the changed ownership records."""
         self._open |= self._owners.follow(snapshot)
 
     def unsettled(self, snapshot: Snapshot) -> list[str]:
-        """Forget what has changed, and return the groups that must be planned, in order."""
+        """Unsettle the groups whose inputs changed, and return all groups to plan, in order."""
         statuses, groups = self._statuses.take(snapshot.group_status), snapshot.specs.groups
         both = (*statuses.values(), *map(snapshot.group_status.get, statuses))
         common = (snapshot.unreadable, snapshot.store_life, losses(snapshot))
@@ -65,7 +65,7 @@ class Settled:
         return planning_order(snapshot, self._open)
 
     def _servers_with_news(self, snapshot: Snapshot) -> set[str]:
-        """Return the servers that may have ceased to be available and well."""
+        """Return the servers that may have become unavailable or unhealthy."""
         peers, slot = snapshot.peers.peers, snapshot.fence_slot
         boots = {name: peer.boot_id or "" for name, peer in peers.items()}
         tables = snapshot.sessions, snapshot.fences, snapshot.cordons, snapshot.holds, boots
@@ -76,12 +76,12 @@ class Settled:
         )
 
     def note(self, case: GroupCase, plan: GroupPlan) -> None:
-        """Take note of a plan that led to no write."""
+        """Record that a group's plan led to no write."""
         snapshot, name, owner = case.snapshot, case.name, case.owner
         if owner is None or plan != _NOTHING or availability(snapshot, owner) is not None:
             return
         if illness_of(snapshot, owner) is not None:
-            return  # it leaves as soon as another server is well
+            return  # it leaves as soon as another server is healthy
         is_held_back = name in _asked_for(snapshot) or pause_of_group(snapshot, name) is not None
         if not is_held_back and _stands_alone(case):
             self._servers[owner] = _of_server(snapshot, owner)

@@ -1,5 +1,4 @@
-"""Defines the frozen input of every decision: what the store, the pulse and this server report, and
-`now`.
+"""Defines the immutable input of every decision: stored records, heartbeats, local state, time.
 
 Times named `now`, `*_at` and `*_until` are CLOCK_MONOTONIC seconds of this server. `*_wall` is only
 for people and for windows of hours.
@@ -72,8 +71,10 @@ class Stored(Generic[R]):
 
 @dataclass(frozen=True)
 class Specs:
-    """The objects of the head revision, by name. It has no slots, because each decision caches
-    results in it."""
+    """The objects of the head revision, by name.
+
+    It has no slots, because each decision caches results in it.
+    """
 
     revision: int
     cluster: Cluster
@@ -85,8 +86,7 @@ class Specs:
     notifiers: Mapping[str, Notifier] = field(default_factory=dict)
     listeners: Mapping[str, Listener] = field(default_factory=dict)
     pairings: Mapping[str, Pairing] = field(default_factory=dict)
-    """Only groups with a hybrid disk, and those derived from them, are in it; see
-    `mirrors.hybrid`."""
+    """The groups with a hybrid disk, and those derived from them; see `mirrors.hybrid`."""
 
     @cached_property
     def timing(self) -> Timing:
@@ -120,7 +120,7 @@ class Specs:
         )
 
     def build_indexes(self) -> None:
-        """Compute now what the first decision would, which takes long with thousands of groups."""
+        """Build the indexes in advance, because that is slow with thousands of groups."""
         _ = self.relations, self._resources, self.health_monitors, self.attachments
         _ = self.promises_needed
 
@@ -129,8 +129,7 @@ class Specs:
         return self._resources.get(group, {})
 
     def servers_of(self, group: str) -> tuple[str, ...]:
-        """Return the servers that the group lists, the preferred ones first; without a list all
-        servers by name."""
+        """Return the group's servers in order of preference; by default all servers, by name."""
         if (found := self.groups.get(group)) is None:
             return ()
         if found.spec.servers is not None:
@@ -150,7 +149,7 @@ class Specs:
 
     @cached_property
     def attachments(self) -> Mapping[str, Mapping[str, Attachment]]:
-        """The addresses that follow reachability, by group and resource."""
+        """The addresses whose reachability affects placement, by group and resource."""
         found: dict[str, dict[str, Attachment]] = {}
         for name, resource in sorted(self.resources.items()):
             if (attachment := resource.spec.attachment()) is not None:
@@ -185,8 +184,10 @@ class Specs:
         return {}
 
     def digest_of(self, group: str) -> str:
-        """Return a short digest of the specs of the group and its resources. It changes when
-        somebody changes them."""
+        """Return a short digest of the specs of the group and its resources.
+
+        It changes when somebody changes them.
+        """
         if group not in self._digests:
             parts = [resource_digest(r) for r in self.resources_of(group).values()]
             if (own := self.groups.get(group)) is not None:
@@ -196,8 +197,10 @@ class Specs:
 
 
 def resource_digest(resource: Resource) -> str:
-    """Return a short digest of a resource's name and spec. Defaults do not count, so that agents of
-    two versions agree."""
+    """Return a short digest of a resource's name and spec.
+
+    Defaults do not count, so that agents of two versions agree.
+    """
     text = resource.spec.model_dump_json(exclude_defaults=True)
     return _digest(f"{resource.metadata.name}\n{resource.spec.type}\n{text}")
 
@@ -254,8 +257,7 @@ class LocalFence:
 
 @dataclass(frozen=True, slots=True)
 class LocalProbe:
-    """The result of this server's address probe for an operation: the MAC of each address that
-    answered, or the `error` that prevented the probe."""
+    """The result of an address probe: the MAC of each address that answered, or the `error`."""
 
     answered: Mapping[str, str] = field(default_factory=dict)
     error: str = ""
@@ -273,8 +275,7 @@ class OwnSession:
 
 @dataclass(frozen=True, slots=True)
 class KnownStore:
-    """The store that this server last worked with, kept on disk: its identity, generation and
-    revision."""
+    """The identity, generation and revision of the store that this server last used; on disk."""
 
     store_id: str
     generation: int
@@ -283,8 +284,10 @@ class KnownStore:
 
 @dataclass(frozen=True, slots=True)
 class PastAction:
-    """A final action that this server took on itself, kept on disk. `key` is the group's epoch that
-    caused it, "" for a monitor."""
+    """A final action that this server took on itself, kept on disk.
+
+    `key` is the group's epoch that caused it, "" for a monitor.
+    """
 
     action: str
     reason: str
@@ -297,9 +300,9 @@ class Snapshot:
     """Everything that a decision may look at.
 
     `fresh_at` is when the cache last heard from the store. `stood_still_at` is when this server,
-    its agent or its pulse was last found to have been paused. `absent_since` tells when the end of
-    a server's session was seen. Since `complete_since`, this server cannot have missed a change
-    (None: it may have).
+    its agent or its heartbeat daemon was last found to have been paused. `absent_since` tells when
+    the end of a server's session was seen. Since `complete_since`, this server cannot have missed a
+    change (None: it may have).
 
     `reread_due` means that the store was unreachable for long since its records were read, so they
     may be outdated, and others may have decided since. `unreadable` are keys whose record this
@@ -378,7 +381,7 @@ class Snapshot:
     suspected_at: Mapping[str, float] = field(default_factory=dict)
     deaf_at: Mapping[str, float] = field(default_factory=dict)
     read_off_at: Mapping[str, float] = field(default_factory=dict)
-    hardware_watchdog: bool | None = None  # it runs on while this machine stands still
+    hardware_watchdog: bool | None = None  # it runs on while this machine is stalled
     virtual_watchdog: bool | None = None  # a hypervisor can pause it with this machine
     watchdog_turns: int = 1  # how often it may count down before it resets
     memo: dict[object, Any] | None = field(default=None, init=False, compare=False, repr=False)

@@ -1,5 +1,7 @@
-"""Makes sortable ids for operations and events. The callers (CLI, loops) provide time and
-randomness."""
+"""Makes sortable ids for operations and events.
+
+The callers (CLI, loops) provide time and randomness.
+"""
 
 _ALPHABET = "0123456789ABCDEFGHJKMNPQRSTVWXYZ"  # Crockford: no I, L, O, U
 RANDOM_BYTES = 10

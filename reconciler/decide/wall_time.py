@@ -1,4 +1,4 @@
-"""Handles wall-clock times: how long ago something was, and how people read it in sentences."""
+"""Compares wall-clock times, and formats them for messages."""
 
 from datetime import UTC, datetime
 
@@ -7,8 +7,10 @@ CLOCK_SKEW_S = 60.0
 
 
 def is_recent(at_wall: float, window_s: float, now_wall: float) -> bool:
-    """Return whether it happened within the window. A stamp from the future was written by a wrong
-    clock and does not count."""
+    """Return whether it happened within the window.
+
+    A stamp from the future was written by a wrong clock and does not count.
+    """
     return -CLOCK_SKEW_S <= now_wall - at_wall < window_s
 
 

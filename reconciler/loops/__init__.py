@@ -1,1 +1,1 @@
-"""The async shell: observes, asks `decide`, acts. Everything it touches is a port."""
+"""The agent's async loops: they observe, call `decide`, and act, all through ports."""

@@ -47,12 +47,11 @@ ObeyMachine = Callable[[ActOnMachine | ForgetMachineActions], Awaitable[None]]
 """See `loops.machine.MachineActions.obey`."""
 
 TELL_S = 1.0
-"""Seconds that the reason of a reset may take to reach the store, if nobody is in danger
-meanwhile."""
+"""The timeout for storing the reason of a reset, in cases where the delay is safe."""
 
 LOOK_AGAIN_S = 1.0
 QUIET_S = 5.0
-"""A decision is made anew after this time, even if none of its inputs has changed."""
+"""A decision is made again after this time, even if none of its inputs has changed."""
 RESET_AGAIN_S = 5.0
 COMMIT_TIMEOUT_S = 2.0
 
@@ -68,7 +67,7 @@ async def _at_once(limit_s: float) -> None:
 
 
 class Quiet:
-    """Remembers that a loop's last decision holds until an input changes or the proof gets old."""
+    """Caches a loop's last decision until an input changes or the lease confirmation gets old."""
 
     def __init__(self, state: AgentState) -> None:
         self._state = state
@@ -76,7 +75,7 @@ class Quiet:
         self._until = float("-inf")
 
     def lasts(self) -> bool:
-        """Return whether the decision can be spared. If not, it must be made right now."""
+        """Return whether the last decision is still valid. If not, decide again right now."""
         before, self._inputs = self._inputs, self._state.calm_inputs()
         if before is None or before != self._inputs:
             self._until = float("-inf")
@@ -167,7 +166,7 @@ class LocalLoop:
 
 
 class CoordinationLoop:
-    """Writes what this server may decide, and starts the effects that belong to it."""
+    """Commits the writes of this server's decisions, and starts their side effects."""
 
     def __init__(
         self, state: AgentState, start_effects: Callable[[Sequence[Effect]], None]
@@ -204,10 +203,10 @@ class CoordinationLoop:
             await wait_for(self._state, self._wake, until)
 
     async def _decide_in_slices(self, snapshot: Snapshot) -> Decision:
-        """Return what is left to do of a decision, without holding up renewals and answers.
+        """Finish a decision in slices, so that lease renewals and challenge answers can run.
 
-        Fences are started and challenges written before the first pause, while the snapshot is
-        current. The other writes compare what they are based on, however late they are.
+        Fences are started and challenges written before the first slice ends, while the snapshot is
+        current. The other writes are conditional on their inputs, so a delay does no harm.
         """
         clock, steps = self._state.clock, decide_in_steps(snapshot, self._settled)
         done, pause_at = Decision(), clock.now() + SLICE_S
@@ -231,9 +230,9 @@ class CoordinationLoop:
             pause_at = clock.now() + SLICE_S
 
     async def _write(self, snapshot: Snapshot, decision: Decision) -> bool:
-        """Return True if everything was stored.
+        """Commit the writes, and return True if all were stored.
 
-        If not, the caller pauses before it decides again.
+        If not, the caller backs off before it decides again.
         """
         ok = True
         keep = self._state.on_decision(snapshot, decision)
@@ -335,7 +334,7 @@ class CoordinationLoop:
 
 
 async def rest_after(state: AgentState, took_s: float) -> None:
-    """Rest after a round of work in a large cluster, so that changes gather meanwhile.
+    """Sleep after a round of work in a large cluster, so that changes are batched.
 
     Otherwise each of many groups that start would cause a round over all, at real-time priority.
     """
@@ -344,7 +343,7 @@ async def rest_after(state: AgentState, took_s: float) -> None:
 
 
 async def wait_for(state: AgentState, event: asyncio.Event, seconds: float) -> None:
-    """Wait until the event is set. After `seconds` (of the port's clock) this sets it itself."""
+    """Wait until the event is set, or set it after `seconds` on the port's clock."""
     if event.is_set():
         return
     forget = state.clock.after(seconds, event.set)
@@ -355,7 +354,7 @@ async def wait_for(state: AgentState, event: asyncio.Event, seconds: float) -> N
 
 
 async def until_next_look(state: AgentState, event: asyncio.Event, period_s: float) -> None:
-    """Wait until the event is set, or a regular look is due; see `AgentState.next_look`."""
+    """Wait until the event is set, or a periodic check is due; see `AgentState.next_look`."""
     await wait_for(state, event, state.next_look(period_s))
 
 

@@ -101,7 +101,7 @@ class AgentLoops:
         )
 
     async def run(self) -> None:
-        """Run for ever. If one loop fails, all end, and the supervisor starts the agent again."""
+        """Run forever. If one loop fails, all end, and the supervisor starts the agent again."""
         try:
             async with asyncio.TaskGroup() as tasks:
                 self._runner_tasks = tasks

@@ -1,6 +1,6 @@
-"""Tells `clusterctl` what the resource agents of this server say of themselves.
+"""Answers requests of `clusterctl` for the metadata of this server's resource agents.
 
-Only an inquiry makes it run them. The answer has the lease of the inquiry, so both end together.
+The agents run only on an inquiry. The answer has the lease of the inquiry, so both expire together.
 """
 
 import asyncio
@@ -52,7 +52,7 @@ class AgentMetadataLoop:
             put = Put(key, answer.to_bytes(), inquiry.lease)
             await self._state.store.commit(Transaction((), (put,)))
         except StoreError:
-            return  # the command that asked does not wait any more, or does without this answer
+            return  # the command has stopped waiting, or does without this answer
 
     async def _ask(self, agent: str) -> AgentMetadata | str:
         async with self._free:

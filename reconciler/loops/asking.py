@@ -1,4 +1,4 @@
-"""Stores operations that an agent itself requests, in the same way as those of people."""
+"""Stores operations that the agent itself requests, in the same way as an operator's."""
 
 from reconciler.decide.records import Operation, OperationKind, Requester, name_of
 from reconciler.decide.ulid import RANDOM_BYTES, ulid
@@ -16,7 +16,7 @@ async def ask(
 ) -> None:
     """Store the operation, so that everybody sees it and `clusterctl` can cancel it.
 
-    `requester` is the kind of the requester and its name. If the store is out of reach, this only
+    `requester` is the kind of the requester and its name. If the store is unreachable, this only
     emits an event.
     """
     number = ulid(state.clock.wall(), state.rng.randbytes(RANDOM_BYTES))

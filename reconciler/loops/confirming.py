@@ -1,4 +1,4 @@
-"""Answers the pulse when it asks which groups still belong to this server; see `pulse.contact`.
+"""Confirms to the heartbeat daemon which groups this server still owns; see `pulse.contact`.
 
 Nothing is written: the store only compares this server's records with its own.
 """
@@ -16,17 +16,17 @@ LOOK_S = 1.0
 
 
 class ConfirmLoop:
-    """Asks the store about this server's groups for as long as the pulse wants to know."""
+    """Checks this server's ownerships in the store for as long as the heartbeat daemon asks."""
 
     def __init__(self, state: AgentState) -> None:
         self._state = state
         self._wake = state.new_wake()
 
     async def run(self) -> None:
-        """Run for ever.
+        """Run forever.
 
-        While the pulse asks, the answer is repeated: a server that no other one hears may lose its
-        groups at any moment.
+        The check is repeated while the daemon asks, because a server that no other one hears may
+        lose its groups at any moment.
         """
         state = self._state
         while True:
@@ -46,7 +46,7 @@ class ConfirmLoop:
         try:
             result = await state.store.commit(Transaction(compares, ()), timeout_s=ANSWER_S)
         except StoreError:
-            return  # the session loop reports that the store is out of reach
+            return  # the session loop reports that the store is unreachable
         if result.succeeded:
             state.peers.confirm(claim.groups, sent_at)
             return

@@ -16,7 +16,10 @@ from reconciler.ports.store import Put, StoreError, Transaction, Unchanged
 
 
 class StoreConsents:
-    """Reads the store right before it commits, because the agent's copy may be late."""
+    """Keeps format consents in the store.
+
+    It reads the store right before each commit, because the agent's cache may be stale.
+    """
 
     def __init__(self, state: AgentState) -> None:
         self._state = state
@@ -123,7 +126,8 @@ class StoreConsents:
         try:
             result = await state.store.commit(transaction, timeout_s=TIMEOUT_S)
         except StoreError as error:
-            # The consent may be stored as used all the same. Then the next try asks for a new word.
+            # The consent may still have been stored as used. The next attempt then asks for a new
+            # one.
             raise ConsentRefused(f"the store does not take the consent: {error}") from error
         if not result.succeeded:
             raise ConsentRefused("somebody else wrote at the same time")
@@ -131,7 +135,7 @@ class StoreConsents:
 
 @dataclass(frozen=True, slots=True)
 class _Found:
-    """The record of one disk, and what must not have changed when a consent is added."""
+    """A disk's consent record, and the conditions for adding a consent to it."""
 
     resource: str
     epoch: int

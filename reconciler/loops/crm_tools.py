@@ -28,13 +28,13 @@ TRIES = 5
 
 
 class CrmTools:
-    """Answers on a socket that only root can open."""
+    """Answers the calls of tools such as crm_attribute, on a socket that only root can open."""
 
     def __init__(self, state: AgentState, path: Path) -> None:
         self._state, self._path = state, path
 
     async def run(self) -> None:
-        """Run for ever."""
+        """Run forever."""
         self._path.unlink(missing_ok=True)
         server = await asyncio.start_unix_server(self._serve, self._path)
         self._path.chmod(0o600)
@@ -51,12 +51,12 @@ class CrmTools:
             writer.write(json_lines.encode(told))
             await writer.drain()
         except (OSError, ValueError, KeyError, TypeError):
-            pass  # whoever called is gone, or is no tool of ours
+            pass  # the caller has gone, or is not one of our tools
         finally:
             writer.close()
 
     async def answer(self, call: Call) -> Answer:
-        """Return the answer, once its change is stored."""
+        """Handle one call, and return its response once its change is stored."""
         snapshot = self._state.snapshot()
         if snapshot is None:
             return _not_now(call, "this server has not read the cluster's specs yet")

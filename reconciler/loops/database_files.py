@@ -12,7 +12,7 @@ from reconciler.ports.host import HostError
 from specs.resource import Resource
 
 FilesOutside = Callable[[Sequence[str], Sequence[str]], Awaitable[Sequence[str] | None]]
-"""From a group's resources and mount points to the paths outside; None if no database runs."""
+"""Maps a group's resources and mount points to database files outside them; None: no database."""
 
 NAMED_PATHS = 3
 
@@ -22,7 +22,7 @@ async def no_database(_resources: Sequence[str], _disks: Sequence[str]) -> None:
 
 
 class DatabaseFiles:
-    """What was last found for the groups whose disks are mounted here, by their first disk."""
+    """The last findings for each group whose disks are mounted here, keyed by its first disk."""
 
     def __init__(self, state: AgentState, files_outside: FilesOutside) -> None:
         self._state, self._files_outside = state, files_outside
@@ -58,7 +58,7 @@ class DatabaseFiles:
             paths = await self._files_outside(list(resources), points)
         except (HostError, OSError) as error:
             self._failures[disk] += 1
-            if self._failures[disk] == 2:  # a single look may fail because the group stops
+            if self._failures[disk] == 2:  # a single check may fail because the group stops
                 events.emit("database_files_unknown", group=group, resource=disk, reason=str(error))
             return
         self._failures.pop(disk, None)

@@ -17,7 +17,7 @@ from reconciler.diagnostics import decisions
 from reconciler.ports.clock import Clock
 
 DELAY_S = 1.0
-"""A failover gets the processor first."""
+"""Writing is delayed by this long, so that a failover gets the processor first."""
 
 PAUSE_S = 0.05
 MOST_WAITING = 64
@@ -26,7 +26,7 @@ _Kept = tuple[Snapshot, Decision, Sequence[Reason]]
 
 
 class DecisionLog:
-    """At the moment of a decision, only its tables are copied. They are written later."""
+    """Records decisions. Their tables are copied at once, and written to disk later."""
 
     def __init__(self, state_directory: Path, clock: Clock, version: str) -> None:
         self._directory, self._clock, self._version = state_directory, clock, version
@@ -34,7 +34,7 @@ class DecisionLog:
         self._wake = asyncio.Event()
 
     def note(self, snapshot: Snapshot, decision: Decision) -> Callable[[Sequence[Reason]], None]:
-        """Return what to call with the reasons of each transaction that the store has taken."""
+        """Return a callback to call with the reasons of each transaction that was committed."""
         inputs = detached(snapshot) if reasons_of(decision) else snapshot
         stored: list[Reason] = []
 

@@ -7,7 +7,7 @@ from reconciler.decide.servers.membership import hears_too_few
 
 
 class Doubts:
-    """The beginnings of present doubts, on this server's clock."""
+    """When each current suspicion of another server began, on this server's clock."""
 
     def __init__(self) -> None:
         self.suspected_at: dict[str, float] = {}
@@ -15,10 +15,10 @@ class Doubts:
         self._view: PeersView | None = None
 
     def follow(self, view: PeersView, servers: Collection[str], now: float) -> None:
-        """Take a view in.
+        """Update the times from a new heartbeat view.
 
-        A short pause of the pulse changes nothing: on a busy server one follows the other, and no
-        tolerance would ever end.
+        A short stall of the heartbeat daemon does not reset them: on a busy server stalls are
+        frequent, and no tolerance would ever expire.
         """
         if view is self._view or view.paused or not view.pulse_alive:
             return
@@ -31,6 +31,6 @@ class Doubts:
         }
 
     def begin_anew(self, now: float) -> None:
-        """Count from now, because this server stood still and may have missed signs of life."""
+        """Restart all times, because this server stalled and may have missed heartbeats."""
         self.suspected_at = dict.fromkeys(self.suspected_at, now)
         self.deaf_at = dict.fromkeys(self.deaf_at, now)

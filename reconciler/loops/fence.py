@@ -1,4 +1,4 @@
-"""Carries out effects on other machines: power off and judge the result, power on, probe addresses.
+"""Carries out fencing: powers servers off and on, judges the result, and probes addresses.
 
 Each agent executes an intent once. The outcome goes into the agent's state; this module writes
 nothing to the store.
@@ -50,7 +50,7 @@ ASK_MEMBERS_AGAIN_S = 0.25
 
 
 def reports_off_wrongly(server: str) -> str:
-    """Return the sentence about a device that reports *off* for a running server."""
+    """Return the message about a device that reports *off* for a running server."""
     return (
         f"the device reports power off, but {server} is running: either it belongs to another "
         "server, or its report is wrong"
@@ -66,7 +66,7 @@ class Prober(Protocol):
 
 
 class FenceLoop:
-    """Starts each effect as a task of its own."""
+    """Runs each fencing action as a separate task."""
 
     def __init__(self, state: AgentState, power: Power, prober: Prober) -> None:
         self._state, self._power, self._prober = state, power, prober
@@ -270,7 +270,7 @@ class FenceLoop:
             return LocalProbe(error=str(error))
 
     async def _member_answers(self, effect: ExecuteFence, report: PowerOffReport) -> bool:
-        """Return whether the victim's etcd runs. It does so even while agent and pulse hang."""
+        """Return whether the victim's etcd answers, which it does even if its agent hangs."""
         state, intent = self._state, effect.intent
         if state.specs is None or report.boot_id is not None:  # a new boot may answer by now
             return False
@@ -282,7 +282,7 @@ class FenceLoop:
         return member_runs_on(intent.victim, members)
 
     async def _listen(self, victim: str, since: float, until: float) -> None:
-        """Wait until the victim is silent or is heard again, but not for ever.
+        """Wait, with a timeout, until the victim is silent or is heard again.
 
         For a suspect that is silent already this takes no time. A server that was heard until now
         (an operator's fence) could send its next heartbeat at any moment.
@@ -305,7 +305,7 @@ class FenceLoop:
             self._state.events.emit("fence_prepare_failed", server=server, error=str(error))
 
     async def _look(self, effect: PrepareFence) -> None:
-        """Read the power of a silent server, and note it if its own device reads off.
+        """Poll the power state of a silent server, and record it if its own device reads off.
 
         This proves nothing. It only lets the fence begin, which reads again and judges the result.
         """
@@ -344,7 +344,7 @@ class FenceLoop:
             return
 
     async def _ask_members(self) -> None:
-        # A short time-out, because a missing member would use all of it, and the other answers
+        # A short timeout, because a missing member would use all of it, and the other answers
         # count.
         specs = self._state.specs
         timeout_s = specs.timing.challenge_timeout if specs else 0.15

@@ -19,14 +19,14 @@ UNFOLLOW_TIMEOUT_S = 10.0
 
 @dataclass(frozen=True, slots=True)
 class Follow:
-    """Both halves of the hook, bound to this server by the agent."""
+    """The callbacks of the `follow` hook, bound to this server by the agent."""
 
     begin: Callable[[Resource], Awaitable[None]]
     end: Callable[[Resource], Awaitable[None]]
 
 
 class FollowLoop:
-    """Runs one task for each resource whose type follows.
+    """Runs one task for each resource whose type has a `follow` hook.
 
     If the spec changes, the task is restarted.
     """
@@ -38,7 +38,7 @@ class FollowLoop:
         self._revision: int | None = None
 
     async def run(self) -> None:
-        """Run for ever. A follower that fails is reported, and started again at the next look."""
+        """Run forever. A failed task is reported, and restarted at the next check."""
         try:
             while True:
                 self._wake.clear()

@@ -1,4 +1,7 @@
-"""Tells a group's runner whether the pulse has frozen the group. See `pulse.freezing`."""
+"""Tells a group's runner whether the heartbeat daemon has frozen the group.
+
+See `pulse.freezing`.
+"""
 
 from reconciler.loops.resource_slot import ResourceSlot
 from reconciler.loops.state import AgentState
@@ -40,7 +43,8 @@ class GroupFreeze:
             frozen = self._state.peers.view().was_frozen(began, self._group)
             if not frozen and self._state.stalls() == stalls:
                 return observation
-            # The next look must begin later than the thaw: a quick one would not, again and again.
+            # The next check must begin after the thaw; an immediate one would be discarded
+            # repeatedly.
             await self._state.clock.sleep(LOOK_S)
 
     async def end(self) -> None:

@@ -9,7 +9,7 @@ from reconciler.ports.driver import KeepsUp, Permit, ResourceState
 
 
 class GroupPause:
-    """The pause of one group on this server. `is_on` while its runner only watches."""
+    """The pause of one group on this server. While `is_on`, its runner only observes."""
 
     def __init__(
         self, here: GroupSlots, freeze: GroupFreeze, permit: Callable[[int], Permit]
@@ -20,8 +20,8 @@ class GroupPause:
     async def look(self, epoch: int) -> bool:
         """Observe every resource, and return whether all are active.
 
-        What is active needs no start after the pause, whoever started it. It needs its upkeep,
-        though, which an agent that was restarted meanwhile has not begun.
+        An active resource needs no start after the pause, whoever started it. It does need its
+        background tasks, which an agent that was restarted meanwhile has not begun.
         """
         slots = list(self._here.slots.values())
         for slot in slots:
@@ -32,7 +32,7 @@ class GroupPause:
         return all(slot.state is ResourceState.ACTIVE for slot in slots)
 
     def reasons(self, phase: Phase) -> list[str]:
-        """Return a sentence for everything that is not as wanted."""
+        """Return a message for each resource that is not in its desired state."""
         if not self.is_on:
             return []
         if phase is not Phase.ONLINE and not self._here.slots:

@@ -37,7 +37,7 @@ FROZEN = "the group stands still until the store confirms that this server still
 
 
 class GroupRunner:
-    """The runner of one group. For `slots` see `GroupSlots`."""
+    """Starts, watches and stops one group on this server. For `slots` see `GroupSlots`."""
 
     def __init__(
         self,
@@ -106,7 +106,7 @@ class GroupRunner:
     def is_settled(self) -> bool:
         """Whether all desired resources were started and none has failed since `settled_at`.
 
-        Not while somebody works on one of them.
+        It is False while one of them is being worked on.
         """
         settled = self._settled and self.phase is Phase.ONLINE and not self.failure
         worked_on = any(slot.is_worked_on for slot in self.slots.values())
@@ -114,7 +114,7 @@ class GroupRunner:
 
     @property
     def settled_at(self) -> float:
-        """Since when all resources are up. After a freeze this time starts again."""
+        """The time since which all resources have been up. A freeze resets it."""
         return max(self._settled_at, self._freeze.thawed_at)
 
     def restart(self, resource: str | None, reason: str) -> bool:
@@ -146,7 +146,10 @@ class GroupRunner:
         return True
 
     async def run(self) -> None:
-        """Run for ever. A request to stop interrupts a start or a migration, and nothing a stop."""
+        """Run forever.
+
+        A stop request interrupts a start or a migration; nothing interrupts a stop.
+        """
         while True:
             want = self._want
             self._kick.clear()
@@ -187,7 +190,7 @@ class GroupRunner:
             if want.want is Want.RUN and replaced:
                 return
             if self._migrating and new is not None and new.migrate_to != want.migrate_to:
-                return  # somebody has the group stopped instead
+                return  # a stop of the group was requested instead
 
     async def _reach(self, want: LocalWant) -> None:
         if want.want is Want.RUN:
@@ -244,9 +247,10 @@ class GroupRunner:
         return self._want is not None and self._want.paused
 
     async def _only_watch(self) -> None:
-        """Report what people do to a paused group.
+        """Observe a paused group, and report manual changes to it.
 
-        The last look comes after the pause, so that nothing is done for what they have put right.
+        The last check comes after the pause, so that nothing is done about what an operator has
+        already fixed.
         """
         self._pause.is_on = True
         try:
@@ -384,7 +388,7 @@ class GroupRunner:
         return self._beside is None and self._start.retries.next_in() == 0.0
 
     async def _watch(self, want: LocalWant, revision: int) -> None:
-        """Return when a resource has deviated, or the spec or the desired state has changed."""
+        """Wait until a resource has deviated, or the spec or the desired state has changed."""
 
         def is_calm() -> bool:
             same = self._want == want and self._revision == revision
@@ -409,13 +413,13 @@ class GroupRunner:
                 return
 
     async def _look_again(self) -> None:
-        """Look at what was up before a wait: nothing may start on what ended meanwhile."""
+        """Recheck the resources that were up before a wait, so that none starts on a failed one."""
         for name in [name for name, slot in self.slots.items() if slot.is_up]:
             if self._why_not(self._epoch) is not None or await self._deviates(name):
                 return
 
     async def _deviates(self, name: str) -> bool:
-        """Look at a resource. Return whether it must be started again, or the group has failed."""
+        """Check a resource. Return whether it must be started again, or the group has failed."""
         slot = self.slots[name]
         observation = await self._freeze.look_at(slot)
         disks = await self._disk_problems(slot.resource, observation.state)
@@ -553,7 +557,7 @@ class GroupRunner:
         )
 
     async def _migrate(self, want: LocalWant) -> None:
-        """Copy the group to its next server while it runs, if all of it can go there that way."""
+        """Live-migrate the group to its next server, if all its resources support that."""
         slots = list(self.slots.values())
         whole = self.phase is Phase.ONLINE and slots and all(slot.is_up for slot in slots)
         if not want.migrate_to or not whole:
@@ -680,5 +684,5 @@ class GroupRunner:
         return self._reported
 
     async def close(self) -> None:
-        """End the upkeep without stopping anything: the agent ends, the services keep running."""
+        """End the background tasks when the agent exits. The services keep running."""
         await self._here.close()

@@ -19,10 +19,10 @@ MakeDriver = Callable[[Resource], Driver]
 
 
 class GroupSlots:
-    """The slots of one group.
+    """Tracks the resources of one group on this server, with one `ResourceSlot` for each.
 
     `slots` are the resources that run or may run, `rested` those that were seen stopped here.
-    `unstopped` names the ones that could not be stopped at the last try.
+    `unstopped` names the ones that could not be stopped at the last attempt.
     """
 
     def __init__(
@@ -66,7 +66,7 @@ class GroupSlots:
     async def adapt(
         self, resources: Mapping[str, Resource], names: Iterable[str], permit: Permit
     ) -> list[str]:
-        """Let running resources follow their new specs, as far as their types can.
+        """Apply new specs to running resources without a restart, where their types support it.
 
         Return those that must be stopped. Raises `PermitExpired`.
         """
@@ -81,9 +81,9 @@ class GroupSlots:
         return left
 
     async def take_over(self, resources: Mapping[str, Resource], gone: list[str]) -> None:
-        """Continue with new specs for the resources that the change does not disturb.
+        """Switch to the new specs for the resources that the change does not restart.
 
-        This works as after a restart of the agent.
+        They are adopted as after a restart of the agent.
         """
         for name, slot in list(self.slots.items()):
             if name not in gone and slot.resource.spec != resources[name].spec:
@@ -128,7 +128,7 @@ class GroupSlots:
             await asyncio.gather(limit, return_exceptions=True)
 
     def leave(self, names: Iterable[str]) -> None:
-        """Count these resources as gone although they were not seen stopped."""
+        """Treat these resources as stopped although that was not observed."""
         for name in names:
             self.rested[name] = self.slots.pop(name)
 
@@ -160,6 +160,6 @@ class GroupSlots:
         return [slot for _, slot in sorted({**rested, **self.slots}.items())]
 
     async def close(self) -> None:
-        """End the upkeep without stopping anything."""
+        """End the resources' background tasks without stopping the resources."""
         for slot in self.slots.values():
             await slot.driver.close()

@@ -30,7 +30,7 @@ MAX_UNKNOWN_S = 60.0
 
 
 class GroupStart:
-    """The starts of one group.
+    """Starts the resources of one group, and tracks which of them came up.
 
     `came_up` maps each resource that came up at this epoch to the digest of its spec. `was_online`
     is set once everything that had to start at this epoch has done so.
@@ -51,7 +51,7 @@ class GroupStart:
         self.was_online = False
 
     def adopt(self, came_up: Mapping[str, str]) -> None:
-        """Take over which resources an earlier agent saw come up at this epoch."""
+        """Restore the list of resources that an earlier agent saw come up at this epoch."""
         self.came_up = dict(came_up)
         self.was_online = bool(came_up)
 
@@ -75,7 +75,7 @@ class GroupStart:
         return frozenset(n for n, r in resources.items() if resource_digest(r) in digests)
 
     async def find_survivors(self, resources: Mapping[str, Resource], want: LocalWant) -> None:
-        """Find what an earlier agent left running, if storage that never came up could hold it.
+        """Find resources left running by an earlier agent that new storage could block.
 
         The slots keep their state, so that these resources are still adopted by a start.
         """
@@ -91,7 +91,7 @@ class GroupStart:
     def beside(
         self, missing: Collection[str], resources: Mapping[str, Resource], want: LocalWant
     ) -> frozenset[str]:
-        """Return which missing resources to start while the others run and are watched.
+        """Return the missing resources that can start in the background while the others run.
 
         These are the new ones, and those that depend on them.
         """
@@ -105,7 +105,7 @@ class GroupStart:
         return rest.waits if self._may_go_on(new, rest, proven, want) else frozenset()
 
     def held_back(self, resources: Mapping[str, Resource], want: LocalWant) -> frozenset[str]:
-        """Return the resources whose next try is not due yet, and those that depend on them."""
+        """Return the resources whose next attempt is not due yet, and those that depend on them."""
         resting = self.retries.resting()
         if not resting:
             return frozenset()
@@ -149,7 +149,7 @@ class GroupStart:
         resources: Mapping[str, Resource],
         want: LocalWant,
     ) -> set[str]:
-        """Schedule a retry for each chosen resource whose prerequisite is in doubt; return them.
+        """Schedule a retry for each chosen resource with an unverified dependency; return them.
 
         Otherwise a program could start on the empty mount point of its file system. Raises
         `PermitExpired` if a prerequisite must be repaired first, and `ResourceError` if its state
@@ -210,7 +210,7 @@ class GroupStart:
         """
         if want.partial and rest.serves:
             return True
-        # What was online before these were added is of use without them, even a mere address.
+        # What was online before these were added is useful without them, even if only an address.
         are_added = self.was_online and self.came_up.keys().isdisjoint(missing)
         serves = proven - rest.waits if are_added else proven & rest.serves
         return not proven & set(missing) and bool(serves)

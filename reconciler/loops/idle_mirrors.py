@@ -23,7 +23,7 @@ Roles = tuple[int, int]
 
 
 class Seen(NamedTuple):
-    """What is known of one side.
+    """What is known about one side of a hybrid disk.
 
     `roles` are the roles under which it was seen (`MirrorStatus.roles`). `mirror` was read from a
     disk that no server uses; `problem` says why that failed.
@@ -38,7 +38,7 @@ NOTHING = Seen()
 
 
 class IdleMirrors:
-    """Reads each disk once, and again when the roles have changed: until then it stays the same.
+    """Reads each unused hybrid disk once, and again whenever its roles have changed.
 
     A disk that cannot be read is tried again.
     """
@@ -49,7 +49,7 @@ class IdleMirrors:
         self._failed: dict[str, tuple[float, str]] = {}
 
     async def look(self, snapshot: Snapshot, name: str, *, engine: bool) -> Seen:
-        """Return what is known of a side, or NOTHING if nothing has to be settled.
+        """Return what is known about a side, or NOTHING if no restore has to be resolved.
 
         `engine` says whether an engine runs here. `snapshot` must be older than the engine's
         report.

@@ -13,7 +13,10 @@ PATH_LOST_S = 10.0
 
 
 class IncidentLoop:
-    """Epochs that an earlier agent started count as reported."""
+    """Reports failovers and lost heartbeat paths.
+
+    Epochs that an earlier agent started count as already reported.
+    """
 
     def __init__(self, state: AgentState) -> None:
         self._state, self._wake = state, state.new_wake()
@@ -70,7 +73,7 @@ class IncidentLoop:
         self._state.wake()
 
     def _check_paths(self, view: PeersView, now: float) -> None:
-        """Leave out a server that is silent on all paths, which has events of its own."""
+        """Report lost heartbeat paths. A server that is silent on all has its own events."""
         for name, peer in view.peers.items():
             for path, seen in peer.paths.items():
                 key = (name, path)

@@ -8,7 +8,7 @@ from reconciler.ports.store import Put, StoreError, Transaction, Unchanged
 
 
 class StoreJobRecords:
-    """Reads the agent's copy of the store. Each write compares all that was read there."""
+    """Reads job records from the agent's cache. Each write is conditional on what was read."""
 
     def __init__(self, state: AgentState) -> None:
         self._state = state

@@ -22,7 +22,7 @@ IDLE_S = 5.0
 TROUBLED_S = 1.0
 SHORTEST_S = 0.02
 GATHER_S = 0.1
-"""A start adds addresses through the same thread, and should not queue behind our questions."""
+"""The delay before links are queried, so that a start, which uses the same thread, goes first."""
 LATE_AFTER_MISSES = 2
 STEADY_AFTER_S = 60.0
 FORGET_AFTER_S = 3600.0
@@ -31,7 +31,7 @@ MOST_DOUBLINGS = 5
 
 @dataclass(slots=True)
 class History:
-    """One link or heartbeat path. Each further loss doubles the time until it is trusted again."""
+    """The history of a link or heartbeat path. Each loss doubles the time until it is trusted."""
 
     contact: Contact = Contact.STEADY
     out_since: float | None = None
@@ -55,7 +55,7 @@ class History:
     def works(self, now: float, limit_s: float) -> None:
         factor = 2 ** min(max(self.losses - 1, 0), MOST_DOUBLINGS)
         steady_after_s = max(STEADY_AFTER_S, limit_s) * factor
-        # A short interruption counts only while an earlier loss has not been lived down.
+        # A short interruption counts only while the link is not yet trusted after an earlier loss.
         is_probation = (self.out_since or now) < self.back_since + steady_after_s
         if self.contact is Contact.LOST or (self.out_since is not None and is_probation):
             self.back_since = now
@@ -102,7 +102,7 @@ class LinkLoop:
             self._wake.set()
 
     async def look(self) -> float:
-        """Bring the report up to date. Return the seconds until the next look."""
+        """Update the report. Return the seconds until the next check."""
         state, specs = self._state, self._state.specs
         if specs is None:
             return IDLE_S
@@ -160,7 +160,8 @@ class LinkLoop:
                 if path is None or peer.distant:
                     continue
                 history = self._paths[network, name] = before.get((network, name)) or History()
-                # After a pause of its own the pulse counts misses anew, so ask for the age too.
+                # After a stall the heartbeat daemon restarts its count of misses, so check the age
+                # too.
                 is_recent = _within(path.heard_at, view.taken_at, timing.silence)
                 if view.pulse_alive and is_recent and path.missed < LATE_AFTER_MISSES:
                     history.works(now, limit_s)

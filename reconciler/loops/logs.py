@@ -38,7 +38,11 @@ class LogsLoop:
                 await self._wake.wait()
 
     def _is_ready(self, query: LogQuery) -> bool:
-        """Wait for the specs, which name the units. The agent's own log may say why none come."""
+        """Return whether the query can be answered now.
+
+        That needs the specs, which name the units. A query for the agent's own log does not wait,
+        because that log may say why no specs arrive.
+        """
         return self._state.specs is not None or query.agent
 
     async def _answer(self, name: str, query: LogQuery, lease: int) -> None:
@@ -56,7 +60,7 @@ class LogsLoop:
         await self._send(name, LogBatch(note=note).to_bytes(), lease)
 
     async def _send(self, name: str, batch: bytes, lease: int) -> None:
-        """Store a batch. The command sees by the numbers if one is lost or comes twice."""
+        """Store a batch. Its number lets the command detect lost or duplicate batches."""
         state = self._state
         put = Put(state.keys.log_batch(state.me, name), batch, lease)
         for _ in range(TRIES):

@@ -1,4 +1,4 @@
-"""Tells when a silence has become a loss: its tolerance is over, or the server is being fenced."""
+"""Reports a silent server as lost once its tolerance has expired or it is being fenced."""
 
 from collections.abc import AsyncIterator
 
@@ -21,7 +21,7 @@ async def losses(
         wake.clear()
         view, due = state.peers.view(), None
         if view.paused or not view.pulse_alive:
-            continue  # the pulse itself cannot hear anybody
+            continue  # the heartbeat daemon itself cannot hear anybody
         silent = frozenset(name for name, peer in view.peers.items() if peer.silent)
         before &= silent
         snapshot = state.snapshot() if silent - before else None
@@ -36,7 +36,7 @@ async def losses(
 
 
 async def report_losses(state: AgentState) -> None:
-    """Run for ever. A stall that is tolerated must not raise the alarm of a silent server."""
+    """Emit an event for each lost server, forever. A tolerated stall raises no alarm."""
     async for snapshot, _, new in losses(state):
         for server in sorted(new) if snapshot.specs.timing.stall_tolerance else ():
             state.events.emit("server_silent", server=server)

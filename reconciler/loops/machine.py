@@ -16,10 +16,10 @@ from reconciler.ports.machine import ResetRefused
 from reconciler.ports.power import FenceError, Power
 
 LEAVE_S = 20.0
-"""Groups have this long to move away. Then the machine ends together with whatever still runs."""
+"""The timeout for evacuating groups. After it the action is taken, whatever still runs."""
 
 EVENTS_LEAVE_S = 0.5
-"""Time for the events to reach the others, so that they can read the reason."""
+"""The time allowed for events to reach the store, so that the reason can be read later."""
 
 _LOOK_S = 0.1
 _REMEMBERED = 50
@@ -35,7 +35,7 @@ class MachineActions:
         state.act_on_machine = self.take
 
     async def obey(self, effect: ActOnMachine | ForgetMachineActions) -> None:
-        """Carry out what the rules want. If something prevents it, report that once."""
+        """Take the final action that the rules decided on, or report once what prevents it."""
         if isinstance(effect, ForgetMachineActions):
             left = tuple(a for a in self._state.machine_actions if a.wall > effect.through_wall)
             self._remember(left)
@@ -57,7 +57,7 @@ class MachineActions:
         try:
             past = PastAction(action, reason, state.clock.wall(), key)
             if not self._remember((*state.machine_actions, past)[-_REMEMBERED:]):
-                return  # an action that is not counted could be repeated for ever
+                return  # an action that is not counted could be repeated forever
             state.events.emit("machine_action_taken", action=action, reason=reason)
             chosen = MachineAction(action)
             if chosen in IN_ORDER:
@@ -79,9 +79,9 @@ class MachineActions:
         return True
 
     async def _give_groups_away(self, reason: str) -> None:
-        """Drain this boot, as an orderly shutdown does.
+        """Drain this server for the current boot, as a graceful shutdown does.
 
-        It gets no new groups, and gives its own ones away.
+        It accepts no new groups, and evacuates its own.
         """
         state = self._state
         name = (Requester.FINAL_ACTION, state.me)
@@ -94,9 +94,9 @@ class MachineActions:
         return any(group.phase is not Phase.OFFLINE for group in self._state.local_groups.values())
 
     async def _end(self, action: MachineAction, reason: str) -> None:
-        """End the machine or the agent.
+        """Stop the machine or the agent.
 
-        If the machine does not obey, reset it: it must not simply continue.
+        If that fails, reset the machine: it must not simply continue.
         """
         state, machine = self._state, self._state.machine
         if action is MachineAction.STOP_AGENT:

@@ -1,4 +1,4 @@
-"""Keeps the checkpoints of this server's mirrors in the store, where no snapshot of it resets them.
+"""Keeps this server's mirror checkpoints in the store, where a VM snapshot cannot revert them.
 
 `adapters.linux.mirror_checkpoints` explains what they detect.
 """
@@ -18,7 +18,7 @@ MAX_KEPT = 1024
 
 
 class MirrorCheckpointLoop:
-    """Writes only while mirrored disks are written."""
+    """Publishes mirror checkpoints. It writes only while mirrored disks are being written to."""
 
     def __init__(self, state: AgentState, mirrors: DiskBindings) -> None:
         self._state, self._mirrors = state, mirrors

@@ -1,7 +1,7 @@
 """Tells the engines of mirrors when the other side's server is lost.
 
-So a write that waits for a dead server need not wait until the network notices. A stall within the
-tolerance is waited for, so that the mirror keeps both copies.
+So a write that waits for a dead server need not wait until the network notifications. A stall
+within the tolerance is waited for, so that the mirror keeps both copies.
 
 This is only a hint. No write is acknowledged by one side alone before the store's record allows it,
 and a side that is alive connects again and gets what it missed.
@@ -21,13 +21,13 @@ REASON = "nothing is heard of its server any more"
 
 
 class MirrorPeerLoss:
-    """Watches the pulse. `mirrors` are the engines of this server."""
+    """Watches the heartbeats for lost mirror peers. `mirrors` are the engines of this server."""
 
     def __init__(self, state: AgentState, mirrors: Mirrors) -> None:
         self._state, self._mirrors = state, mirrors
 
     async def run(self) -> None:
-        """Run for ever. Each loss of a server ends its connections once."""
+        """Run forever. Each time a server is lost, its mirror connections are closed once."""
         async for snapshot, lost, new in losses(self._state):
             names = mirrors_without(snapshot, lost, new)
             await asyncio.gather(*(self._cut(name) for name in names))

@@ -24,7 +24,7 @@ SOURCE_POLL_S = 0.1
 
 @dataclass(frozen=True, slots=True)
 class _Seen:
-    """What a commit compares. `at` are the revisions of the three keys."""
+    """The records that a commit is conditional on. `at` are the revisions of the three keys."""
 
     at: tuple[int, ...]
     ownership: Ownership | None
@@ -33,9 +33,9 @@ class _Seen:
 
 
 class StoreMirrorRecords:
-    """Reads and commits the records.
+    """Reads and commits mirror records.
 
-    The agent's copy may be late. So it alone is never enough to refuse a change, or to call it
+    The agent's cache may be stale, so it alone is never enough to refuse a change or to consider it
     done.
     """
 
@@ -85,7 +85,7 @@ class StoreMirrorRecords:
         change: Callable[[Current | None], Current | None],
     ) -> Current:
         self._state.handed_over.pop(resource, None)  # every new service begins with a commit
-        # Try with the agent's copy first. Writes are waiting, and this saves reading from the
+        # Try with the agent's cache first. Writes are waiting, and this saves reading from the
         # store. The transaction compares the copy; if it was late, read the records and try again.
         known = self._known(resource, group)
         with suppress(RecordLost):
@@ -147,7 +147,7 @@ class StoreMirrorRecords:
         return result.succeeded
 
     def _known(self, resource: str, group: str) -> "_Seen":
-        """Return the records from the agent's copy."""
+        """Return the records from the agent's cache."""
         maps = self._state.cache.maps
         owned, released = maps["groups"].get(group), maps["releases"].get(group)
         stored = maps["mirrors"].get(resource)

@@ -55,7 +55,7 @@ class MirrorReporter:
         self._names: tuple[int, tuple[str, ...]] = (-1, ())
 
     async def run(self) -> None:
-        """Run for ever. An engine that does not answer is reported, and ends nothing."""
+        """Run forever. An engine that does not answer is reported, and the loop continues."""
         while True:
             self._wake.clear()
             self._new_specs.clear()
@@ -70,7 +70,7 @@ class MirrorReporter:
                 await wait_for(self._state, self._new_specs, WITHOUT_ANY_S)
 
     async def _retire_unbound(self, snapshot: Snapshot, names: tuple[str, ...]) -> None:
-        """Retire, once, what older versions left of mirrors that are no longer in the specs."""
+        """Retire, once, the metadata that older versions left of mirrors no longer in the specs."""
         if self._has_retired or not isinstance(self._mirrors, DiskBindings):
             return
         mirrors = (snapshot.specs.resources[name].spec.mirror() for name in names)
@@ -81,7 +81,7 @@ class MirrorReporter:
             self._has_retired = True
 
     async def _rest(self, names: tuple[str, ...]) -> None:
-        """Wait until the next look is due, or until there is a request."""
+        """Wait until the next poll is due, or until there is a request."""
         deadline = self._state.clock.now() + LOOK_EVERY_S
         while (left := deadline - self._state.clock.now()) > 0:
             await wait_for(self._state, self._wake, left)
@@ -134,7 +134,7 @@ class MirrorReporter:
         self._state.mirror_sides_known = True
 
     def _report_lost_lineage(self, side: MirrorStatus) -> None:
-        """Emit an event when a disk that was mirrored counts as unknown data from now on."""
+        """Emit an event when a formerly mirrored disk is from now on treated as unknown data."""
         name = side.resource
         if name not in self._mirrored_disks:
             stored = self._state.cache.mirror_status.get((self._state.me, name))
@@ -200,7 +200,8 @@ class MirrorReporter:
 
     def _seen(self, snapshot: Snapshot, status: MirrorStatus, seen: Seen) -> MirrorStatus:
         fields: dict[str, Any] = {"roles": seen.roles}
-        # The snapshot is older than the engine's report, so a side that is merely late never lacks.
+        # The snapshot is older than the engine's report, so a side that is only late is never
+        # reported as missing data.
         stored = snapshot.mirrors.get(status.resource)
         if stored is not None and status.disk and status.server in stored.record.servers:
             named = stored.record.generation
@@ -237,7 +238,7 @@ class MirrorReporter:
 
 
 def _differs(old: MirrorStatus, new: MirrorStatus) -> bool:
-    """Return whether the new status is worth writing: it differs in more than the time of day."""
+    """Return whether the new status differs from the stored one in more than its timestamps."""
     return old.model_copy(update={"at_wall": new.at_wall}) != new
 
 
@@ -302,7 +303,7 @@ def _check(said: Mapping[str, Any]) -> MirrorCheck:
 
 
 def unfit(view: EngineView) -> str:
-    """Return why this side could not serve even if the record names it, or "".
+    """Return why this side could not become primary even if the record names it, or "".
 
     The record's own verdict is not repeated here, because this status may be older.
     """
@@ -319,7 +320,7 @@ def unfit(view: EngineView) -> str:
 
 
 def as_of(view: EngineView) -> float | None:
-    """Return up to when a following side has all data. None means up to now, or unknown."""
+    """Return the secondary's recovery point. None means that it is current, or unknown."""
     found = view.details.get("data_as_of")
     if view.serves or found is None:
         return None
@@ -346,7 +347,7 @@ def request(operation: Operation, name: str) -> Mapping[str, Any]:
 
 
 def result_text(operation: Operation, name: str, me: str) -> str:
-    """Return a sentence that says what was done."""
+    """Return a message that says what was done."""
     how = {"full": "everything is copied again", "checksum": "what differs is copied again"}
     limit = f"limited to {format_size(operation.limit)}/s" if operation.limit else "unlimited"
     texts = {

@@ -1,4 +1,4 @@
-"""One monitor on this server: when it is due, what its probe reports, and which step follows."""
+"""Runs one monitor on this server: schedules its probes and takes its recovery steps."""
 
 import asyncio
 import hashlib
@@ -31,14 +31,14 @@ from specs.scalars import format_duration
 
 LOOK_EVERY_S = 1.0
 GRACE_S = 15.0
-"""Extra time beyond the probe's own time-out, which is enforced where the probe runs."""
+"""Extra time beyond the probe's own timeout, which is enforced where the probe runs."""
 
 STORE_WAIT_S = 5.0
 RETELL_S = 60.0
 """How often a status that differs only in its times is stored."""
 
 WOKEN_GAP_S = 0.25
-"""Least time between two probes, however many events ask for one."""
+"""The minimum time between two probes, however many events trigger one."""
 
 
 class MonitorRun:
@@ -91,7 +91,7 @@ class MonitorRun:
         self._publish(self.status)
 
     async def run(self) -> None:
-        """Run for ever, one probe after the other."""
+        """Run forever, one probe after the other."""
         due, is_early, was_failing = 0.0, False, False
         while True:
             since = await self._until_due()
@@ -181,7 +181,7 @@ class MonitorRun:
         return self._runners().get(name)
 
     def _note_offline(self) -> None:
-        """Report the state OFFLINE, but not during a restart in place: the group stays online."""
+        """Report the state OFFLINE, except during a restart in place of an online group."""
         runner = self._runner_of(self._spec.companion or "")
         if runner is not None and runner.phase is Phase.ONLINE:
             return
@@ -219,7 +219,7 @@ class MonitorRun:
             await asyncio.gather(probe, limit, return_exceptions=True)
 
     def _with_start(self, sample: Sample, since: float) -> Sample:
-        """Wait for a target that has not served yet, if a slow start would look the same."""
+        """Apply the startup grace to a failure that could just be a slow start of the target."""
         if sample.healthy:
             self._served_since = since
         elif sample.start_grace_s and self._served_since != since:
@@ -227,7 +227,7 @@ class MonitorRun:
         return sample
 
     def _with_grace(self, sample: Sample, now: float) -> Sample:
-        """Turn a failure that may pass by itself into unknown, until its time is over."""
+        """Report a possibly transient failure as unknown until its grace period is over."""
         if not sample.grace_s:
             self._grace_began = None
             return sample
@@ -241,7 +241,7 @@ class MonitorRun:
         return replace(sample, healthy=None, reason=reason)
 
     def _is_stale(self, sample: Sample) -> bool:
-        """Return whether a failure rests on members that have not probed since the last step."""
+        """Return whether a failure relies on members not probed since the last recovery step."""
         members = (self._others[name] for name in self.members if name in self._others)
         return sample.healthy is False and any(
             member.status.state in _FAULTS and member.probed_at < self._stepped_at

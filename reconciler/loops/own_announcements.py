@@ -13,12 +13,15 @@ from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError, Network
 
 FIRST_S = 0.5
-"""A shorter silence is far from any tolerance, and a failover on evidence needs the processor."""
+"""The silence after which announcements begin.
+
+A shorter one is healthy within any tolerance, and a fast failover needs the processor.
+"""
 EVERY_S = 0.1
 
 
 async def announce_during_silences(state: AgentState, network: Network) -> None:
-    """Run for ever."""
+    """Run forever."""
     wake, before = state.new_wake(), set[str]()
     while True:
         await wake.wait()

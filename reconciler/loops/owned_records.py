@@ -19,7 +19,7 @@ class NotRead(Exception):
 async def read_record(state: AgentState, key: str, model: type[_R]) -> tuple[int, _R | None]:
     """Return (revision, record) of one key, or (0, None) if it does not exist.
 
-    This asks the store itself, because the agent's copy may be late. Raises `NotRead`.
+    This asks the store itself, because the agent's cache may be stale. Raises `NotRead`.
     """
     try:
         found = await state.store.get(key, timeout_s=TIMEOUT_S)

@@ -9,14 +9,14 @@ from reconciler.ports.probes import Sample
 
 
 class Posts:
-    """Reads the posts from the agent's copy of the store."""
+    """Reads posted failures from the agent's cache of the store."""
 
     def __init__(self, state: AgentState) -> None:
         self._state = state
         self._wakes = defaultdict[str, asyncio.Event](state.new_wake)
 
     def sample(self, monitor: str) -> Sample:
-        """Return what is posted, as a sample that wakes its monitor when that changes."""
+        """Return the posted state as a sample, which wakes its monitor when the state changes."""
         failure, wake = posted_failure(self._state.snapshot(), monitor), self._wakes[monitor]
 
         async def changed() -> None:

@@ -1,8 +1,8 @@
 """Prepares the resources of groups that will probably come to this server.
 
-That means checks, and a holder for programs. Nothing is activated: this module never gets a permit.
-When the grant comes, the group runners take over the prepared drivers. Their activation checks
-again what could not be prepared.
+It runs their checks, and forks a supervisor for each program. Nothing is activated: this module
+never gets a permit. When the grant comes, the group runners take over the prepared drivers. Their
+activation checks again what could not be prepared.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ AGAIN_S = 0.5
 """Prepare again after this time, because the results are valid for one second; see `binding`."""
 
 KEEP_S = 2.0
-"""Covers the time between the grant, when a group is no longer announced, and its first start."""
+"""How long prepared drivers are kept, to bridge the time between the grant and the first start."""
 
 
 @dataclass(slots=True)
@@ -86,12 +86,12 @@ class Preparation:
             task.add_done_callback(lambda _: self._report())
 
     def _report(self) -> None:
-        """Note which groups are prepared as far as they can be: a move waits for that."""
+        """Record which groups have finished preparing, because a move waits for that."""
         state = self._state
         expected = ((name, self._groups[name]) for name in self._wanted)
         done = frozenset(name for name, one in expected if one.was_done or not one.tasks)
         before, state.local_prepared = state.local_prepared, done
-        # In a failover nobody waits, and a decision would only take the processor.
+        # Nothing waits for this in a failover, and another decision would only use CPU time.
         if any(self._groups[name].stage == "releasing" for name in done - before):
             state.wake()
 

@@ -30,11 +30,15 @@ FAREWELL_S = 2.0
 """Time for the last records to reach everybody, before the store may lose its quorum."""
 
 ShutDown = Callable[[bool], Awaitable[None]]
-"""Shuts this server down in order, and (True) boots it again. Raises `HostError`."""
+"""Shuts this server down gracefully; with True it reboots. Raises `HostError`."""
 
 
 class ProcedureLoop:
-    """`runners` are not those of resources: the dead-man must not kill a package manager."""
+    """Takes this server's steps of the current procedure.
+
+    Its `runners` are separate from those of resources: the dead-man must not kill a package
+    manager.
+    """
 
     def __init__(self, state: AgentState, runners: Runners, shut_down: ShutDown) -> None:
         self._state, self._runners, self._shut_down = state, runners, shut_down
@@ -44,7 +48,7 @@ class ProcedureLoop:
         self._is_ending = False
 
     async def run(self) -> None:
-        """Run for ever."""
+        """Run forever."""
         state = self._state
         while True:
             self._wake.clear()
@@ -145,7 +149,7 @@ class ProcedureLoop:
             await self._shut_down(procedure.reboot)
 
     async def _store(self, stored: Stored[Procedure], **changes: Any) -> bool:
-        """Change the procedure unless somebody else has. Raises `StoreError`."""
+        """Update the procedure's record unless it has changed meanwhile. Raises `StoreError`."""
         state, key = self._state, self._state.keys.procedure(CLUSTER)
         value = stored.record.model_copy(update={**changes, "nonce": state.nonce()}).to_bytes()
         compares = (Unchanged(key, stored.mod_revision),)

@@ -1,7 +1,7 @@
-"""Sets up this server's pulse: configuration, keys, watchdog and kill list.
+"""Configures this server's heartbeat daemon: settings, keys, watchdog and kill list.
 
-The pulse outlives the agent, and may also be replaced. So a new pulse gets everything again. A
-deadline is only made longer once the other servers know of it.
+The daemon outlives the agent, and may also be replaced, so a new daemon is sent everything again. A
+deadline is extended only once the other servers know of it.
 """
 
 import asyncio
@@ -44,7 +44,7 @@ ANNOUNCED_AFTER_S = (0.0, 0.05, 0.2)
 
 
 class PulseSetup:
-    """Keeps the pulse set up.
+    """Keeps the heartbeat daemon configured.
 
     `group_of` names the group of a resource that runs here. `adopted` is set as soon as the agent
     knows what an earlier agent started.
@@ -62,11 +62,11 @@ class PulseSetup:
         self._config, self._state, self._peers, self._host = config, state, peers, host
         self._group_of, self._adopted = group_of, adopted
         self._watchdog = WatchdogKeeper()
-        self._armed: tuple[float, float] | None = None  # time-out, stall
+        self._armed: tuple[float, float] | None = None  # timeout, stall
         self._deadline = 0.0
 
     async def run(self) -> None:
-        """Run for ever."""
+        """Run forever."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.keep_kill_list())
             tasks.create_task(self.keep_cluster_keys())
@@ -75,7 +75,7 @@ class PulseSetup:
             tasks.create_task(announce_during_silences(self._state, self._host.network))
 
     async def keep_cluster_keys(self) -> None:
-        """Configure the pulse again whenever the file with the cluster's keys is replaced."""
+        """Reconfigure the heartbeat daemon whenever the cluster's key file is replaced."""
         path, seen = self._config.cluster_key_file, (0, 0)
         while True:
             await self._state.clock.sleep(self._state.next_look(KEYS_LOOK_S))
@@ -87,12 +87,12 @@ class PulseSetup:
                 known = json.loads(path.read_text())["keys"]
                 names = tuple(key_id(bytes.fromhex(key)).hex() for key in known)
             except (OSError, ValueError, KeyError, TypeError):
-                continue  # the pulse keeps its keys; `pulse_not_configured` reports it
+                continue  # the heartbeat daemon keeps its keys; `pulse_not_configured` reports it
             self.configure(specs)
             try:
                 await self._peers.ready()
             except PulseError:
-                continue  # the pulse's own events report this; try again
+                continue  # the heartbeat daemon's own events report this; try again
             seen = (entry.st_mtime_ns, entry.st_ino)
             self._state.cluster_keys = names
             self._state.files_keys = tuple(map(id_of, read_files_keys(path)))
@@ -109,7 +109,8 @@ class PulseSetup:
         try:
             keys = json.loads(self._config.cluster_key_file.read_text())["keys"]
         except (OSError, ValueError, KeyError, TypeError) as error:
-            # The groups here still need their agent, so it goes on. Others see the old pulse.
+            # The groups here still need their agent, so it continues. Others see the old heartbeat
+            # daemon.
             self._state.events.emit("pulse_not_configured", error=type(error).__name__)
             return
         self._peers.configure(
@@ -154,9 +155,9 @@ class PulseSetup:
         return min(wanted, promised, bound[0] if bound else wanted)
 
     def _bound(self) -> tuple[float, float] | None:
-        """Return the longest dead-man and watchdog times that groups were granted under.
+        """Return the maximum dead-man and watchdog timeouts that the groups' grants allow.
 
-        Until the store has been read, these are the times that the pulse holds.
+        Until the store has been read, these are the times that the heartbeat daemon holds.
         """
         snapshot, pulse = self._state.snapshot(), self._peers.view()
         if snapshot is not None:
@@ -164,7 +165,7 @@ class PulseSetup:
         return (pulse.dead_man_s, pulse.watchdog_s) if pulse.holds or pulse.self_fencing else None
 
     async def keep_watchdog(self) -> None:
-        """Keep the pulse's deadline and watchdog as this server's spec wants them."""
+        """Keep the dead-man deadline and the watchdog in line with this server's spec."""
         wake = self._state.new_wake()
         while True:
             wake.clear()
@@ -183,8 +184,9 @@ class PulseSetup:
             self._watchdog.forget()
             self._armed = None
         elif pulse.watchdog_s and not self._watchdog.is_open:
-            # The previous agent's pulse holds and feeds the device, which cannot be opened twice.
-            # Once this agent holds the descriptor, too, the device stays open when that pulse ends.
+            # The previous agent's heartbeat daemon holds and feeds the device, which cannot be
+            # opened twice. Once this agent holds the descriptor, too, the device stays open when
+            # that heartbeat daemon ends.
             if (lent := self._peers.borrow_watchdog()) is None:
                 return
             self._watchdog.adopt(lent)
@@ -207,7 +209,7 @@ class PulseSetup:
         self._state.watchdog_turns = self._watchdog.turns
 
     def _timeout(self, wanted: WatchdogSpec | None, timing: Timing) -> float:
-        """Return the time-out that the watchdog may have now, or 0 for no watchdog.
+        """Return the timeout that the watchdog may have now, or 0 for no watchdog.
 
         A longer one must wait, as in `_dead_man`. An open watchdog must be fed until the next boot,
         even if the spec does not want it any more.
@@ -222,7 +224,7 @@ class PulseSetup:
         return min(timeout, promised or timeout, bound[1] if bound else timeout)
 
     def _terms_of(self, resource: str) -> dict[str, Any]:
-        """Return what the pulse must know of a resource that runs here."""
+        """Return what the heartbeat daemon must know of a resource that runs here."""
         group = self._group_of(resource)
         specs = self._state.specs
         freeze = specs is None or may_freeze(specs, self._state.me, group)
@@ -254,7 +256,7 @@ class PulseSetup:
             self._state.events.emit("announcement_failed", resource="", reason=str(error))
 
     async def keep_kill_list(self) -> None:
-        """Keep the pulse informed of what to end if this agent does not come back."""
+        """Keep the heartbeat daemon's list of what to kill if this agent does not come back."""
         await self._adopted.wait()
         wake = self._state.new_wake()
         registered: list[KillEntry] | None = None  # unknown: maybe a previous agent's
@@ -263,7 +265,8 @@ class PulseSetup:
             entries, held_until = registered, self._peers.view().stretched_until
             is_held = bool(held_until) and self._state.clock.now() < held_until
             try:
-                # Without records nothing starts, and the old list knows better what a hold keeps.
+                # Without records nothing starts, and the old list is more accurate about what a
+                # hold keeps.
                 if not is_held or self._state.snapshot() is not None:
                     entries = await kill_list(self._host, self._terms_of)
             except HostError as error:

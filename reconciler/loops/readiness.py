@@ -1,8 +1,8 @@
-"""Finds out what this server lacks for the groups that it may have to start one day.
+"""Checks this server's prerequisites for the groups that it may have to start.
 
 Nothing is started. The result is published with the server's status: placement prefers servers that
-lack nothing, and people learn of a missing program before it is needed. `clusterctl apply` and
-`diff` ask the same for resources that are not applied yet (`Inquiry`).
+have all prerequisites, and operators learn of a missing program before it is needed. `clusterctl
+apply` and `diff` request the same check for resources that are not applied yet (`Inquiry`).
 """
 
 import asyncio
@@ -29,17 +29,17 @@ from reconciler.ports.inventory import StartCheck
 from specs.resource import Resource
 
 LOOK_EVERY_S = 20.0
-"""Time between two looks at the paths that the last answers depend on."""
+"""The interval for polling the paths that the last results depend on."""
 
 COMPARE_EVERY_S = 2.0
-"""The same until a start has shown which server's user IDs fit the files."""
+"""The polling interval until a start has shown which server's user IDs fit the files."""
 
 ANEW_S = 300.0
 """Everything is checked again after about this time, whether a path has changed or not."""
 
 AT_ONCE = 4
 LOOKS_AT_ONCE = 32
-"""Of checks that run no program. The inventory makes those of one moment in one process."""
+"""The maximum number of concurrent checks that run no program; they share one process."""
 TIMEOUT_S = 15.0
 
 
@@ -59,7 +59,7 @@ class StartChecks:
 
 @dataclass(frozen=True, slots=True)
 class _Known:
-    """What was found out for a resource, and until when that counts."""
+    """The cached result of a resource's check, and when it expires."""
 
     resource: Resource
     found: StartCheck
@@ -107,7 +107,7 @@ class ReadinessLoop:
         self._wake.set()
 
     async def run(self) -> None:
-        """Run for ever. A resource that cannot be checked ends nothing."""
+        """Run forever. If one resource cannot be checked, the loop continues."""
         clock, due, revision = self._state.clock, float("-inf"), 0
         while True:
             self._wake.clear()
@@ -137,28 +137,28 @@ class ReadinessLoop:
         mounted = mount_points(specs.resources.values())
         for resource, found in zip(due, await self._ask_all(due, mounted), strict=True):
             if found is not None:
-                # Not all of them at the same time again.
+                # Spread the next checks over time.
                 until = self._state.clock.now() + self._state.jitter(ANEW_S)
                 self._known[resource.metadata.name] = _Known(resource, found, until)
         await self._note_new_paths()
 
     def _is_due(self, name: str, resource: Resource, changed: frozenset[str] | None) -> bool:
-        """Return whether to check a resource.
+        """Return whether a resource is due for a check.
 
-        What was missing may be there at any time, whether a path shows it or not.
+        A missing prerequisite may appear at any time, even if no watched path changes.
         """
         known = self._known.get(name)
         if known is None or known.resource.spec != resource.spec or known.found.lacks:
             return True
         if known.found.runs or name in self._failing:
-            return True  # somebody may have stopped it; nobody could look the last time
+            return True  # it may have been stopped, or the last check could not run
         if any(warning.needs_action for warning in known.found.warnings):
             return True
         is_old = self._state.clock.now() >= known.until
         return is_old or changed is None or not changed.isdisjoint(known.found.looked)
 
     async def _changed_paths(self) -> frozenset[str] | None:
-        """Return the paths that differ from the last look; None if nobody can tell."""
+        """Return the paths that have changed since the last poll; None if that is unknown."""
         if not self._stamps:
             return frozenset()
         try:
@@ -176,12 +176,12 @@ class ReadinessLoop:
             try:
                 self._stamps |= await self._checks.stamps(new)
             except HostError:
-                return  # they are new at the next look, too
+                return  # they are new at the next check, too
 
     # -- what is asked for ---------------------------------------------------------------------
 
     async def _answer(self, specs: Specs | None) -> None:
-        """Answer each inquiry once. Its answer goes with it."""
+        """Answer each inquiry once. The answer is dropped when the inquiry ends."""
         found = self._state.cache.maps["inquiries"].items()
         asked = {name: stored for name, stored in found if stored.record.resources}
         self._answers = {name: said for name, said in self._answers.items() if name in asked}
@@ -224,7 +224,7 @@ class ReadinessLoop:
     async def _ask(
         self, resource: Resource, mounted: tuple[str, ...], applied: bool
     ) -> StartCheck | None:
-        """Check one resource. Return None if nobody could look."""
+        """Check one resource. Return None if the check could not run."""
         name = resource.metadata.name
         only_looks = isinstance(resource.spec, ResourceType) and resource.spec.readiness_only_looks
         async with self._free_to_look if only_looks else self._free:
@@ -273,7 +273,7 @@ class ReadinessLoop:
         self._publish()
 
     def _other_user_ids(self) -> dict[str, tuple[Lack, ...]]:
-        """Return by resource the users with other IDs than on the server where it last worked.
+        """Return, by resource, the users whose IDs differ from the server where it last worked.
 
         The current owner is no reference: it may be failing to start for this very reason.
         """

@@ -23,9 +23,11 @@ RESTART_LIMIT_S = 900.0
 """After this time, a restart no longer keeps other operations waiting."""
 
 RunScript = Callable[[str, Script, Mapping[str, str], float, str], Awaitable[Sample]]
-"""Runs a script as a process tree of its own, outside the agent. The arguments are the name of its
-log, the script, variables, time-out and directory. The script is ended at its time-out, and when
-the call is cancelled. Raises `ProbeUnavailable` or `HostError`."""
+"""Runs a script as a process tree of its own, outside the agent.
+
+The arguments are the name of its log, the script, variables, timeout and directory. The script is
+ended at its timeout, and when the call is cancelled. Raises `ProbeUnavailable` or `HostError`.
+"""
 
 
 async def run_script(

@@ -24,7 +24,7 @@ from specs.resource import DriftRule, Resource
 RETRY_PAUSE_S = 0.2
 OBSERVE_EVERY_S = 10.0
 LOOKS_PER_WAIT = 6
-"""Waiters outlast this many periodic looks, while all is well: they cost more than a look."""
+"""While healthy, change listeners are kept for this many checks; they cost more than a check."""
 UNKNOWN_PAUSE_S = 0.5
 HOLDS_S = 1.0
 """A repair that lasts this long has worked. A later deviation counts as a new one."""
@@ -32,7 +32,7 @@ HOLDS_S = 1.0
 
 @dataclass(frozen=True, slots=True)
 class Drift:
-    """A deviation: the state that was found, when, and until when it is left as it is."""
+    """A deviation from the desired state: what was found, when, and until when it is tolerated."""
 
     found: ResourceState
     since: float
@@ -80,7 +80,7 @@ class ResourceSlot:
     async def activate(self, permit: Permit, retries: int) -> None:
         """Start the resource, with retries.
 
-        Raises `PermitExpired`, or `ResourceError` after the last try, which names the resource.
+        Raises `PermitExpired`, or `ResourceError` after the last attempt, which names the resource.
         """
         began = self._state.clock.now()
         for attempt in range(retries + 1):
@@ -110,7 +110,7 @@ class ResourceSlot:
             self._state.wake()
 
     async def migrate(self, epoch: int, to: str) -> bool:
-        """Copy the resource to another server. Return whether it has arrived, and ended here."""
+        """Live-migrate the resource. Return whether it runs on the target and no longer here."""
         began = self._state.clock.now()
 
         def tell(progress: str) -> None:
@@ -159,9 +159,9 @@ class ResourceSlot:
             )
 
     def is_repaired(self, found: ResourceState) -> bool:
-        """Return whether this deviation gets repaired.
+        """Return whether this deviation is to be repaired.
 
-        A resource that failed by itself always is.
+        A resource that failed by itself is always repaired.
         """
         if found is ResourceState.FAILED:
             return True
@@ -171,7 +171,7 @@ class ResourceSlot:
 
     @property
     def left_s(self) -> float:
-        """For how many more seconds a change by hand is left as it is."""
+        """The remaining seconds for which a manual change is tolerated."""
         return self._drift.until - self._state.clock.now() if self._drift is not None else 0.0
 
     def take_counts(self, other: "ResourceSlot") -> None:
@@ -204,18 +204,18 @@ class ResourceSlot:
 
     @property
     def was_left(self) -> bool:
-        """Whether drift was left as it is for a while, and is to be repaired now."""
+        """Whether drift was tolerated for a while, and is to be repaired now."""
         drift = self._drift
         return drift is not None and drift.until > drift.since and self.left_s <= 0
 
     @property
     def is_worked_on(self) -> bool:
-        """Whether somebody is believed to work on the resource, so that monitors must not judge."""
+        """Whether somebody seems to be working on the resource, so that monitors must ignore it."""
         return self.is_left and self._rule.is_work
 
     @property
     def left(self) -> str:
-        """A sentence about drift that is not repaired, or ""."""
+        """A message about drift that is not repaired, or ""."""
         if self._drift is None or not self.is_left:
             return ""
         reason = f": {self.reason}" if self.reason else ""
@@ -280,7 +280,7 @@ class ResourceSlot:
             self._last_known = state
 
     def _named(self, error: ResourceError) -> str:
-        """Return the error as a sentence about this resource."""
+        """Return the error as a message about this resource."""
         text = str(error)
         return text if text.startswith(f"{self.name} ") else f"{self.name}: {text}"
 
@@ -301,10 +301,10 @@ async def first_change(
     state: AgentState,
     is_calm: Callable[[], bool] = lambda: False,
 ) -> list[str]:
-    """Return the resources that may have changed, or none after an alarm or a time-out.
+    """Wait for a change, and return the resources concerned; none after an alarm or a timeout.
 
-    After a start that is all of them, and each call costs a waiter for every resource. While
-    `is_calm()` holds, the caller needs no return after each periodic look.
+    After a start all resources are returned, and each call costs a listener for every resource.
+    While `is_calm()` holds, periodic checks do not end the wait.
     """
     waiters = {
         asyncio.ensure_future(slot.driver.changed()): name for name, slot in sorted(slots.items())

@@ -17,7 +17,7 @@ _Result = TypeVar("_Result")
 
 
 class RightToFence:
-    """The right to execute one intent.
+    """This server's authority to execute one fence intent.
 
     Once this server's session is gone, other servers may take over the fence slot. So no command
     may be sent without a session.
@@ -58,7 +58,7 @@ class RightToFence:
             await asyncio.gather(device, watch, return_exceptions=True)
 
     async def _over(self) -> str:
-        """Return once the right is lost or no longer needed, with the reason."""
+        """Wait until the right to fence is lost or no longer needed, and return the reason."""
         state = self._state
         while True:
             interval = state.specs.timing.heartbeat_interval if state.specs else 0.1
@@ -81,7 +81,7 @@ class RightToFence:
             return not self._sent
 
     def _lost(self) -> str:
-        """Return why the right is lost, or "".
+        """Return why the right to fence is lost, or "".
 
         Other servers count from the last proof of this server's session. The dead-man time is well
         below that.

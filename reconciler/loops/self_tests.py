@@ -18,7 +18,7 @@ from specs.guid import same_guid
 TEST_EVERY_S = 300.0
 LOOK_S = 3.0
 WRITES = 3
-"""Tries to write a result, because several agents may find the same at the same time."""
+"""The number of attempts to store a result, because several agents may write it at once."""
 
 
 class SelfTests:
@@ -33,7 +33,7 @@ class SelfTests:
         self.results: dict[tuple[str, int], FencingTest] = {}
 
     async def run(self) -> None:
-        """Run for ever, and test each fence device of every server.
+        """Run forever, and test each fence device of every server.
 
         This includes the server's own device, which has to work when other servers need it.
         """
@@ -51,7 +51,7 @@ class SelfTests:
                 state.wake()
 
     def forget(self) -> None:
-        """Test all devices again, because the specs have changed."""
+        """Schedule a new test of all devices, because the specs have changed."""
         self._tested.clear()
 
     def _levels(self, server: str) -> tuple[dict[str, Any], ...]:

@@ -1,7 +1,8 @@
 """Keeps this agent's session in the store, and answers challenges at once.
 
 A session is created only by a transaction that finds no open fence of this server and unchanged
-ownership records. So a server that still owns a group after it has owned it all the time.
+ownership records. So if the server owns a group in the new session, it has owned it without
+interruption.
 """
 
 import asyncio
@@ -50,7 +51,7 @@ class SessionLoop:
         self._remember_at = float("-inf")
 
     async def run(self) -> None:
-        """Run for ever, and keep a session whenever the store allows it."""
+        """Run forever, and keep a session whenever the store allows it."""
         state = self._state
         while True:
             snapshot = state.snapshot()
@@ -162,7 +163,7 @@ class SessionLoop:
         return self._remember(snapshot, snapshot.revision, always=True)
 
     def _remember(self, snapshot: Snapshot, revision: int, *, always: bool = False) -> str | None:
-        """Save the store's identity and revision durably. Return a sentence if that failed."""
+        """Save the store's identity and revision durably. Return a message if that failed."""
         state = self._state
         known, now = state.known_store, state.clock.now()
         if not snapshot.store_id or (not always and now < self._remember_at):
@@ -198,8 +199,8 @@ class SessionLoop:
         self._remember(snapshot, snapshot.revision)
         timing = snapshot.specs.timing
         if self._asked_ttl not in (0.0, timing.session_ttl) and not slot_open(snapshot):
-            # A lease keeps its life, which the other deadlines must fit. The next session replaces
-            # this one in a single write.
+            # A lease's TTL cannot change, and the other deadlines must fit it. The next session
+            # replaces this one in a single write.
             state.own_session = None
             return
         state.renewal_due.clear()
@@ -266,7 +267,8 @@ class SessionLoop:
 
     def _report(self, store: str) -> None:
         state = self._state
-        # Report no proof before the first one: the pulse's older proof must continue to age.
+        # Report no proof before the first one: the heartbeat daemon's older proof must continue to
+        # age.
         state.peers.report(
             store=store,
             proven_at=state.proof_at if state.proven else None,
@@ -275,7 +277,10 @@ class SessionLoop:
 
 
 def _facts(snapshot: Snapshot) -> dict[str, float]:
-    """Return how long this server may act after its last proof, both now and in the near future."""
+    """Return the deadlines to publish: how long this server may act after its last renewal.
+
+    They cover both the current settings and those about to take effect.
+    """
     pulse, server = snapshot.peers, snapshot.specs.servers.get(snapshot.me)
     timing, watchdog = snapshot.specs.timing, server.spec.watchdog if server else None
     wanted = timing.watchdog_timeout(watchdog.timeout, snapshot.watchdog_turns) if watchdog else 0.0
@@ -286,11 +291,11 @@ def _facts(snapshot: Snapshot) -> dict[str, float]:
 
 
 def waits_for_watchdog(snapshot: Snapshot, age_s: float) -> bool:
-    """Return whether to delay the session because the pulse is about to arm the watchdog.
+    """Return whether to delay the session because the watchdog is about to be armed.
 
     A session created now would promise no watchdog. A group granted at once, as at a cold start,
-    could then never be taken over by the passing of time alone. The delay is limited by the age of
-    this agent, so a watchdog that cannot be armed does not keep the server out.
+    could then never be taken over on a timeout. The delay is limited by the age of this agent, so a
+    watchdog that cannot be armed does not keep the server out.
     """
     server = snapshot.specs.servers.get(snapshot.me)
     wanted = server is not None and server.spec.watchdog is not None
@@ -298,7 +303,7 @@ def waits_for_watchdog(snapshot: Snapshot, age_s: float) -> bool:
 
 
 class RereadLoop:
-    """Reads the records again after the store was out of reach. Nothing starts before that.
+    """Reads the records again after the store was unreachable. Nothing starts before that.
 
     The watch may be far behind at that time, because it may follow a member that is itself behind.
     """
@@ -307,7 +312,7 @@ class RereadLoop:
         self._state = state
 
     async def run(self) -> None:
-        """Run for ever."""
+        """Run forever."""
         state = self._state
         while True:
             await state.regained.wait()
@@ -322,7 +327,7 @@ class RereadLoop:
 
 
 class AnswerLoop:
-    """Answers challenges, ahead of everything else."""
+    """Answers liveness challenges, with priority over all other work."""
 
     def __init__(self, state: AgentState) -> None:
         self._state = state

@@ -1,8 +1,8 @@
-"""Runs the processes for HTTP and for notices, each only while there is work for it.
+"""Runs the HTTP and notification processes (sidecars), each only while it has work.
 
-They run at normal priority and end with the agent; the HTTP process first bridges its restart for
-load balancers. Whatever a client or a receiver does happens to them, never to the agent, which only
-answers their questions.
+They run at normal priority and exit with the agent; the HTTP process first keeps answering load
+balancers while the agent restarts. They isolate the agent from clients and receivers: the agent
+only answers their requests.
 """
 
 import asyncio
@@ -31,7 +31,7 @@ WEB, NOTICES = "clusterctl.web", "clusterctl.notices"
 API_SOCKET = "api.sock"
 
 SILENT_S = 60.0
-"""A sidecar asks something every few seconds. After this long without a word it is killed."""
+"""A sidecar that sends nothing for this long is killed. Normally it asks every few seconds."""
 
 SETTLE_S = 0.1
 LOOK_S = 1.0
@@ -73,7 +73,7 @@ class Sidecars:
 
     @asynccontextmanager
     async def _listening(self) -> AsyncIterator[None]:
-        """Listen on the API's socket. The agent accepts nobody: it starts the process that does."""
+        """Listen on the API socket. The agent accepts no connection; it starts the HTTP process."""
         path = self._config.run_directory / API_SOCKET
         with socket.socket(socket.AF_UNIX) as listening:
             try:
@@ -129,13 +129,13 @@ class Sidecars:
             await clock.sleep(pause)
 
     async def _attend(self, module: str, wake: asyncio.Event) -> None:
-        """Start the process and serve it. Raises when it hangs, or ends before it is done."""
+        """Start the sidecar and answer its requests. Raises if it hangs or exits prematurely."""
         fd = self._api_socket.fileno() if self._api_socket and module == WEB else None
         self._informed.discard(module)
         ours, theirs = socket.socketpair()
         with ours:
             with theirs:
-                # Not asyncio's: that kills the process when the agent ends.
+                # Not an asyncio subprocess, which would be killed when the agent exits.
                 process = subprocess.Popen(  # noqa: ASYNC220
                     children.command(module, site=True),
                     stdin=theirs.fileno(),
@@ -187,7 +187,7 @@ class Sidecars:
 
     async def _save_listeners(self) -> None:
         state = self._state
-        with suppress(StoreError):  # tried again at the next look
+        with suppress(StoreError):  # tried again at the next check
             for name, status in tuple(self._unsaved.items()):
                 if state.specs is not None and name in state.specs.listeners:
                     put = Put(state.keys.listener_status(state.me, name), status.to_bytes())

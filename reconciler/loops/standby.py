@@ -1,6 +1,6 @@
 """Runs the standby scripts of groups that run on other servers (`decide.local.standby_scripts`).
 
-Each runs once for each epoch, outside the agent, with its own time-out. A script that is no longer
+Each runs once for each epoch, outside the agent, with its own timeout. A script that is no longer
 wanted is killed. Only this agent knows which scripts were run. So after a restart of the agent, the
 scripts of groups that run elsewhere run again, as a recovery.
 """
@@ -37,7 +37,7 @@ class StandbyLoop:
         self._found: dict[str, Resource] = {}
 
     async def run(self) -> None:
-        """Run for ever. A script that fails is reported, and ends nothing."""
+        """Run forever. A failed script is reported, and the loop continues."""
         await self._state.cache.status_synced.wait()
         try:
             while True:

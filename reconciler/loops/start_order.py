@@ -49,7 +49,7 @@ def wanted(resources: Mapping[str, Resource], stopped: Iterable[str]) -> dict[st
 
 
 def why_unwanted(resources: Mapping[str, Resource], stopped: Collection[str]) -> list[str]:
-    """Return a sentence for each resource that stays stopped because another one is."""
+    """Return a message for each resource that stays stopped because another one is."""
     causes: dict[str, str] = {}
     for cause in sorted(stopped):
         for name in resources.keys() - wanted(resources, [cause]).keys() - set(stopped):

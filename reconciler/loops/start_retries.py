@@ -1,6 +1,6 @@
-"""Resources that cannot start while the rest of their group runs.
+"""Tracks retries of resources that cannot start while the rest of their group runs.
 
-For each, this keeps the reason, and when it is tried again.
+For each, it keeps the reason and the time of the next attempt.
 """
 
 from collections.abc import Collection, Mapping
@@ -14,7 +14,7 @@ from specs.resource import Resource
 
 @dataclass(frozen=True, slots=True)
 class _Waiting:
-    """One resource that waits for its next try."""
+    """One resource that waits for its next attempt."""
 
     resource: Resource
     reason: str
@@ -34,7 +34,7 @@ class StartRetries:
         return name in self._waiting
 
     def add(self, resource: Resource, reason: str) -> float:
-        """Count one more failed start. Return the pause before the next one."""
+        """Count one more failed start. Return the backoff before the next attempt."""
         name, clock = resource.metadata.name, self._state.clock
         known = self._waiting.get(name)
         tries = known.tries + 1 if known is not None else 1
@@ -57,12 +57,12 @@ class StartRetries:
         self._waiting.clear()
 
     def resting(self) -> frozenset[str]:
-        """Return the resources whose next try is not due yet."""
+        """Return the resources whose next attempt is not due yet."""
         now = self._state.clock.now()
         return frozenset(name for name, w in self._waiting.items() if w.due_at > now)
 
     def next_in(self) -> float | None:
-        """Return the seconds until the next try, or None if nothing waits."""
+        """Return the seconds until the next attempt, or None if nothing waits."""
         now = self._state.clock.now()
         return min((max(0.0, w.due_at - now) for w in self._waiting.values()), default=None)
 

@@ -46,12 +46,12 @@ async def _nobody_acts(action: str, reason: str, key: str) -> None:
     del action, reason, key
 
 
-# An agent looks at least each quarter of a second.
+# An agent checks at least four times a second.
 STANDSTILL_S = 1.0
 
 
 class AgentState:
-    """The knowledge of one server.
+    """The mutable state of one agent, shared by its loops.
 
     `specs` is None until a first revision with a Cluster was read.
     """
@@ -88,7 +88,7 @@ class AgentState:
         self._doubts = Doubts()
         self.read_off_at: dict[str, float] = {}
         self.renewal_due = asyncio.Event()  # renew at once: older proofs may not count
-        self.proven = False  # until then `proof_at` is a guess; the pulse may know better
+        self.proven = False  # until then `proof_at` is a guess; the daemon may know better
         self.away_until = float("-inf")  # when the store was last back in reach
         self.reread_at = float("-inf")  # when run/ was last listed again
         self.regained = asyncio.Event()
@@ -96,7 +96,7 @@ class AgentState:
         self.dropped: dict[str, int] = dict(local_state.dropped_epochs())
         self.known_store = local_state.known_store()
         self.vocabulary_id = ""  # identifies the kinds, types and fields that this agent reads
-        self.cluster_keys: tuple[str, ...] = ()  # ids of the keys that the pulse uses
+        self.cluster_keys: tuple[str, ...] = ()  # ids of the keys that the heartbeat daemon uses
         self.files_keys: tuple[str, ...] = ()  # ids of the keys for synchronised files
         self.machine_actions = local_state.machine_actions()
         self.ended = asyncio.Event()  # the agent should end, and not be restarted
@@ -109,7 +109,7 @@ class AgentState:
         self._views = self._read_only()
 
     def _init_reports(self) -> None:
-        """Begin with nothing of what the loops find out."""
+        """Initialise the fields in which the loops report their findings."""
         self.local_groups: dict[str, LocalGroup] = {}
         self.monitors: dict[str, MonitorStatus] = {}
         self.monitors_known = False  # whether `monitors` is complete
@@ -135,8 +135,8 @@ class AgentState:
         self.on_decision: Callable[..., Callable[..., None]] = lambda *_: lambda _: None
         self.on_inquiry: Callable[[], None] = lambda: None
         self.on_update: Callable[[], None] = lambda: None  # programs may have come and gone
-        # Turns the period of a regular look into the time until the next one, which is no longer.
-        # An agent lets them fall together, because a wake-up costs more than most looks.
+        # Turns the period of a regular check into the time until the next one, which is never
+        # longer. The agent aligns the checks, because a wake-up costs more than most of them.
         self.next_look: Callable[[float], float] = lambda period_s: period_s
 
     def new_wake(self) -> asyncio.Event:
@@ -166,7 +166,7 @@ class AgentState:
             event.set()
 
     def prove(self, sent_at: float, patience_s: float) -> None:
-        """Note that the store confirmed this server's session as of `sent_at`.
+        """Record that the store confirmed this server's session as of `sent_at`.
 
         If the gap since the last proof is longer than `patience_s`, the cached records may be from
         before the gap, whatever the watch has reported since.
@@ -200,12 +200,12 @@ class AgentState:
             self.renewal_due.set()
 
     def remember_actions(self, actions: tuple[PastAction, ...]) -> None:
-        """Count these final actions from now on. They are saved durably first. Raises `OSError`."""
+        """Save these final actions durably, then count them. Raises `OSError`."""
         self.local_state.remember_machine_actions(actions)
         self.machine_actions = actions
 
     def remember_store(self, known: KnownStore) -> None:
-        """Work with this store from now on. It is saved durably first. Raises `OSError`."""
+        """Save this store's identity durably, then use it from now on. Raises `OSError`."""
         self.local_state.remember_store(known)
         self.known_store = known
 
@@ -219,10 +219,10 @@ class AgentState:
             self.dropped[group] = epoch
 
     def policy_of(self, group: str) -> str:
-        """Return what a group that runs here does when the store is lost.
+        """Return the `onStoreLoss` policy of a group that runs here.
 
-        The ownership record says so, else what was saved when the group started. If neither is
-        known, the group stops, since it must not run on unproven.
+        It comes from the ownership record, or else from what was saved when the group started. If
+        neither is known, the policy is to stop, since the group must not run unconfirmed.
         """
         stored = self.cache.maps["groups"].get(group)
         if stored is not None and stored.record.owner == self.me:
@@ -236,13 +236,13 @@ class AgentState:
     def stalls(self) -> int:
         """Return how many tolerated stalls this server has had.
 
-        What timed out while the number grew says nothing.
+        A timeout during which this number grew is not evidence of a failure.
         """
         self._note_pause(self.peers.view(), self.clock.now())
         return self._stalls
 
     def _note_pause(self, view: PeersView, now: float) -> None:
-        """Notice a pause of this server: proofs from before it no longer count."""
+        """Detect a stall of this server, and invalidate lease confirmations from before it."""
         gap = now - self._looked_at
         is_paused = view.paused or not view.pulse_alive
         if is_paused or gap > STANDSTILL_S:
@@ -280,9 +280,9 @@ class AgentState:
         return {name: MappingProxyType(table) for name, table in tables.items()}
 
     def calm_inputs(self) -> object | None:
-        """Return a value that stays equal while only time passes, or None without a fresh proof.
+        """Return a value that changes only when an input does; None without a recent lease renewal.
 
-        It costs much less than `snapshot`, and notices a pause of this server just as well.
+        It costs much less than `snapshot`, and also detects a stall of this server.
         """
         now, own = self.clock.now(), self.own_session
         if self.specs is None or own is None or now >= own.valid_until:

@@ -69,7 +69,7 @@ class StatusLoop:
             await self._gather()
 
     async def _gather(self) -> None:
-        """Let changes gather, because each write wakes all agents.
+        """Wait briefly to batch changes, because each write wakes all agents.
 
         A quick start is reported once, at its end, and many starts together.
         """
@@ -173,7 +173,7 @@ class StatusLoop:
             await self._state.clock.sleep(SETTLE_S)
 
     def soon(self) -> None:
-        """Write a change soon without waking the other loops, because no decision depends on it."""
+        """Schedule a status write without waking the other loops; no decision depends on it."""
         self._wake.set()
 
     def is_stored(self, monitor: MonitorStatus) -> bool:
@@ -242,7 +242,7 @@ class StatusLoop:
         heartbeats: dict[str, dict[str, str]] = {}
         for name, peer in sorted(view.peers.items()):
             if peer.distant and not peer.silent:
-                continue  # else the records of all servers would grow with their square
+                continue  # or the total size of the records would grow quadratically
             heartbeats[name] = {
                 path: "heard" if seen.heard_at is not None and seen.missed < 2 else "silent"
                 for path, seen in sorted(peer.paths.items())

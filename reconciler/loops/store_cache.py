@@ -71,7 +71,7 @@ class StoreCache:
         self._watched = 0  # the revision up to which the watch of run/ has reported everything
 
     async def follow_run(self) -> None:
-        """Run for ever. Raises only `Denied`."""
+        """Watch the keys under run/ forever. Raises only `Denied`."""
         async for batch in self._store.watch(self._keys.run):
             if batch.listed:
                 self.begin_anew()
@@ -83,12 +83,12 @@ class StoreCache:
                 self.synced.set()
 
     def begin_anew(self) -> None:
-        """Restart the times of absent sessions, because some may have come and gone unseen."""
+        """Reset the times at which sessions ended, because the watch may have missed changes."""
         self.absent_since.clear()
         self.complete_since = self._clock.now()
 
     async def follow_status(self) -> None:
-        """Run for ever. Raises only `Denied`."""
+        """Watch the keys under status/ forever. Raises only `Denied`."""
         async for batch in self._store.watch(self._keys.status):
             self._take(batch)
             if batch.stale_reason is None:
@@ -212,7 +212,7 @@ class StoreCache:
             table[where] = record
 
     def _compare_clocks(self, key: str, server: str, item: KeyValue | None) -> None:
-        """Note the offset of another server's clock.
+        """Record the offset of another server's clock.
 
         This uses only records that arrive while we watch: those in a listing may be of any age.
         """

@@ -1,6 +1,6 @@
-"""Tells the store's client of servers that fall silent.
+"""Tells the etcd client about servers that fall silent.
 
-It is a loop of its own, because the one that decides is waiting for the store just then.
+It is a separate loop, because the coordination loop is blocked on the store at that moment.
 """
 
 from reconciler.decide.fencing.store_failover import is_gone, suspected
@@ -9,14 +9,14 @@ from reconciler.ports.store_failover import StoreFailover
 
 
 class StoreFailoverLoop:
-    """Acts once for each suspicion."""
+    """Steers the etcd client away from a suspected server's member, once per suspicion."""
 
     def __init__(self, state: AgentState, store: StoreFailover) -> None:
         self._state, self._store = state, store
         self._gone: dict[str, bool] = {}  # by suspected server
 
     def notice(self) -> None:
-        """Follow the pulse's view. Call this before the loops that write learn of its change."""
+        """Apply the latest heartbeat view. Call this before the writing loops see the change."""
         snapshot = self._state.snapshot()
         if snapshot is None:
             return

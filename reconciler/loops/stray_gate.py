@@ -19,7 +19,7 @@ SLOW_POLL_S = 1.0
 
 
 class StrayGate:
-    """The gate of one group on its owner.
+    """Blocks one group's start on its owner while a stray instance may run elsewhere.
 
     `reason` tells why it is closed. `hold` repeats a lasting reason that `clear` would override.
     """
@@ -60,7 +60,7 @@ class StrayGate:
         raise PermitExpired(reason)
 
     async def _obstacle(self, missing: list[str], waited_s: float) -> tuple[str, bool]:
-        """Return why the start must wait, and whether that is only a doubt."""
+        """Return why the start must wait, and whether that is only a suspicion."""
         state, group = self._state, self._here.group
         if state.strays is None or (snapshot := state.snapshot()) is None:
             return "", False

@@ -1,7 +1,7 @@
-"""Tracks which users' checks are known to describe only the server on which they run.
+"""Tracks which user-supplied checks are known to report only on the local server.
 
-A script may ask the service's address or shared storage, and so see the owner's instance. Stopping
-such a finding would harm the owner.
+A script may query the service's address or shared storage, and so see the owner's instance.
+Stopping what it found would then harm the owner.
 """
 
 from collections import Counter
@@ -10,14 +10,17 @@ from collections.abc import Iterable
 from reconciler.decide.records.strays import StrayReport
 
 SAMPLES = 3
-"""A check that sees the owner's instance may say "stopped" by accident: the owner has just failed,
-or this server has just booted. This many in a row are no accident."""
+"""The number of consecutive "stopped" results after which a check is trusted.
+
+A check that sees the owner's instance may say "stopped" by accident: the owner has just failed, or
+this server has just booted.
+"""
 MAX_STOPS = 3
 """A stray that returns this often may be the owner's instance, which is restarted each time."""
 
 
 class CheckTrust:
-    """`trusted` and `revoked` map resources to the ids of their checks."""
+    """Tracks which checks are trusted. `trusted` and `revoked` map resources to check ids."""
 
     def __init__(self) -> None:
         self.trusted: dict[str, str] = {}
@@ -30,7 +33,7 @@ class CheckTrust:
         self.trusted, self.revoked = dict(report.local_checks), dict(report.revoked_checks)
 
     def keep(self, resources: set[str]) -> None:
-        """Forget all other resources."""
+        """Drop the entries of all resources except these."""
         for table in (self.trusted, self.revoked, self._needed, self._stops):
             for name in table.keys() - resources:
                 del table[name]
@@ -60,7 +63,10 @@ class CheckTrust:
         self.revoked[name] = check
 
     def is_local(self, name: str, check: str, reports: Iterable[StrayReport]) -> bool:
-        """Accept another server's proof, unless this server has seen the contrary."""
+        """Return whether a check is trusted to report only on the local server.
+
+        Another server's proof is accepted, unless this server has seen the contrary.
+        """
         is_proven = any(report.local_checks.get(name) == check for report in reports)
         if is_proven and self.revoked.get(name) != check:
             self.trusted[name] = check

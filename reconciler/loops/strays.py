@@ -50,7 +50,10 @@ class _Group:
 
 
 class StrayLoop:
-    """`started` returns the resources of a group that its runner holds on this server."""
+    """Checks this server for stray instances, and stops them where that is allowed.
+
+    `started` returns the resources of a group that its runner holds on this server.
+    """
 
     def __init__(
         self,
@@ -70,7 +73,7 @@ class StrayLoop:
         state.finds_instance = self._finds_instance
 
     def use_specs(self, specs: Specs) -> None:
-        """Call this before any loop acts on the specs: no start may precede the first check."""
+        """Load new specs. Call this before any loop acts on them: no start may precede a check."""
         groups = [
             resource.spec.group
             for resource in specs.resources.values()
@@ -83,7 +86,7 @@ class StrayLoop:
         self._publish()
 
     async def run(self) -> None:
-        """Run for ever. A check that fails ends nothing."""
+        """Run forever. If a check fails, the loop continues."""
         state = self._state
         await state.cache.status_synced.wait()
         if self._groups:
@@ -118,7 +121,7 @@ class StrayLoop:
             told = owned and snapshot.group_status.get((owned.record.owner or "", name))
             waits = (told.epoch, told.reasons) if told and group.found else None
             cause = (pause, stoppable, snapshot.specs.digest_of(name), online, waits)
-            # Without a finding, a failover is no reason to compete with it for the processors.
+            # Without a finding, do not compete with a failover for CPU time.
             is_urgent = cause != group.cause and bool(online or group.pending or group.found)
             if not is_busy and (is_urgent or snapshot.now >= group.due):
                 group.cause = cause
@@ -129,7 +132,7 @@ class StrayLoop:
         self._publish()
 
     async def _glance(self, specs: Specs, name: str, group: _Group) -> None:
-        """Make only the cheap checks. A new finding has the whole group checked at once."""
+        """Run only the cheap checks. A new finding triggers a check of the whole group."""
         group.cheap_due, before = self._state.clock.now() + INTERVAL_S * 0.9, set(group.found)
         for each, resource in specs.resources_of(name).items():
             if each not in group.costly:
@@ -280,7 +283,7 @@ class StrayLoop:
         return not reason
 
     def _restore(self) -> None:
-        """Take over what the previous agent knew."""
+        """Load the state that the previous agent left."""
         self._is_restored = True
         if (stored := self._state.cache.strays.get(self._state.me)) is None:
             return

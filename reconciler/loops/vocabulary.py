@@ -1,4 +1,4 @@
-"""Publishes what this agent reads, so that no other version stores specs that it cannot read."""
+"""Publishes which spec fields this agent understands, so that no others are stored."""
 
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -9,13 +9,13 @@ from reconciler.ports.host import HostError
 from reconciler.ports.store import Put, StoreError, Transaction
 
 DELAY_S = 10.0
-"""Groups start first."""
+"""The delay before publishing, so that groups start first."""
 
 RETRY_S = 300.0
 
 
 async def publish_vocabulary(state: AgentState, describe: Callable[[], Awaitable[bytes]]) -> None:
-    """Run for ever. The record is checked in each session, because the store may be restored."""
+    """Run forever. The record is checked in each session, because the store may be restored."""
     checked = ""
     while True:
         await state.clock.sleep(state.next_look(DELAY_S) if checked else DELAY_S)

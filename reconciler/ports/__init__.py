@@ -1,1 +1,1 @@
-"""Protocols between the loops and the world. The simulator and the real machine implement them."""
+"""The interfaces between the loops and the system, implemented by adapters and the simulator."""

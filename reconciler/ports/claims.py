@@ -1,4 +1,4 @@
-"""Notes of resources that hold neither a process nor an address of their own on this server.
+"""Local records of running resources that have neither a process nor an address of their own.
 
 A claim says that a resource was started here, and at which epoch. It outlives the agent, but not
 the boot.
@@ -11,11 +11,11 @@ from typing import Protocol
 
 @dataclass(frozen=True, slots=True)
 class ResourceClaim:
-    """What one resource holds. `started` is False until its start is complete.
+    """What one resource holds on this server. `started` is False until its start is complete.
 
     `mount_point` is where it has mounted a remote file system, which is never detached lazily if it
-    is `exclusive`. `held` describes anything else, in words of the type. `problem` says what its
-    upkeep does not manage.
+    is `exclusive`. `held` describes anything else, in the resource type's own terms. `problem` says
+    what its background upkeep fails to do.
     """
 
     epoch: int
@@ -42,5 +42,5 @@ class Claims(Protocol):
         ...
 
     async def changed(self) -> None:
-        """Return at the next change of a claim."""
+        """Wait for the next change of a claim."""
         ...

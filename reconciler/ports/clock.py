@@ -1,4 +1,4 @@
-"""The time, as the loops see it."""
+"""The clock that the loops use."""
 
 from collections.abc import Callable
 from typing import Protocol

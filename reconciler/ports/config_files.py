@@ -15,7 +15,7 @@ from reconciler.ports.driver import Permit
 
 
 class ConfigFiles(Protocol):
-    """The coroutines end in bounded time, and raise `HostError`."""
+    """Access to the synchronised files. Every coroutine has a timeout, and raises `HostError`."""
 
     async def scan(
         self,
@@ -23,14 +23,14 @@ class ConfigFiles(Protocol):
         last: Scan | None = None,
         tracked: frozenset[str] = frozenset(),
     ) -> Scan:
-        """Return all that is selected, reading only what changed since `last`. Change nothing.
+        """Scan all selected files, reading only those that changed since `last`. Change nothing.
 
         In a folder that exceeds the limits, only the `tracked` paths are read.
         """
         ...
 
     async def baseline(self, resource: str, selections: tuple[Selection, ...]) -> Baseline:
-        """Return the last baseline of these files under any name, or one that covers nothing."""
+        """Return the last baseline of these files under any resource name, or an empty one."""
         ...
 
     async def save_baseline(self, resource: str, baseline: Baseline) -> None:
@@ -42,7 +42,7 @@ class ConfigFiles(Protocol):
         ...
 
     async def conflicts(self, resource: str, selections: tuple[Selection, ...]) -> Conflicts:
-        """Return the replaced local changes whose copies nobody has removed yet."""
+        """Return the overwritten local changes whose saved copies still exist."""
         ...
 
     async def restore(
@@ -52,5 +52,5 @@ class ConfigFiles(Protocol):
         ...
 
     def watch(self, scan: Scan, wake: Callable[[], None]) -> Callable[[], None]:
-        """Call `wake` after each change since the scan. Return the function that ends this."""
+        """Call `wake` after each change since the scan. Return a function that stops the watch."""
         ...

@@ -1,14 +1,20 @@
-"""What a daemon that the cluster configures needs besides its runner: files, and its own tools."""
+"""File and command access for resource types that configure a daemon."""
 
 from collections.abc import Sequence
 from typing import Protocol
 
 
 class Daemons(Protocol):
-    """Every method ends in bounded time, and raises `HostError`."""
+    """Manages a daemon's files and runs its tools.
+
+    Every method has a timeout; raises `HostError`.
+    """
 
     def directory(self, resource: str) -> str:
-        """Return where a daemon keeps what ends with the boot. Every user may enter it."""
+        """Return a daemon's runtime directory, which lasts until reboot.
+
+        Every user may enter it.
+        """
         ...
 
     async def make_directory(

@@ -1,4 +1,4 @@
-"""Disks that several servers see, and who may use one now.
+"""Shared disks: inspection, reservations and format consents.
 
 `adapters.linux.disks` implements this port.
 """
@@ -13,11 +13,11 @@ from reconciler.ports.driver import Permit
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """What a resource may use of a disk on this server.
+    """The record of a resource's use of a disk on this server.
 
-    It is saved before the first step, and forgotten after everything was seen gone. `directory` is
-    empty without a file system. `node` is the device that the name referred to when it was taken,
-    or "" before.
+    It is saved before the first step, and deleted once the disk is seen fully released. `directory`
+    is empty without a file system. `node` is the device that the name referred to when it was
+    taken, or "" before.
     """
 
     epoch: int
@@ -77,7 +77,7 @@ class Disks(Protocol):
     def disclaim(self, resource: str) -> None: ...
 
     async def look(self, device: str) -> DiskView:
-        """Look at a disk without changing anything.
+        """Inspect a disk without changing anything.
 
         Raises `DiskGone` if there is no such device, `HostError` if nothing is known about it.
         """
@@ -103,13 +103,13 @@ class Disks(Protocol):
         ...
 
     async def reserved(self, device: str, resource: str, epoch: int) -> str:
-        """Return why the reservation no longer keeps others out, or "". Changes nothing."""
+        """Return why the reservation no longer excludes other servers, or "". Changes nothing."""
         ...
 
     async def hold(self, device: str, resource: str, permit: Permit) -> str:
-        """Shut out old owners that have come back, and answer like `reserved`.
+        """Evict former owners that have registered again, and return the same as `reserved`.
 
-        This never registers this server again if it was shut out itself.
+        If this server was evicted itself, it does not register again.
         """
         ...
 
@@ -167,12 +167,12 @@ class Consents(Protocol):
     async def spend(
         self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""
     ) -> None:
-        """Record that the consent cannot be used any more. It may be so already."""
+        """Mark the consent as used, if it is not already."""
         ...
 
 
 class NoConsents:
-    """The consents without a store: no disk can be formatted."""
+    """The implementation of `Consents` without a store: no disk can be formatted."""
 
     async def begin(self, resource: str, group: str, epoch: int) -> None:
         """Do nothing, since there is no store."""

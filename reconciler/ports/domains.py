@@ -12,7 +12,7 @@ from reconciler.ports.driver import Permit
 
 
 class DomainState(StrEnum):
-    """What libvirt says of a domain.
+    """The state of a domain, as libvirt reports it.
 
     BUSY: libvirt has paused it for a job of its own, such as a snapshot or a migration.
     MOVED: it is off here, because it was migrated to another server.
@@ -31,7 +31,7 @@ class DomainState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class DomainView:
-    """One domain now. `arrived` means that it runs here since a migration, not since a boot."""
+    """The current state of a domain. `arrived` means that it came here by live migration."""
 
     state: DomainState
     arrived: bool = False
@@ -39,8 +39,11 @@ class DomainView:
 
 @dataclass(frozen=True, slots=True)
 class Definition:
-    """What a domain is made of. `facts` should be equal on all servers. `paths` are files that
-    change when it is defined, started or set to start at boot."""
+    """A summary of a domain's definition.
+
+    `facts` should be equal on all servers. `paths` are files that change when the domain is
+    defined, started or set to start at boot.
+    """
 
     autostart: bool = False
     program: str = ""
@@ -53,7 +56,7 @@ class Definition:
 
 @dataclass(frozen=True, slots=True)
 class DomainClaim:
-    """A resource is in charge of this domain since `epoch`. `started`: its QEMU has been there."""
+    """A resource manages this domain since `epoch`. `started` means that its QEMU has been seen."""
 
     domain: str
     epoch: int
@@ -62,7 +65,7 @@ class DomainClaim:
 
 @dataclass(frozen=True, slots=True)
 class Route:
-    """How a domain gets to `server`, whose libvirt is at `uri`.
+    """The migration route to `server`, whose libvirt is at `uri`.
 
     The memory goes to `receiver` ("ADDRESS:PORT") with TLS, or without one through the connection
     to `uri`. `bandwidth` is in bytes a second; 0 is no limit.
@@ -76,9 +79,10 @@ class Route:
 
 
 class Domains(Protocol):
-    """The domains by their names. All methods raise `HostError`.
+    """Manages libvirt domains by name. All methods raise `HostError`.
 
-    The caller bounds `create`, `resume`, `migrate`, `ping` and `changed`; others end by themselves.
+    The caller must set a timeout for `create`, `resume`, `migrate`, `ping` and `changed`; the
+    others have their own.
     """
 
     def claims(self) -> Mapping[str, DomainClaim]:
@@ -98,11 +102,11 @@ class Domains(Protocol):
     async def look(self, domain: str) -> DomainView: ...
 
     async def definition(self, domain: str) -> Definition | None:
-        """Return None if the domain is not defined on this server."""
+        """Return the domain's definition, or None if it is not defined on this server."""
         ...
 
     async def create(self, domain: str, permit: Permit) -> None:
-        """Start its QEMU with the guest paused before its boot. Saved memory is discarded."""
+        """Start the domain with the guest paused before it boots. Saved memory is discarded."""
         ...
 
     async def resume(self, domain: str, permit: Permit) -> None: ...
@@ -112,20 +116,23 @@ class Domains(Protocol):
         ...
 
     async def end(self, domain: str, grace_s: float) -> None:
-        """End its QEMU, by force after `grace_s`. Return when it is gone. Needs no daemon."""
+        """Terminate the domain's QEMU, by force after `grace_s`, and wait.
+
+        Works without libvirtd.
+        """
         ...
 
     async def migrate(self, domain: str, route: Route, tell: Callable[[int], None]) -> None:
-        """Return when the domain is paused on the other server, and gone here.
+        """Live-migrate the domain, and wait until it is paused on the target and gone here.
 
-        `tell` gets the percentage that is copied. Cancelling aborts the copy.
+        `tell` receives the percentage that is copied. Cancelling aborts the migration.
         """
         ...
 
     async def ping(self, domain: str) -> None:
-        """Return when the agent inside the guest has answered."""
+        """Wait until the guest agent answers."""
         ...
 
     async def changed(self, domain: str) -> None:
-        """Return when the domain may have changed, or the daemon has gone."""
+        """Wait until the domain may have changed, or libvirtd has exited."""
         ...

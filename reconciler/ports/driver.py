@@ -1,4 +1,4 @@
-"""What the driver of a resource type offers, and the permit that it needs to start anything."""
+"""The interface of a resource driver, and the permit that it needs to start anything."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -45,8 +45,8 @@ class ResourceState(StrEnum):
 class Observation:
     """The state of one resource on this server. `epoch` is the one it was started at, if known.
 
-    `drift_rule` replaces that of the spec, for a deviation that is known not to be a person's.
-    `is_writable` marks storage that is `FAILED`, but still takes a workload's writes.
+    `drift_rule` overrides the spec's rule, for a deviation that is known not to be a manual change.
+    `is_writable` marks storage that is `FAILED`, but still accepts a workload's writes.
     """
 
     state: ResourceState
@@ -58,11 +58,11 @@ class Observation:
 
 
 class ResourceError(Exception):
-    """Activation or deactivation failed. The message is a sentence for the administrator.
+    """Activation or deactivation failed. The message is a message for the administrator.
 
     `retry` is False if another try on this server cannot help, for example with a duplicate
     address. `everywhere` is True if no other server can help either. `output` is everything that a
-    program wrote about it, if the sentence does not contain all of it.
+    program wrote about it, if the message does not contain all of it.
     """
 
     def __init__(
@@ -74,9 +74,9 @@ class ResourceError(Exception):
 
 
 class Driver(Protocol):
-    """One resource on this server.
+    """Starts, stops and observes one resource on this server.
 
-    Every method is idempotent, bounded in time, and safe when half-active.
+    Every method is idempotent, has a timeout, and is safe on a partly active resource.
     """
 
     async def observe(self) -> Observation:
@@ -84,7 +84,7 @@ class Driver(Protocol):
         ...
 
     async def prepare(self) -> None:
-        """Do what saves time if the resource is activated within the next second. Start nothing.
+        """Prepare for an activation within the next second, without starting anything.
 
         Raises `ResourceError` if an activation could not succeed now.
         """
@@ -98,10 +98,11 @@ class Driver(Protocol):
         ...
 
     async def migrate(self, epoch: int, to: str, tell: Callable[[str], None]) -> bool:
-        """Copy what runs at `epoch` to the server `to` while it goes on running.
+        """Live-migrate what runs at `epoch` to the server `to`.
 
-        Return whether all of it has arrived there. Then nothing runs here any more, and `activate`
-        there resumes it. After False it runs on, and has to be stopped. `tell` gets the progress.
+        Return whether the migration completed. If so, nothing runs here any more, and `activate` on
+        the target resumes it. If not, it still runs here and has to be stopped. `tell` receives the
+        progress.
         """
         ...
 
@@ -110,18 +111,18 @@ class Driver(Protocol):
         ...
 
     async def adapt(self, new: Resource, permit: Permit) -> bool:
-        """Let the running resource follow its new spec without an interruption.
+        """Apply the new spec to the running resource without an interruption.
 
         Return False if it must be stopped and started instead. Raises `PermitExpired`.
         """
         ...
 
     async def changed(self) -> None:
-        """Return when the kernel reports something that may have changed the state."""
+        """Wait until the kernel reports something that may have changed the state."""
         ...
 
     async def close(self) -> None:
-        """End the upkeep of an active resource without stopping it."""
+        """End the background tasks of an active resource without stopping the resource."""
         ...
 
 
@@ -148,8 +149,8 @@ class Kills(Protocol):
 
 @runtime_checkable
 class KeepsUp(Protocol):
-    """A driver that has work to do while its resource is active."""
+    """A driver that runs background tasks while its resource is active."""
 
     async def keep_up(self, permit: Permit) -> None:
-        """Begin that work for a resource that was found active, unless it is being done."""
+        """Start those background tasks for a resource found active, unless they are running."""
         ...

@@ -4,7 +4,7 @@ from typing import Any, Protocol
 
 
 class Events(Protocol):
-    """The record of events."""
+    """Records the events of this agent."""
 
     def emit(self, name: str, /, **fields: Any) -> None:
         """Record one event of the catalogue (`reconciler.events`). Never blocks, never raises."""

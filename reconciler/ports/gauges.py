@@ -1,4 +1,4 @@
-"""What a server can measure about itself. `loops.facts` publishes it, and `doctor` judges it."""
+"""Measurements of this server. `loops.facts` publishes them, and `doctor` evaluates them."""
 
 from typing import Protocol
 
@@ -18,7 +18,7 @@ class Gauges(Protocol):
         ...
 
     def realtime(self) -> bool | None:
-        """Return whether the pulse has its real-time priority, or None while there is no pulse."""
+        """Return whether the heartbeat daemon has real-time priority; None if it is not running."""
         ...
 
     def watchdog_turns(self, device: str) -> int:
@@ -26,7 +26,7 @@ class Gauges(Protocol):
         ...
 
     def watchdog_least_s(self, device: str) -> float:
-        """Return the shortest time-out that this watchdog accepts, or 0 if unknown."""
+        """Return the shortest timeout that this watchdog accepts, or 0 if unknown."""
         ...
 
     def store_member(self) -> MemberFacts | None:

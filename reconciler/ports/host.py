@@ -28,10 +28,9 @@ from reconciler.ports.volumes import Volumes
 
 
 class HostError(Exception):
-    """The operating system refused, or did not answer in time. The message is one sentence.
+    """An operating system call failed or timed out. The message is one sentence.
 
-    `output` is everything that a program wrote about it, if the sentence does not contain all of
-    it.
+    `output` is everything that a program wrote about it, if the message does not contain all of it.
     """
 
     def __init__(self, message: str, output: str = "") -> None:
@@ -106,7 +105,7 @@ class Network(Protocol):
         ...
 
     async def back(self, interface: str) -> None:
-        """Return when neighbours can hear this server again and may have missed an announcement.
+        """Wait until neighbours can hear this server again and may have missed an announcement.
 
         That is when the link or a port of the bridge works again, or another server is heard again.
         """
@@ -117,7 +116,7 @@ class Network(Protocol):
         ...
 
     async def changed(self) -> None:
-        """Return at the next change of an address or a link of this server."""
+        """Wait for the next change of an address or a link of this server."""
         ...
 
 
@@ -151,7 +150,7 @@ class Workload:
 
 @dataclass(frozen=True, slots=True)
 class StopPlan:
-    """How to end a workload.
+    """How to stop a workload.
 
     The command runs if there is one, else the signal is sent. After `grace_s` seconds everything
     that is left gets SIGKILL. With `must_succeed`, the stop fails if the command fails. Without a
@@ -166,7 +165,7 @@ class StopPlan:
 
 
 class RunnerState(StrEnum):
-    """The state of a runner. LOST means that it died without ending its workload in order."""
+    """The state of a runner. LOST means that it died without stopping its workload cleanly."""
 
     ABSENT = "absent"
     RUNNING = "running"
@@ -177,7 +176,7 @@ class RunnerState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class RunnerView:
-    """One runner, as recorded and as found.
+    """The recorded and observed state of one runner.
 
     `exit_code` is negative for a signal, as in `subprocess`. `left` counts the remaining processes
     of a lost runner's workload, or is None if that is unknown. `is_held` means that the runner
@@ -194,18 +193,18 @@ class RunnerView:
 
 
 class Runners(Protocol):
-    """The process holders of this server, one for each name. They outlive the agent."""
+    """The process supervisors (runners) of this server, by name. They outlive the agent."""
 
     def names(self) -> tuple[str, ...]:
-        """Return everything that runs or was not cleaned up, whichever agent started it."""
+        """Return the names of all runners that are running or not cleaned up, from any agent."""
         ...
 
     async def prepare(self) -> None:
-        """Get a holder ready, so that the next `start` is faster. Start no workload."""
+        """Get a supervisor ready, so that the next `start` is faster. Start no workload."""
         ...
 
     async def warm_up(self, name: str, workload: Workload) -> None:
-        """Fork a holder and load the program, which will probably be started in a moment."""
+        """Fork a supervisor and preload the program, which will probably be started soon."""
 
     async def observe(self, name: str) -> RunnerView:
         """Return what runs under this name, whichever agent started it. Change nothing."""
@@ -220,7 +219,7 @@ class Runners(Protocol):
         ...
 
     async def stop(self, name: str, epoch: int, plan: StopPlan) -> bool:
-        """End what was started at `epoch` or earlier, with everything it forked, and forget it.
+        """Stop the workload started at `epoch` or earlier and its children, and delete its record.
 
         Return when nothing is left: True if that took SIGKILL. Otherwise `HostError` names the
         processes that remain.
@@ -236,7 +235,7 @@ class Runners(Protocol):
         ...
 
     async def changed(self, name: str, seen: RunnerState | None = None) -> None:
-        """Return when the workload ends, its runner dies, or this agent starts or stops one.
+        """Wait until the workload ends, its runner dies, or this agent starts or stops one.
 
         Return at once if the state is no longer `seen`.
         """
@@ -248,7 +247,7 @@ class Runners(Protocol):
 
 
 class Scripts(Protocol):
-    """Script texts as files of this server, named by their content."""
+    """Stores script texts as local files, named by their content."""
 
     async def place(self, text: str) -> str:
         """Return the path of a file with exactly this text, which is written if necessary.

@@ -14,7 +14,7 @@ from specs.program import DEFAULT_PATH
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """Something that must be on a server before a resource can start there.
+    """A prerequisite that a server must have before a resource can start there.
 
     `code` is its kind and `name` its name. A program is looked for as at its start: in `path`, from
     `directory`. The version of what is `compared` is reported, and should be the same everywhere.
@@ -30,11 +30,11 @@ class Need:
 
 @dataclass(frozen=True, slots=True)
 class StartCheck:
-    """What one look at this server found out for a resource.
+    """The result of checking a resource's prerequisites on this server.
 
     `facts` should be equal on all servers, such as {"program nginx": "nginx 1.22.1-9"}. `looked`
-    are the paths that the answer depends on: when one changes, the resource is checked again.
-    `runs` means that the resource runs here already, started by nobody of the cluster.
+    are the paths that the result depends on: when one changes, the resource is checked again.
+    `runs` means that the resource already runs here, although the cluster did not start it.
     """
 
     lacks: tuple[Lack, ...] = ()
@@ -54,13 +54,13 @@ class StartCheck:
 
 
 class Inventory(Protocol):
-    """Looks for things on this server. Both methods end in bounded time and raise `HostError`."""
+    """Checks prerequisites on this server. Both methods have a timeout and raise `HostError`."""
 
     async def check(self, needs: Iterable[Need], mounted_later: Sequence[str] = ()) -> StartCheck:
-        """Look for all needs at once.
+        """Check all prerequisites at once.
 
-        What is missing below a directory of `mounted_later` is no lack: its disk comes with the
-        group.
+        Paths below a directory of `mounted_later` do not count as missing: their disk is mounted
+        with the group.
         """
         ...
 

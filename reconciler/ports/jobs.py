@@ -1,4 +1,4 @@
-"""What the whole cluster remembers of a job, as its driver sees it."""
+"""The interface through which a job's driver reads and writes its cluster-wide record."""
 
 from typing import Protocol
 
@@ -6,19 +6,19 @@ from reconciler.decide.records.jobs import JobRecord
 
 
 class JobRecords(Protocol):
-    """The record of one job. Nothing here raises."""
+    """Access to the record of one job. No method raises."""
 
     kept_at: int | None
-    """The epoch at which this agent keeps the job's schedule now; None while it does not."""
+    """The epoch at which this agent is running the job's schedule; None while it is not."""
 
     def read(self, resource: str) -> JobRecord | None:
-        """Return the record as last heard of. It may be outdated: then `replace` fails."""
+        """Return the cached record. If it is stale, `replace` fails."""
         ...
 
     async def replace(self, old: JobRecord | None, new: JobRecord, epoch: int) -> bool:
         """Store `new` if the record is still `old`, and this server owns the group at `epoch`.
 
-        After False it may be stored all the same.
+        A result of False does not prove that the write failed.
         """
         ...
 

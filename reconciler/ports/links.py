@@ -7,7 +7,7 @@ from reconciler.ports.host import HeldAddress
 
 
 class Links(Protocol):
-    """Every call may raise `HostError`."""
+    """Reports the state of network interfaces. Every call may raise `HostError`."""
 
     async def addresses(self) -> tuple[HeldAddress, ...]: ...
 
@@ -16,5 +16,5 @@ class Links(Protocol):
         ...
 
     async def changed(self) -> None:
-        """Return when a link or an address has changed."""
+        """Wait until a link or an address has changed."""
         ...

@@ -7,7 +7,7 @@ from reconciler.decide.snapshot import KnownStore, PastAction
 
 
 class LocalState(Protocol):
-    """Small files of this server. A write returns only once it is durable."""
+    """State kept in small local files. A write returns only once it is durable."""
 
     def dropped_epochs(self) -> Mapping[str, int]:
         """Return the highest epoch of each group that this server gave up for good."""
@@ -46,5 +46,5 @@ class LocalState(Protocol):
         ...
 
     def save_started(self, group: str, started: Mapping[str, Any] | None) -> None:
-        """Save what will be started next; None forgets the group."""
+        """Record a group's resources before they are started; None deletes the record."""
         ...

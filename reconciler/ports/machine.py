@@ -1,14 +1,14 @@
-"""This server as a machine: the identity of its current boot, and ways to end it."""
+"""The local machine: the id of its current boot, and ways to reset it or power it off."""
 
 from typing import Protocol
 
 
 class ResetRefused(Exception):
-    """This process may not end the machine, or the kernel refused."""
+    """This process may not reset or power off the machine, or the kernel refused."""
 
 
 class Machine(Protocol):
-    """The machine, and ways to end it.
+    """Identifies, resets, powers off or crashes the local machine.
 
     None of these stops services gracefully, and none returns on success. Inside a PID namespace
     each ends exactly that namespace. All raise `ResetRefused`.

@@ -16,7 +16,7 @@ STATE_DIRECTORY = "/var/lib/clusterctl/mirrors"
 
 @dataclass(frozen=True, slots=True)
 class MirrorPlan:
-    """What an engine needs to know.
+    """The configuration of a mirror engine.
 
     Addresses are in order of preference. `size` is in bytes, `limit` in bytes a second (0: no
     limit). `history` is the file for an asynchronous queue that outgrows the memory. With `shared`,
@@ -47,10 +47,10 @@ class MirrorPlan:
 
 @dataclass(frozen=True, slots=True)
 class EngineView:
-    """What one engine reports.
+    """The status that one mirror engine reports.
 
-    `epoch` is 0 on a side that does not serve. `over` says why the service of a side has ended.
-    `details` is the complete status, for people.
+    `epoch` is 0 on a side that is not primary. `over` says why a side has stopped being primary.
+    `details` is the complete status, for display.
 
     `disk` is the path of the data, and `file_systems` are (offset, size) of those on it. `content`
     describes data on a side that never got a copy. All three are unknown unless `inspected`.
@@ -72,7 +72,7 @@ class EngineView:
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """A question of an engine: may it acknowledge writes `alone`, or are `both` sides current?"""
+    """An engine's request to acknowledge writes `alone`, or to record `both` sides as current."""
 
     kind: str
     generation: str
@@ -81,10 +81,10 @@ class Question:
 
 @dataclass(frozen=True, slots=True)
 class Stopped:
-    """How a service ended.
+    """How a primary stopped.
 
-    `clean` means in order, so that this side knows the complete difference. `handed_over` means
-    that the other side has everything, flushed, and that the record names it.
+    `clean` means gracefully, so that this side knows the complete difference. `handed_over` means
+    that the other side has flushed all writes, and that the record names it.
     """
 
     clean: bool
@@ -92,20 +92,22 @@ class Stopped:
 
 
 Decide = Callable[[Question], Awaitable[str | None]]
-"""Answers a question: None grants it, a sentence refuses it for good. The call waits until one is
-known."""
+"""Answers an engine's request: None grants it, a message refuses it permanently.
+
+The call waits until the answer is known.
+"""
 
 
 class Mirrors(Protocol):
-    """The engines by the name of their mirror.
+    """Controls this server's mirror engines, by mirror name.
 
     Every call ends in bounded time and raises `HostError`.
     """
 
     async def ensure(self, plan: MirrorPlan) -> None:
-        """Return once an engine of this mirror answers.
+        """Start this mirror's engine if necessary, and wait until it answers.
 
-        An engine that runs with another plan is restarted, unless it serves. If only the size
+        An engine that runs with another plan is restarted, unless it is primary. If only the size
         differs, it is asked to grow.
         """
         ...
@@ -115,18 +117,18 @@ class Mirrors(Protocol):
         ...
 
     async def prepare(self, name: str, named: str) -> str:
-        """Stop following and return a new generation. The record names `named` now."""
+        """Stop acting as secondary, and return a new generation. The record names `named` now."""
         ...
 
     async def promote(self, name: str, epoch: int, generation: str) -> None:
-        """Serve the disk, after the record was changed to name this generation.
+        """Make this side primary, after the record was changed to name this generation.
 
         Afterwards the view's `path` is a file with the disk's content.
         """
         ...
 
     async def stop(self, name: str, limit_s: float = 5.0) -> Stopped:
-        """End the service. The other side has `limit_s` to flush what it has received."""
+        """Stop being primary. The other side has `limit_s` to flush what it has received."""
         ...
 
     async def ask(self, name: str, request: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -137,14 +139,11 @@ class Mirrors(Protocol):
         ...
 
     async def quit(self, name: str) -> None:
-        """End an engine that does not serve, and return when its process is gone.
-
-        There may be none.
-        """
+        """Terminate the engine, if there is one and it is not primary, and wait for its exit."""
         ...
 
     async def abort(self, name: str, reason: str) -> None:
-        """Let every request fail, so that programs that hang in one can continue."""
+        """Fail all I/O requests, so that programs that are blocked in one can continue."""
         ...
 
     async def attend(self, name: str, decide: Decide) -> None:
@@ -152,7 +151,7 @@ class Mirrors(Protocol):
         ...
 
     async def changed(self, name: str) -> None:
-        """Return when the engine's role or state changes, or when it ends."""
+        """Wait until the engine's role or state changes, or it exits."""
         ...
 
 
@@ -169,7 +168,7 @@ class DiskBindings(Protocol):
         ...
 
     def use_checkpoints(self, published: Mapping[str, int]) -> None:
-        """Take the counters that the store has. A side that is behind them loses its lineage."""
+        """Load the store's checkpoint counters. A side that is behind them loses its lineage."""
         ...
 
     async def advance_checkpoints(self) -> Mapping[str, int]:
@@ -189,7 +188,7 @@ class MirrorRecords(Protocol):
     """The records `run/mirrors/<resource>`. Each commit compares this server's ownership."""
 
     async def read(self, resource: str) -> Current | None:
-        """Return the record. Raises `RecordUnavailable`, and `RecordLost` if no side counts yet."""
+        """Return the record. Raises `RecordUnavailable`, or `RecordLost` if no source is chosen."""
         ...
 
     async def commit(
@@ -199,7 +198,7 @@ class MirrorRecords(Protocol):
         epoch: int,
         change: Callable[[Current | None], Current | None],
     ) -> Current:
-        """Store what `change` makes of the record.
+        """Apply `change` to the record, and store the result.
 
         The same transaction compares that this server owns the group at `epoch`, that it has not
         released the group, and that the record is unchanged. Raises `RecordLost` (also if `change`
@@ -208,7 +207,7 @@ class MirrorRecords(Protocol):
         ...
 
     def note_handover(self, resource: str, epoch: int) -> None:
-        """Note that the service at `epoch` has ended and the other side has all of its writes.
+        """Record that the primary of `epoch` has stopped and the other side has all its writes.
 
         The note counts until the next commit. Without it, the release of the group first makes the
         record of an asynchronous mirror name only this side.
@@ -217,7 +216,7 @@ class MirrorRecords(Protocol):
 
 
 class NoRecords:
-    """The records without a store: nothing can be served."""
+    """The implementation of `MirrorRecords` without a store: no side can become primary."""
 
     def note_handover(self, resource: str, epoch: int) -> None:
         """Do nothing: without a store no group is released."""

@@ -8,7 +8,7 @@ from reconciler.secret_source import SecretSource
 
 
 class NoNameServer(Exception):
-    """No server answered, or all have a failure that may pass. The message is one sentence."""
+    """No name server answered, or all reported a temporary failure. The message is one sentence."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,9 +25,12 @@ class NameServers:
 
 @dataclass(frozen=True, slots=True)
 class HostName:
-    """A name with its addresses, and with `reverse` their PTR records. `owner` is written into a
-    TXT record beside each; records without it are never changed. A correction also leaves those
-    of a later epoch alone. A start does not, since another group counts its epochs anew."""
+    """A DNS name with its addresses, and with `reverse` their PTR records.
+
+    `owner` is written into a TXT record beside each; records without it are never changed. A repair
+    also leaves records of a later epoch alone. A start does not, since another group has its own
+    epochs.
+    """
 
     name: str
     addresses: tuple[str, ...]
@@ -38,10 +41,10 @@ class HostName:
 
 
 class Names(Protocol):
-    """Every method raises `NoNameServer`, or `HostError` if a server refuses."""
+    """Updates DNS records. Every method raises `NoNameServer`, or `HostError` on a refusal."""
 
     async def check(self, servers: NameServers, wanted: HostName) -> None:
-        """Find out that the key is accepted and that the name is free or ours. Change nothing."""
+        """Check that the key is accepted and that the name is free or ours. Change nothing."""
         ...
 
     async def difference(self, servers: NameServers, wanted: HostName) -> str:

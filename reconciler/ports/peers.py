@@ -1,4 +1,4 @@
-"""What this server's pulse hears of the other servers."""
+"""The agent's interface to the heartbeat daemon and its view of the other servers."""
 
 from collections.abc import Sequence
 from typing import Protocol
@@ -7,33 +7,36 @@ from reconciler.decide.hearing import PeersView
 
 
 class Peers(Protocol):
-    """The agent's link to the pulse."""
+    """The agent's link to the heartbeat daemon."""
 
     def view(self) -> PeersView:
         """Return the newest view. Never blocks."""
         ...
 
     async def changed(self) -> None:
-        """Return at the next transition (suspect, silent, heard again, boot id, reports)."""
+        """Wait for the next transition (suspect, silent, heard again, boot id, reports)."""
         ...
 
     def hold(self, wanted: bool) -> None:
-        """Tell the pulse whether something may run here that must end at the dead-man's deadline.
+        """Tell the daemon whether something may run here that must end at the dead-man deadline.
 
-        The pulse has received this once `view().holds` says so.
+        The heartbeat daemon has received this once `view().holds` says so.
         """
         ...
 
     def set_self_fencing(self, wanted: bool) -> None:
-        """Tell the pulse whether something may run here that others take over by time alone, once
-        this server is cut off. It has received this once `view().self_fencing` says so."""
+        """Tell the daemon whether this server must fence itself when it is cut off.
+
+        It must while something may run here that others take over on a timeout. The daemon has
+        received this once `view().self_fencing` says so.
+        """
         ...
 
     def stretch(self, hold: str, until: float) -> None:
-        """Apply an `agent hold`: until then the pulse does not end groups with the policy `keep`.
+        """Apply an `agent hold`: until it ends, the daemon does not kill groups under `keep`.
 
-        The agent may be away meanwhile. `until` is in monotonic seconds; 0 ends the hold. A
-        repetition of the same hold cannot prolong it.
+        The agent may be down meanwhile. `until` is in monotonic seconds; 0 ends the hold. Repeating
+        the same hold cannot prolong it.
         """
         ...
 
@@ -49,7 +52,7 @@ class Peers(Protocol):
         ...
 
     def report(self, *, store: str, proven_at: float | None, generation: int = 0) -> None:
-        """Report our state of the store, and when the newest proven renewal was sent.
+        """Report the store's state, and the send time of the last confirmed lease renewal.
 
         `proven_at` is in monotonic seconds; None means that nothing new is proven. The report is
         also the agent's sign of life. The heartbeats carry the store's `generation`.

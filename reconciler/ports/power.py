@@ -43,18 +43,20 @@ class PowerOffReport:
 
 
 Wanted = Callable[[], None]
-"""Raises `FenceError` if there is no longer a reason for the power-off. Devices call this from
-threads."""
+"""Raises `FenceError` if there is no longer a reason for the power-off.
+
+Devices call this from threads.
+"""
 
 
 def always() -> None:
-    """Accept a power-off whose reason cannot go away."""
+    """Do nothing. This is the `Wanted` check for a power-off that is never called off."""
 
 
 class FenceDevice(Protocol):
     """One way to control a server's power.
 
-    Every call ends within the device's own time-out, and raises no exception but `FenceError`.
+    Every call ends within the device's own timeout, and raises no exception but `FenceError`.
     """
 
     async def power_off(
@@ -100,7 +102,7 @@ class WatchableDevice(Protocol):
     """A fence device that can be read several times a second without a new login."""
 
     async def look(self) -> tuple[str | None, PowerState]:
-        """Return its GUID and the power, and keep the session as `prepare` does."""
+        """Return the device's GUID and power state, keeping the session open as `prepare` does."""
         ...
 
 
@@ -108,11 +110,11 @@ class Power(Protocol):
     """Builds devices from the `fencing.levels` of a Server spec."""
 
     def device(self, level: Mapping[str, Any], guid: str | None = None) -> FenceDevice:
-        """Return a device. With a `guid` it refuses to work for another machine, if it can tell."""
+        """Return a fence device. With a `guid` it refuses any other machine, if it can tell."""
         ...
 
     def outlets(self, level: Mapping[str, Any]) -> str:
-        """Return what the device switches.
+        """Return a text that identifies what the device switches.
 
         The text changes only if it switches something else. See `plugin.FenceType.outlets`.
         """

@@ -1,4 +1,4 @@
-"""Runs the probes of monitors outside the agent, each with a time-out.
+"""Runs the probes of monitors outside the agent, each with a timeout.
 
 `adapters.linux.probes` implements this port with a separate process; tests have their own
 implementation. Every probe that can hang (a command, a network) uses this, never a thread of the
@@ -47,7 +47,7 @@ class Sample:
 
 
 class Probes(Protocol):
-    """The probes by name. `reconciler.probe` lists them with their settings."""
+    """Runs probes by name. `reconciler.probe` lists them with their settings."""
 
     async def run(self, name: str, settings: Mapping[str, Any], timeout_s: float) -> Sample:
         """Run one probe.

@@ -1,4 +1,4 @@
-"""Processes of a workload that no runner holds: started by hand, or by another program."""
+"""Finds and stops workload processes that no runner supervises, such as those started by hand."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -6,13 +6,16 @@ from typing import Protocol
 
 ENGINES = ("docker", "podman")
 REMOTE_ENGINE = ("DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST", "CONTAINER_CONNECTION")
-"""With one of these variables, a client may speak to another engine than the agent's."""
+"""Variables that can point a container client to a different engine than the agent's."""
 
 
 @dataclass(frozen=True, slots=True)
 class FoundProcess:
-    """`start` tells it from a later process with the same number. `cwd` is its directory, and
-    `user` has the number and the name of its user."""
+    """A process that was found running.
+
+    `start` distinguishes it from a later process with the same pid. `cwd` is its working directory,
+    and `user` has the uid and the name of its user.
+    """
 
     pid: int
     start: int
@@ -23,8 +26,10 @@ class FoundProcess:
 
 @dataclass(frozen=True, slots=True)
 class Footprint:
-    """The names under which a workload runs outside its runner. `containers` are (program, name),
-    and `domains` are those of libvirt."""
+    """The names under which a workload runs outside its runner.
+
+    `containers` are (program, name), and `domains` are those of libvirt.
+    """
 
     units: tuple[str, ...] = ()
     containers: tuple[tuple[str, str], ...] = ()
@@ -41,7 +46,7 @@ class Footprint:
 
 
 class Processes(Protocol):
-    """Every method ends in bounded time, and raises `HostError`.
+    """Manages processes outside runners. Every method has a timeout, and raises `HostError`.
 
     A container belongs to the resource that tracked its name first. For any other it is absent.
     """
@@ -67,7 +72,7 @@ class Processes(Protocol):
         ...
 
     async def stop_containers(self, resource: str, footprint: Footprint, grace_s: float) -> bool:
-        """Ask the engines to stop those that run, which also suspends a restart policy.
+        """Ask the container engines to stop running containers, which suspends restart policies.
 
         Return True if one used up `grace_s`. `remaining` tells whether they are gone.
         """
@@ -76,7 +81,10 @@ class Processes(Protocol):
     async def track(
         self, resource: str, footprint: Footprint, also: Sequence[FoundProcess] = ()
     ) -> None:
-        """Record what runs under these names, for freeze and dead-man. That outlives the agent."""
+        """Record what runs under these names, for freeze and dead-man.
+
+        The record outlives the agent.
+        """
         ...
 
     async def remaining(self, resource: str, footprint: Footprint) -> tuple[FoundProcess, ...]:
@@ -84,6 +92,8 @@ class Processes(Protocol):
         ...
 
     def forget(self, resource: str) -> None:
-        """End the tracking, and unblock its units. Also call this before each start: a late
-        dead-man may have blocked them after the last stop."""
+        """Stop tracking the resource, and unblock its units.
+
+        Also call this before each start: a late dead-man may have blocked them after the last stop.
+        """
         ...

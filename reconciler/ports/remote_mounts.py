@@ -9,7 +9,7 @@ from typing import Protocol
 
 
 class MountAnswer(StrEnum):
-    """What a file system did when it was asked. DEAD means that only a new mount helps."""
+    """The result of probing a remote file system. DEAD means that it must be mounted again."""
 
     WORKS = "works"
     HANGS = "hangs"
@@ -18,10 +18,13 @@ class MountAnswer(StrEnum):
 
 
 class RemoteMounts(Protocol):
-    """The mount itself is made by a runner, which keeps the program of a FUSE file system."""
+    """Probes and unmounts remote file systems.
+
+    A runner does the mounting, and supervises the program of a FUSE file system.
+    """
 
     def mounted(self, directory: str) -> str | None:
-        """Return what the mount table has on the directory, or None."""
+        """Return the mount table's entry for the directory, or None."""
         ...
 
     async def make_mount_point(self, directory: str) -> None:
@@ -29,7 +32,7 @@ class RemoteMounts(Protocol):
         ...
 
     async def ask(self, directory: str, timeout_s: float) -> tuple[MountAnswer, str]:
-        """Ask the file system for its free space. Return how that went, and a sentence."""
+        """Probe the file system by asking for its free space. Return the result and a message."""
         ...
 
     async def unmount(self, directory: str, limit_s: float, *, lazy: bool) -> str:
@@ -41,7 +44,7 @@ class RemoteMounts(Protocol):
         ...
 
     def remember(self, directory: str) -> None:
-        """Note the mount on the directory for `remove_leftovers`. `unmount` does that itself."""
+        """Record the mount on the directory for `remove_leftovers`. `unmount` does that itself."""
         ...
 
     async def remove_leftovers(

@@ -1,4 +1,4 @@
-"""The OCF resource agents that are installed on this server, and what their monitors said last.
+"""The OCF resource agents installed on this server, and their last monitor results.
 
 `adapters.linux.resource_agents` implements this port; tests have their own implementation.
 """
@@ -38,10 +38,10 @@ class AgentCall:
 
 @dataclass(frozen=True, slots=True)
 class Heard:
-    """What the monitor of a running resource said last.
+    """The last result of a running resource's `monitor` action.
 
-    `epoch` is that of the start which it is about. `overdue` counts the monitors in a row that had
-    to be killed at their time-out.
+    `epoch` is that of the start which it is about. `overdue` counts the consecutive actions that
+    were killed at their timeout.
     """
 
     epoch: int
@@ -51,49 +51,52 @@ class Heard:
 
 
 class ResourceAgents(Protocol):
-    """The agents by PROVIDER:NAME. Every method raises no exception but `HostError`, and
-    `PermitExpired` if it takes a permit."""
+    """Runs OCF resource agents, named PROVIDER:NAME.
+
+    Methods raise only `HostError`, and `PermitExpired` if they take a permit.
+    """
 
     async def find(self, agent: str) -> StartCheck:
-        """Return whether the agent is installed, and its version. Resources share the answer for a
-        while."""
+        """Return whether the agent is installed, and its version. The result is cached briefly."""
         ...
 
     async def metadata(self, agent: str) -> AgentMetadata:
-        """Return what the agent says of itself. It is asked once, and again after it changed."""
+        """Return the agent's metadata, which is cached until the agent changes."""
         ...
 
     def turn(self, action: str) -> AbstractAsyncContextManager[None]:
-        """Wait until not too many resources are being started (or stopped) at once.
+        """Wait for a free slot, to limit how many resources start or stop at once.
 
-        The time-outs of the resource do not count that time.
+        The wait does not count towards the resource's timeouts.
         """
         ...
 
     async def start(self, call: AgentCall, permit: Permit) -> None:
-        """Begin the action `start` as the resource's runner, which keeps what the agent leaves."""
+        """Run the `start` action under the resource's runner, which adopts its daemons."""
         ...
 
     async def run(self, call: AgentCall) -> Sample:
-        """Run any other action to its end. Nothing that it started outlives it, and everything is
-        killed at the time-out."""
+        """Run any other action to its end.
+
+        Nothing that it started outlives it, and everything is killed at the timeout.
+        """
         ...
 
     async def look(self, call: AgentCall) -> Sample:
-        """Run an action that changes nothing.
+        """Run a read-only action.
 
         The answer of `validate-all` is cached for resources with the same parameters.
         """
         ...
 
     def heard(self, resource: str) -> Heard | None:
-        """Return what was noted last, by this agent of the cluster."""
+        """Return the last monitor result that this cluster agent recorded with `note`."""
         ...
 
     def note(self, resource: str, heard: Heard | None) -> None:
-        """Note what a monitor said, for `heard` and `changed`."""
+        """Record a monitor result, for `heard` and `changed`."""
         ...
 
     async def changed(self, resource: str) -> None:
-        """Return when a monitor says something else than the one before."""
+        """Wait until a monitor result differs from the previous one."""
         ...

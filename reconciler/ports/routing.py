@@ -1,4 +1,4 @@
-"""Questions to the routing daemon of this server. The daemon's configuration is never changed."""
+"""Queries this server's routing daemon. The daemon's configuration is never changed."""
 
 from dataclasses import dataclass
 from typing import Literal, Protocol
@@ -13,16 +13,19 @@ class RoutingDaemon:
 
 
 class Routing(Protocol):
-    """Every method raises `HostError` if the daemon is missing, too old, refuses or hangs."""
+    """Queries BIRD or FRR.
+
+    Raises `HostError` if the daemon is missing, too old, refuses or hangs.
+    """
 
     async def sessions(self, daemon: RoutingDaemon) -> tuple[str, ...]:
         """Return the sessions of BGP, OSPF and RIP over which a route could be announced now."""
         ...
 
     async def announced(self, daemon: RoutingDaemon, route: str, interface: str) -> tuple[str, ...]:
-        """Return the sessions that get this server's own route, such as "192.0.2.1/32"."""
+        """Return the sessions over which this local route, such as "192.0.2.1/32", is announced."""
         ...
 
     async def ended(self, daemon: RoutingDaemon) -> None:
-        """Return when the daemon ends."""
+        """Wait until the routing daemon exits."""
         ...

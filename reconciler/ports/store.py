@@ -59,7 +59,7 @@ class KeyValue:
 
 @dataclass(frozen=True, slots=True)
 class Unchanged:
-    """Compares that the key still has this `mod_revision`; 0 means that the key does not exist."""
+    """A condition that the key still has this `mod_revision`; 0 means that it does not exist."""
 
     key: str
     mod_revision: int
@@ -122,7 +122,7 @@ class Listing:
 
 @dataclass(frozen=True, slots=True)
 class LeaseProof:
-    """The store renewed the lease. It is valid until `sent_at + ttl_s` on this server's clock."""
+    """A confirmed lease renewal, valid until `sent_at + ttl_s` on this server's clock."""
 
     lease: int
     sent_at: float
@@ -175,7 +175,7 @@ DAMAGED = "its data is damaged, so the store takes no writes"
 
 
 def way_out(alarm: str) -> str:
-    """Return the command that ends an alarm.
+    """Return the command that clears an etcd alarm.
 
     For damaged data there is none: the member is replaced.
     """
@@ -183,7 +183,7 @@ def way_out(alarm: str) -> str:
 
 
 class Store(Protocol):
-    """The store. Every call takes its time-out in seconds, and raises one of the errors above."""
+    """The client of the store. Every call takes a timeout in seconds, and raises `StoreError`."""
 
     async def get(self, key: str, *, timeout_s: float = 2.0) -> KeyValue | None:
         """Read one key, linearizably."""
@@ -208,7 +208,7 @@ class Store(Protocol):
         ...
 
     async def commit(self, transaction: Transaction, *, timeout_s: float = 2.0) -> CommitResult:
-        """Commit. Raises `Indeterminate` if the outcome is unknown and could not be read back."""
+        """Commit a transaction. Raises `Indeterminate` if its outcome cannot be determined."""
         ...
 
     async def grant(self, ttl_s: float, *, timeout_s: float = 2.0) -> LeaseProof:
@@ -221,7 +221,7 @@ class Store(Protocol):
         """Renew a lease once, through several members at a time. Raises `LeaseLost` if it is gone.
 
         With `key`, the renewal counts only if the cluster still has that key under the lease
-        afterwards: the word of one member is no proof.
+        afterwards: one member's response is no proof.
         """
         ...
 
@@ -230,14 +230,17 @@ class Store(Protocol):
         ...
 
     def watch(self, prefix: str, *, start: str = "") -> AsyncIterator[WatchBatch]:
-        """Yield the whole prefix as one batch, then its changes, for ever (see `WatchBatch`).
+        """Yield the whole prefix as one batch, then its changes, forever (see `WatchBatch`).
 
         With `start`, a key under the prefix, all keys that sort before it are left out.
         """
         ...
 
     async def members(self, *, timeout_s: float = 1.0) -> tuple[MemberHealth, ...]:
-        """Ask each voting member directly, in parallel. A missing one is not an error."""
+        """Query the health of all voting members in parallel.
+
+        An unreachable one is not an error.
+        """
         ...
 
     async def move_leader(self, server: str, *, timeout_s: float = 2.0) -> None:

@@ -5,9 +5,12 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Stray:
-    """`detail` says what was found. What may be something else is not `certain`: it is reported,
-    and never stopped. If it is `likely`, it still holds up a start on another server. What is
-    `named` by the resource's commands surely runs here, even if the cluster may not stop it."""
+    """An instance of a resource that the cluster did not start. `detail` says what was found.
+
+    A finding that may be something else is not `certain`: it is reported, and never stopped. If it
+    is `likely`, it still blocks a start on another server. One that is `named` by the resource's
+    commands surely runs here, even if the cluster may not stop it.
+    """
 
     detail: str
     certain: bool = True

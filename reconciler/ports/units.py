@@ -62,7 +62,7 @@ class UnitClaim:
 
     @property
     def cgroups(self) -> tuple[str, ...]:
-        """Everything that a freeze or the dead-man must reach."""
+        """The cgroups that a freeze or the dead-man must reach."""
         return tuple(place for place in (self.cgroup, *self.members.values()) if place)
 
 
@@ -117,7 +117,7 @@ class UnitObstacle:
 
 
 class Gap(StrEnum):
-    """Why the cluster cannot watch, stop, freeze or kill all of a service."""
+    """A reason why the cluster cannot watch, stop, freeze or kill every process of a service."""
 
     CONTAINER = "container"
     MACHINE = "machine"
@@ -132,7 +132,7 @@ class Gap(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class UnitGap:
-    """A gap in one unit. `other` is the program or unit that causes it."""
+    """A `Gap` in one unit. `other` is the program or unit that causes it."""
 
     code: Gap
     unit: str
@@ -154,7 +154,7 @@ class UnitCommands:
 
 @dataclass(frozen=True, slots=True)
 class UnitReview:
-    """What the files of a service's units say: its gaps, its users, and the workers it starts."""
+    """The findings from a service's unit files: its gaps, its users, and the workers it starts."""
 
     gaps: tuple[UnitGap, ...] = ()
     users: tuple[str, ...] = ()
@@ -166,7 +166,7 @@ class Units(Protocol):
     """The units of this server. A `unit` is a full name, such as "nginx.service"."""
 
     def claims(self) -> Mapping[str, UnitClaim]:
-        """Return what resources started here in this boot, by resource."""
+        """Return the claims on units that were started here in this boot, by resource."""
         ...
 
     async def obstacle(self, unit: str) -> UnitObstacle | None:
@@ -185,7 +185,7 @@ class Units(Protocol):
         ...
 
     async def review(self, unit: str) -> UnitReview:
-        """Review a unit that systemd can load. Change nothing."""
+        """Inspect the files of a unit that systemd can load. Change nothing."""
         ...
 
     async def track(self, resource: str, timeouts: UnitTimeouts) -> None:
@@ -220,7 +220,7 @@ class Units(Protocol):
         ...
 
     async def guard(self, resource: str, units: Sequence[str]) -> None:
-        """Let the dead-man keep units down that a script has started. They are not claimed."""
+        """Register units started by a script, so that the dead-man keeps them down. Claim none."""
         ...
 
     def unguard(self, resource: str) -> None:
@@ -228,9 +228,9 @@ class Units(Protocol):
         ...
 
     async def disclaim(self, resource: str) -> None:
-        """Forget what a resource started, after it was seen stopped."""
+        """Delete a resource's claim, after its unit was seen stopped."""
         ...
 
     async def changed(self, unit: str) -> None:
-        """Return when systemd reports a change of the unit, or may have missed to."""
+        """Wait until systemd reports a change of the unit, or a report may have been missed."""
         ...

@@ -1,4 +1,4 @@
-"""QEMU's virtual machines on this server: their state, and what is asked of them.
+"""Controls the QEMU virtual machines on this server.
 
 The processes are held by `ports.host.Runners`. `adapters.linux.virtual_machines` implements this
 port over the sockets that each QEMU opens in its own directory.
@@ -15,17 +15,17 @@ CONTROL, EVENTS, AGENT = "control", "events", "agent"
 """The sockets of a virtual machine, in the directory where its QEMU starts."""
 
 HEARTBEAT = "heartbeat"
-"""QEMU's name of the buffer behind the serial line on which a guest shows that it lives."""
+"""QEMU's name for the buffer of the serial line on which a guest sends heartbeats."""
 
 CERTIFICATES = "cluster"
-"""QEMU's name of the certificates with which it encrypts a copy of its memory."""
+"""QEMU's name for the certificates that encrypt a live migration."""
 
 NextEvent = Callable[[], Awaitable[Mapping[str, Any]]]
 """Returns QEMU's next event, such as {"event": "STOP"}. Raises `HostError` when QEMU has ended."""
 
 
 class VirtualMachines(Protocol):
-    """The virtual machines by the name of their resource.
+    """Controls virtual machines, by the name of their resource.
 
     Every call ends in bounded time and raises `HostError`.
     """
@@ -54,7 +54,7 @@ class VirtualMachines(Protocol):
         arguments: Mapping[str, Any] | None = None,
         permit: Permit | None = None,
     ) -> Any:
-        """Let QEMU carry out a command of its machine protocol, and return its answer.
+        """Send a QMP command to QEMU, and return its response.
 
         The permit is checked right before the command is sent (`PermitExpired`).
         """
@@ -68,18 +68,19 @@ class VirtualMachines(Protocol):
         ...
 
     async def unload_certificates(self, name: str) -> None:
-        """Let QEMU forget what `load_certificates` gave it."""
+        """Remove from QEMU the certificates that `load_certificates` loaded."""
         ...
 
     async def connect(self, name: str, host: str, port: int) -> str:
-        """Give QEMU a connection for a copy of its memory, and return its URI for `migrate`.
+        """Give QEMU a connection for a live migration, and return its URI for `migrate`.
 
-        Little waits in it: what does when the guest is paused makes that pause longer.
+        Its send buffer is small, because data still queued when the guest is paused prolongs that
+        pause.
         """
         ...
 
     def discard(self, name: str, epoch: int, pid: int) -> None:
-        """Kill a QEMU whose guest has arrived elsewhere, without waiting for its end."""
+        """Kill a QEMU whose guest has migrated away, without waiting for it to exit."""
         ...
 
     def is_discarded(self, name: str, epoch: int | None) -> bool:
@@ -87,15 +88,15 @@ class VirtualMachines(Protocol):
         ...
 
     async def ping(self, name: str) -> None:
-        """Return when the agent inside the guest has answered."""
+        """Wait until the guest agent answers."""
         ...
 
     async def heartbeat(self, name: str) -> None:
-        """Return when the guest has written to its heartbeat line since the last call."""
+        """Wait until the guest has written to its heartbeat line since the last call."""
         ...
 
     def listen(self, name: str) -> AbstractAsyncContextManager[NextEvent]:
-        """Connect for events. None is lost while the connection lasts.
+        """Subscribe to QEMU's events. None is lost while the connection lasts.
 
         One caller at a time is served. Without a QEMU this raises `HostError`.
         """

@@ -7,12 +7,12 @@ from typing import Literal, Protocol
 from reconciler.ports.driver import Permit
 
 UNMOUNT_LIMIT_S = 30.0
-"""Used if no spec says how long a stop may take."""
+"""The unmount timeout if no spec sets a stop timeout."""
 
 
 @dataclass(frozen=True, slots=True)
 class FileSystem:
-    """How to create, check and mount a file system. Time-outs are in seconds.
+    """How to create, check and mount a file system. Timeouts are in seconds.
 
     `check` `full` reads the whole file system; `always` does so only if the file system reports
     possible damage. With `repair`, a file system that cannot be mounted is checked, and the mount
@@ -47,7 +47,10 @@ class HiddenMount:
 
 @dataclass(frozen=True, slots=True)
 class Scanned:
-    """A scan has seen only zeros before `offset`, and goes on to `end` unless it found data."""
+    """The progress of a scan: only zeros before `offset`.
+
+    It continues to `end` or the first data.
+    """
 
     offset: int
     end: int
@@ -76,7 +79,7 @@ class Volumes(Protocol):
         ...
 
     async def until_free(self, file: str) -> None:
-        """Return when no loop device that was attached `alone` uses the file any more.
+        """Wait until no loop device that was attached `alone` uses the file any more.
 
         The file may be gone. Raises `HostError` if a device stays.
         """
@@ -91,7 +94,10 @@ class Volumes(Protocol):
         ...
 
     async def scan(self, disk: str, begin: int, end: int | None) -> Scanned:
-        """Read a disk from `begin` for a moment, skipping holes. None means to its end."""
+        """Scan a disk for data for a short time, from `begin`, skipping holes.
+
+        None means to its end.
+        """
         ...
 
     async def make_file_system(self, device: str, system: FileSystem, permit: Permit) -> None:
@@ -123,11 +129,11 @@ class Volumes(Protocol):
         ...
 
     async def hidden_mounts(self, disk: str) -> tuple[HiddenMount, ...]:
-        """Return what keeps the file system of a disk alive for which `mounts_of` finds nothing."""
+        """Return the mounts that keep a disk's file system in use but are not in `mounts_of`."""
         ...
 
     async def changed(self) -> None:
-        """Return at the next change of the mount table."""
+        """Wait for the next change of the mount table."""
         ...
 
     async def unmount(
@@ -158,7 +164,7 @@ class Volumes(Protocol):
         *,
         offset: int | None = None,
     ) -> str:
-        """Return once the kernel has written back and closed every file system of a disk.
+        """Wait until the kernel has written back and closed every file system of a disk.
 
         Call this after `unmount` of its `directories`. Copies of the mounts in other namespaces are
         removed, and programs that use them are ended as by `unmount`; the result names them. `disk`

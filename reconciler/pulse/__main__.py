@@ -1,7 +1,7 @@
-"""`python -S -m reconciler.pulse --socket PATH [--state PATH]`: runs the pulse.
+"""`python -S -m reconciler.pulse --socket PATH [--state PATH]`: runs the heartbeat daemon.
 
-The agent starts this process, which outlives the agent. Exit status 3 means that another pulse
-holds the socket.
+The agent starts this process, which outlives the agent. Exit status 3 means that another heartbeat
+daemon holds the socket.
 """
 
 import argparse
@@ -25,7 +25,7 @@ def main() -> int:
         pulse = Pulse(arguments.socket, arguments.state)
     except AlreadyRunning:
         return 3
-    # End in order, so that the watchdog is disarmed if nothing is left running.
+    # End gracefully, so that the watchdog is disarmed if nothing is left running.
     signal.signal(signal.SIGTERM, lambda *_: pulse.stop())
     os.chdir("/")
     pulse.run()

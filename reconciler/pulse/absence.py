@@ -1,4 +1,4 @@
-"""Finds out that this machine was paused although its clock does not show it. Pure.
+"""Detects that this machine was paused although its clock does not show it. Pure.
 
 The clock of a paused virtual machine stops, but its peers keep numbering their heartbeats. So the
 first heartbeats after the pause tell how long it lasted. The host may have queued them meanwhile;
@@ -11,7 +11,7 @@ _REMEMBERED_S = 1.0  # a lead fades, so that extra heartbeats do not add up
 
 
 class Absence:
-    """The newest heartbeat of each peer: the start of its pulse, its number, arrival and lead.
+    """The last heartbeat of each peer: its start id, sequence number, arrival time and lead.
 
     The lead is by how many seconds the numbers have lately run ahead of our clock.
     """
@@ -22,7 +22,7 @@ class Absence:
     def is_revealed(
         self, beat: Heartbeat, sequence: int, at: float, interval: float, deadline: float
     ) -> bool:
-        """Note a heartbeat. Return whether more than `deadline` has passed unseen by our clock."""
+        """Record a heartbeat. Return whether it reveals a pause longer than `deadline`."""
         first = beat.start, sequence, at, 0.0
         start, known, known_at, lead = self._newest.get(beat.sender, first)
         sent, passed = sequence - known if start == beat.start else sequence, at - known_at

@@ -1,7 +1,8 @@
-"""An ordinary process that only reports that it still gets to run. `process` listens to it.
+"""The canary: a normal-priority process that reports that it still gets CPU time.
 
-The pulse itself has real-time priority. It runs even when nothing else does, and would then feed
-the watchdog of a machine that serves nobody. So it forks the canary, which has normal priority.
+The heartbeat daemon has real-time priority. It runs even when nothing else does, and would then
+feed the watchdog of a machine that serves nobody. So it forks the canary, and `process` listens to
+it.
 """
 
 import ctypes

@@ -1,4 +1,4 @@
-"""Decides whether groups may run on while other servers may take this one for dead.
+"""Decides whether groups may keep running while other servers may consider this one dead.
 
 A server that hears no majority, or is not heard by one, may lose its groups to others within half a
 second, even if the fence device only claims to have worked. So its groups are frozen, unless the
@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 
 @dataclass(frozen=True, slots=True)
 class Contact:
-    """The contact with a majority of the servers.
+    """The state of this server's two-way contact with a majority of the servers.
 
     `since` is since when they and this server hear each other, `lost_since` since when they do not.
     `storeless` means that the majority had no store when it was last heard, so no server could take

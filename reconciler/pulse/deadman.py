@@ -1,4 +1,4 @@
-"""Decides when this server must end what it runs without being told to. Pure; `watch` uses it.
+"""Decides when the dead-man switch must kill what this server runs. Pure; `watch` uses it.
 
 Each entry of the kill list has the store-loss policy of its group:
 
@@ -28,7 +28,7 @@ class Policy(StrEnum):
 
 
 class Scope(StrEnum):
-    """What has to end now: nothing, entries with policy `stop`, exposed ones too, or all."""
+    """Which entries to kill now: none, those with policy `stop`, exposed ones too, or all."""
 
     NOTHING = "nothing"
     STOP = "stop"
@@ -41,7 +41,7 @@ class DeadManState:
     """The state between two steps.
 
     `isolated_since` is since when less than a majority is heard, or None. `fired_at` is when it
-    last fired for the present reasons, and `fired` for what.
+    last fired for the current reasons, and `fired` for what.
     """
 
     isolated_since: float | None = None
@@ -54,7 +54,7 @@ class Situation:
     """Everything that the decision depends on. Times are CLOCK_MONOTONIC seconds.
 
     proven_at         when the newest successful renewal of the session was sent
-    hears_majority    None if the pulse cannot tell, because it was paused itself
+    hears_majority    None if the daemon cannot tell, because it was paused itself
     armed             there is something to end
     armed_stop        some of that has the policy `stop`
     held_until        the end of an `agent hold`, 0 for none
@@ -74,7 +74,7 @@ class Situation:
 
 
 def step(state: DeadManState, situation: Situation) -> tuple[DeadManState, Scope, bool]:
-    """Return the next state, what must not run now, and whether to end it now.
+    """Return the next state, which entries must not run, and whether to kill them now.
 
     While the reasons last, this fires once a second, for entries that could not be ended or were
     started since. While it is unknown who is heard, an isolation neither begins nor ends.
@@ -97,7 +97,7 @@ def step(state: DeadManState, situation: Situation) -> tuple[DeadManState, Scope
 
 
 def must_fence_itself(situation: Situation) -> bool:
-    """Return whether other servers may soon conclude from time alone that this one has stopped."""
+    """Return whether other servers may soon assume, on a timeout, that this one has stopped."""
     if situation.acknowledged_at is None or situation.now < situation.held_until:
         return False
     return situation.now - max(situation.proven_at, situation.acknowledged_at) > situation.deadline

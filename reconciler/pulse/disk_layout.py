@@ -1,6 +1,6 @@
 """The layout of a heartbeat disk, byte by byte. Pure.
 
-The pulse, the fence type `poison-pill` and the command that prepares a disk use it.
+The heartbeat daemon, the fence type `poison-pill` and the command that prepares a disk use it.
 
 There is a header, one slot for each server, and two blocks for each server's mailbox, all at fixed
 places. All sizes are multiples of 4096, for O_DIRECT. A slot holds the newest heartbeats of one

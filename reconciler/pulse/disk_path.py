@@ -1,8 +1,8 @@
 """A heartbeat path over a shared disk: each server writes its own slot and reads the others.
 
-A disk may hang for minutes, but the pulse's loop must not wait. So a separate thread reads and
-writes, and passes what it reads through a socket pair. A slot counts as heard when its bytes have
-changed, at the time *before* they were read.
+A disk may hang for minutes, but the heartbeat daemon's loop must not wait. So a separate thread
+reads and writes, and passes what it reads through a socket pair. A slot counts as heard when its
+bytes have changed, at the time *before* they were read.
 """
 
 import contextlib
@@ -59,7 +59,7 @@ class DiskPath:
         self._outgoing[peer] = datagram
 
     def drain(self, now: float, realtime: float) -> Iterator[tuple[bytes, float]]:
-        """Yield everything that was read before `now`. `realtime` is not needed."""
+        """Yield the datagrams that were read before `now`. `realtime` is ignored."""
         del realtime
         with contextlib.suppress(BlockingIOError):
             while self._wake.recv(BLOCK):
@@ -68,7 +68,7 @@ class DiskPath:
             yield self._arrived.popleft()
 
     def close(self) -> None:
-        """End the thread without waiting for a disk that hangs: it ends when the disk answers."""
+        """Tell the thread to exit, without waiting for it, because the disk may hang."""
         self._closed.set()
         self._thread.join(timeout=2 * self.settings.interval)
         if not self._thread.is_alive():

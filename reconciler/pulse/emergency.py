@@ -1,4 +1,4 @@
-"""Ends what this server runs, at once and without the agent.
+"""Kills this server's workloads and removes their addresses, at once and without the agent.
 
 `process` calls this when the dead-man fires. The agent registers beforehand what there is to end.
 
@@ -54,7 +54,7 @@ def check_entry(entry: Mapping[str, Any]) -> None:
 
 
 def end_all(entries: Sequence[Mapping[str, Any]]) -> list[Outcome]:
-    """End every entry, even if some fail.
+    """Kill or remove every entry of the kill list, even if some fail.
 
     Addresses go first: clients use them to reach the services, and they are removed fastest.
     """

@@ -1,4 +1,4 @@
-"""Finds processes by number, start time, descent and cgroup. `emergency` and `freezer` use it."""
+"""Finds processes by pid, start time, ancestry and cgroup, for `emergency` and `freezer`."""
 
 import os
 from collections.abc import Iterator
@@ -14,7 +14,7 @@ def stat_fields(pid: int) -> list[str]:
 
 
 def start_of(pid: int) -> int | None:
-    """Return the start time, which tells a process from a later one with the same number."""
+    """Return the start time, which distinguishes a process from a later one with the same pid."""
     fields = stat_fields(pid)
     return int(fields[19]) if len(fields) > 19 else None
 

@@ -35,9 +35,9 @@ class Feeding:
             self._watchdog.feed(now)
 
     def _nothing_is_left(self, now: float) -> bool:
-        """Return whether a watchdog may be fed.
+        """Return whether the watchdog may be fed.
 
-        This also passes the armed time-out to the mailboxes, and ends everything if one holds a
+        This also passes the armed timeout to the mailboxes, and ends everything if one holds a
         pill.
         """
         fed = self._dead_man.may_feed()
@@ -54,9 +54,9 @@ class Feeding:
         return fed
 
     def _promise(self, name: str, mailbox: Mailbox, seconds: int, now: float) -> None:
-        """Let the disk promise this time-out once it has answered.
+        """Publish this watchdog timeout as a promise on the disk, once the disk has answered.
 
-        The promise is saved first, because the next pulse must know it.
+        The promise is saved first, because the next heartbeat daemon must know it.
         """
         self._inherit(name, mailbox)
         wanted = max(mailbox.wanted_s, seconds)
@@ -71,7 +71,7 @@ class Feeding:
         """Arm the watchdog for the agent, and return the answer.
 
         The agent repeats this request, so it must not feed a watchdog that is meant to reset the
-        machine. If the time-out could not be set for that reason, `settled` is False. Raises
+        machine. If the timeout could not be set for that reason, `settled` is False. Raises
         `ValueError`, and whatever an incomplete message raises.
         """
         seconds, stall = float(message["timeout"]), float(message.get("stall", 0.0))
@@ -87,10 +87,10 @@ class Feeding:
         return {"op": "watchdog-armed", "timeout": armed, "asked": seconds, "settled": settled}
 
     def _refuse_unpromised(self, timeout: float, now: float) -> None:
-        """Refuse a longer time-out until the disk promises it. The agent asks again.
+        """Refuse a longer timeout until the disk promises it. The agent asks again.
 
-        Before the first time-out the disk promises nothing, because the device may change the
-        value. Raises `ValueError`.
+        Before the first timeout the disk promises nothing, because the device may change the value.
+        Raises `ValueError`.
         """
         for name, mailbox in self._paths.mailboxes():
             self._inherit(name, mailbox)
@@ -101,7 +101,7 @@ class Feeding:
                 raise ValueError("the mailbox does not promise so long a time-out yet")
 
     def let_go(self) -> None:
-        """Disarm the watchdog at an orderly end, but only if nothing is left running."""
+        """Disarm the watchdog on a graceful exit, but only if nothing is left running."""
         if not self._watchdog.is_held or self._dead_man.is_armed:
             return
         if not self._paths.retract(_RETRACT_S):

@@ -1,7 +1,7 @@
-"""Freezes this server's groups while it is alone, and thaws them when that is safe.
+"""Freezes this server's groups while it is isolated, and thaws them when that is safe.
 
-`contact` decides, and `freezer` acts. A file informs the next pulse, so that it neither forgets a
-frozen group nor thaws it without a proof.
+`contact` decides, and `freezer` acts. A file informs the next heartbeat daemon, so that it neither
+forgets a frozen group nor thaws it without a proof.
 
 A group is frozen, thawed and ended as a whole: these are the entries of the kill list that name it
 and have `"freeze": true`, or all of them after a long pause of the machine. The agent learns of a
@@ -26,17 +26,16 @@ _NEVER = float("-inf")
 
 Entry = Mapping[str, Any]
 Tell = Callable[[str, Sequence[str]], None]
-"""Called with an event and its groups or errors: logs it, and shows the agent the new state at
-once."""
+"""Called with an event and its groups or errors. Logs it, and sends the agent the new state."""
 
 
 @dataclass(frozen=True, slots=True)
 class Situation:
-    """What the decisions of one look depend on.
+    """The inputs of one freeze decision.
 
     For `linked`, `storeless` and `confirm_within` see `contact`. `confirm_within` is 0 if the agent
     cannot confirm; then nothing is frozen. `attended` means that there is an agent, or was one
-    within the deadline. `held` means that an `agent hold` is in force, so the agent may be away.
+    within the deadline. `held` means that an `agent hold` is in force, so the agent may be down.
     """
 
     now: float
@@ -51,14 +50,14 @@ class Situation:
     def can_judge(self) -> bool:
         """Whether groups may be frozen now.
 
-        A pulse that was paused cannot tell whether it is alone. And only an agent can thaw a frozen
-        group.
+        A heartbeat daemon that was paused cannot tell whether it is alone. And only an agent can
+        thaw a frozen group.
         """
         return self.linked is not None and self.confirm_within > 0 and self.expects_agent
 
     @property
     def expects_agent(self) -> bool:
-        """Whether there is an agent, or a hold says that it will be back."""
+        """Whether an agent is running, or an `agent hold` says that it will be back."""
         return self.attended or self.held
 
 
@@ -97,13 +96,13 @@ class Freezing:
         self._load()
 
     def bind(self, boot_id: str) -> None:
-        """Serve this boot. Groups frozen in another boot no longer exist."""
+        """Set the current boot id, and forget groups that were frozen in another boot."""
         if self._boot_id and self._boot_id != boot_id:
             self._groups.clear()
         self._boot_id = boot_id
 
     def confirm(self, groups: Iterable[str], sent_at: float, now: float) -> None:
-        """Note that the store confirmed that we own these groups, as of `sent_at`."""
+        """Record that the store confirmed that we own these groups, as of `sent_at`."""
         for group in groups:
             self._confirmed[group] = min(now, max(sent_at, self._confirmed.get(group, sent_at)))
             self._over.discard(group)
@@ -123,7 +122,10 @@ class Freezing:
         return is_same and not is_busy and (self._has_looked or not entries)
 
     def watch(self, situation: Situation, entries: Iterable[Entry]) -> None:
-        """Look once. `entries` is the kill list without the entries that the dead-man ends."""
+        """Freeze or thaw groups as needed.
+
+        `entries` is the kill list minus what the dead-man kills.
+        """
         now = situation.now
         self._contact = follow(self._contact, now, situation.linked, situation.storeless)
         if self._contact.since is not None and self._has_looked and not self._groups:
@@ -172,7 +174,7 @@ class Freezing:
             self._tell("frozen_groups_ended", known)
 
     def close(self) -> None:
-        """End all frozen groups, because no other pulse follows that could thaw them."""
+        """Kill all frozen groups on exit, because no daemon will follow that could thaw them."""
         self.end(tuple(self._groups))
 
     def _must_freeze(self, group: str, situation: Situation) -> bool:
@@ -227,9 +229,9 @@ class Freezing:
             self._tell("freeze_failed", errors) if errors else None
 
     def _forgotten(self, here: Mapping[str, list[Entry]]) -> list[str]:
-        """Return groups that an earlier pulse has frozen and that no file mentions.
+        """Return groups that an earlier daemon froze but that are missing from the state file.
 
-        This looks only once.
+        This is checked only once.
         """
         if self._has_looked or not here:
             return []

@@ -8,8 +8,9 @@ Times are CLOCK_MONOTONIC seconds. Three rules keep it from blaming the wrong se
   received ones were read;
 * after a pause of our own process (a tick late by more than one interval) nobody is blamed until a
   full detection time has passed again;
-* a new start of a peer's pulse counts only once it has echoed our own start id. So a recording from
-  before our start proves nothing, and an earlier start of a peer is never accepted again.
+* a new start of a peer's heartbeat daemon counts only once it has echoed our own start id. So a
+  recording from before our start proves nothing, and an earlier start of a peer is never accepted
+  again.
 """
 
 from collections import Counter, deque
@@ -26,7 +27,7 @@ _TICK_JITTER = 0.25  # of an interval
 
 @dataclass(frozen=True, slots=True)
 class Settings:
-    """What to expect from the other servers.
+    """The heartbeats to expect from the other servers.
 
     `peers` maps each other server to the names of its paths. `interval` is in seconds. `intervals`
     has the longer intervals of slower paths, such as a serial line or a disk.
@@ -48,9 +49,9 @@ class Settings:
         return self.intervals.get(path, self.interval)
 
     def slower(self, other: "Settings") -> "Settings":
-        """Return these settings, relaxed to the slower of both.
+        """Return settings with the slower timing of the two.
 
-        So no peer is declared missing too early.
+        That way no peer is declared silent too early.
         """
         slow = {
             path: max(every, other.intervals.get(path, every))
@@ -89,7 +90,7 @@ class Peer:
 
     @property
     def is_known(self) -> bool:
-        """Whether its present start is proven, and nothing is awaited or missed."""
+        """Whether the peer's start id is verified, and no heartbeat is awaited or missed."""
         is_proven = self.start is not None and self.start == self.claimed_start
         return is_proven and not self.suspect and self.answer_due is None
 
@@ -114,7 +115,7 @@ _COUNTED = Heard(None)
 
 
 class Judge:
-    """Keeps the state of all peers. `own_start` is this pulse's random start id."""
+    """Keeps the state of all peers. `own_start` is this heartbeat daemon's random start id."""
 
     def __init__(self, settings: Settings, own_start: str, now: float) -> None:
         self.settings = settings
@@ -165,7 +166,7 @@ class Judge:
     # -- arrivals -------------------------------------------------------------------------------
 
     def hear_again(self, content: Heartbeat, sequence: int, path: str, at: float) -> Heard:
-        """As `hear`, for what `KeyRing.read` returns. It is quick if the sender repeats itself."""
+        """Process a heartbeat from `KeyRing.read` like `hear`, with a fast path for repeats."""
         peer = self.peers.get(content.sender)
         if peer and peer.usual.get(path) is content and sequence > peer.sequence[path]:
             peer.sequence[path] = sequence
@@ -249,9 +250,9 @@ class Judge:
     # -- our own lateness -----------------------------------------------------------------------
 
     def woke(self, now: float, due: float) -> None:
-        """Note that our tick was due at `due` and ran at `now`.
+        """Record that a tick was due at `due` and ran at `now`.
 
-        More than one interval late is a pause.
+        A delay of more than one interval counts as a pause of this process.
         """
         late = max(0.0, now - due)
         self._late.append((now, late))
@@ -269,7 +270,7 @@ class Judge:
         return max((late for _, late in self._late), default=0.0)
 
     def in_grace(self, now: float) -> bool:
-        """Return whether nobody may be blamed, because we have just started or were paused."""
+        """Return whether we have just started or were paused, so no peer may be suspected."""
         return now + _ROUNDING < self._resumed_at + self.settings.detection
 
     def paused(self, now: float) -> bool:
@@ -313,7 +314,7 @@ class Judge:
         return found
 
     def postpone(self) -> None:
-        """Put off the next judgement until a path may be late, if each was in time or silent.
+        """Postpone the next evaluation until a path can be late, if each was on time or silent.
 
         Until then it would find the same, and the process need not wake up for it.
         """
@@ -326,7 +327,7 @@ class Judge:
 
     @property
     def is_calm(self) -> bool:
-        """Whether every peer is known and heard, and none reports a doubt."""
+        """Whether every peer is known and heard, and none suspects another."""
         return all(
             peer.is_known and not peer.suspect_there and not peer.silent_there
             for peer in self.peers.values()
@@ -365,10 +366,10 @@ class Judge:
         ]
 
     def despite_pauses(self, now: float) -> tuple[bool | None, bool | None]:
-        """Return `hears_majority` and `is_linked`, also while one pause follows the other.
+        """Return `hears_majority` and `is_linked`, even while this process stalls repeatedly.
 
-        Such a pulse blames nobody, but must still find out that it is alone. It goes by the
-        kernel's times of arrival then, and never counts as linked.
+        It then suspects no peer, but must still detect that it is isolated. It uses the kernel's
+        arrival times for that, and never counts as linked.
         """
         within, me = self.settings.detection, self.settings.server
         if not self.in_grace(now) or now - self._grace_since < within:
@@ -442,7 +443,7 @@ class Judge:
 
 
 def _is_no_news(peer: Peer, beat: Heartbeat) -> bool:
-    """Return whether the heartbeat says only what is known of its sender."""
+    """Return whether the heartbeat carries no new information about its sender."""
     return (
         beat.start == peer.start == peer.claimed_start
         and (beat.boot_id, beat.keys, beat.expects) == (peer.boot_id, peer.keys, peer.expects)

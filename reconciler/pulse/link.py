@@ -1,9 +1,9 @@
-"""The pulse's end of the link to the agent: unix SOCK_SEQPACKET, one JSON object a message.
+"""The heartbeat daemon's socket to the agent: SOCK_SEQPACKET, one JSON object per message.
 
 The agent sends `configure`, `report`, `register-kill`, `watchdog` (with the device's descriptor),
-`lend-watchdog`, `hold`, `stretch`, `confirm`, `end-frozen` and `stop`. The pulse sends `hello` on
-connect, a `view` at each transition and at least every 200 ms, and an answer to each message, such
-as `configured` or `refused`.
+`lend-watchdog`, `hold`, `stretch`, `confirm`, `end-frozen` and `stop`. The heartbeat daemon sends
+`hello` on connect, a `view` at each transition and at least every 200 ms, and an answer to each
+message, such as `configured` or `refused`.
 
 Each view is complete. So if an agent is too slow to take one, it is dropped, and the next one
 repeats everything. Nothing here ever waits for an agent.
@@ -25,7 +25,7 @@ _encode = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
 
 class AlreadyRunning(Exception):
-    """Another pulse holds this socket."""
+    """Another heartbeat daemon holds this socket."""
 
 
 class Connection:
@@ -79,7 +79,10 @@ class Connection:
 
 
 class LinkServer:
-    """Listens on `path` (mode 0600). A lock file beside it keeps a second pulse from starting."""
+    """Listens on `path` (mode 0600).
+
+    A lock file beside it keeps a second heartbeat daemon from starting.
+    """
 
     def __init__(self, path: str) -> None:
         self._path = path

@@ -22,7 +22,7 @@ from reconciler.pulse.disk_layout import (
 class Mailbox:
     """The mailbox of this server.
 
-    The loop sets `boot_id` and `wanted_s`, the watchdog's time-out (0: none is armed). The thread
+    The loop sets `boot_id` and `wanted_s`, the watchdog's timeout (0: none is armed). The thread
     sets `promised_s`, `read_at` and `pill` after the disk has answered.
     """
 
@@ -35,10 +35,10 @@ class Mailbox:
         self.promised_s = 0
         self.read_at: float | None = None
         self.pill = False
-        self.retracting = False  # the watchdog will be disarmed in order
+        self.retracting = False  # the watchdog will be disarmed gracefully
 
     def inherit(self, promised_s: int, read_at: float | None) -> None:
-        """Take over the promise of an earlier pulse of this boot until the disk has answered.
+        """Keep the promise of an earlier daemon of this boot until the disk has answered.
 
         A disk that is dead for this server may still show the promise to others.
         """
@@ -67,7 +67,7 @@ class Mailbox:
         self.look_for_pill(descriptor)
 
     def look_for_pill(self, descriptor: int) -> None:
-        """Keep the promise without writing anything. Raises `OSError`."""
+        """Check the mailbox for a poison pill, without writing anything. Raises `OSError`."""
         at = time.monotonic()
         os.preadv(descriptor, [self._buffer], pill_offset(self._slot))
         found = read_note(self._buffer[:])

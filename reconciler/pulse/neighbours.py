@@ -9,8 +9,8 @@ Nothing is ever concluded from that presumption, because:
   all. So suspicion, silence and majorities rest on direct heartbeats, as without neighbours;
 * a server that is missed by anybody stays watched by all, and the ring closes around it;
 * a server without a fresh proof from the store watches all, for its dead-man counts them;
-* a heartbeat says whether its sender expects heartbeats, and who expects them gets them. Pulses
-  without this setting always expect them, so the servers need not agree on setting or ring.
+* a heartbeat says whether its sender expects heartbeats, and who expects them gets them. Heartbeat
+  daemons without this setting always expect them, so the servers need not agree on setting or ring.
 """
 
 from reconciler.pulse.judge import Judge
@@ -21,7 +21,7 @@ _NEVER = float("-inf")
 
 
 class Neighbours:
-    """Whom one pulse watches.
+    """The peers with which this server exchanges heartbeats.
 
     `expected` are the peers that it asks for heartbeats, and `near` those of them that it always
     asks. `recipients` get its heartbeats, which carry `alarm`.
@@ -39,11 +39,11 @@ class Neighbours:
         self._leaving: dict[str, float] = {}
 
     def greet(self) -> None:
-        """Watch all for a while from the next `follow` on, so that they learn of new keys."""
+        """Watch all peers for a while from the next `follow` on, so that they learn of new keys."""
         self._own, self.due = None, _NEVER
 
     def follow(self, judge: Judge, count: int, now: float, *, is_proven: bool) -> None:
-        """Choose anew, and tell the judge. With a `count` of 0, all servers are neighbours.
+        """Select the peers to watch, and tell the judge. With a `count` of 0, select all.
 
         `is_proven` means that the agent lives, and the store has lately confirmed its session.
         """
@@ -78,7 +78,7 @@ class Neighbours:
 def _doubtful(judge: Judge) -> set[str]:
     """Return the peers that we or others miss.
 
-    An older pulse raises no alarm, and we may have been paused during one.
+    An older heartbeat daemon raises no alarm, and we may have been paused during one.
     """
     reports = {peer.suspect_there for peer in judge.peers.values() if not peer.suspect}
     missed = frozenset[str]().union(*reports)

@@ -34,7 +34,7 @@ STORE_STATES = ("quorum", "no-quorum", "unknown")
 
 
 class Refused(Exception):
-    """A datagram that is not a heartbeat of ours. `reason` is one word, for the counters."""
+    """A datagram was rejected as invalid. `reason` is one word, for the counters."""
 
     def __init__(self, reason: str) -> None:
         super().__init__(reason)
@@ -45,10 +45,10 @@ class Refused(Exception):
 class Heartbeat:
     """One heartbeat.
 
-    `start` is a random id of the sending pulse process, `echo` the recipient's `start` as the
-    sender last heard it. `silent` and `suspect` are the sender's view of others, `keys` the ids of
-    the keys that it accepts. For `expects` and `alarm` see `neighbours`. `generation` is that of
-    the store which the sender has accepted.
+    `start` is a random id of the sending heartbeat daemon process, `echo` the recipient's `start`
+    as the sender last heard it. `silent` and `suspect` are the sender's view of others, `keys` the
+    ids of the keys that it accepts. For `expects` and `alarm` see `neighbours`. `generation` is
+    that of the store which the sender has accepted.
     """
 
     cluster: str
@@ -84,14 +84,14 @@ class KeyRing:
         return f"KeyRing({len(self._by_id)} keys)"
 
     def seal(self, beat: Heartbeat, theirs: Sequence[str] = ()) -> bytes:
-        """Return the datagram of one heartbeat to a peer that holds the keys with the ids `theirs`.
+        """Sign and encode one heartbeat for a peer that holds the keys with the ids `theirs`.
 
         While that is unknown, or if none of them is ours, our keys take turns.
         """
         return self.sealer(beat, theirs)(beat.sequence)
 
     def sealer(self, beat: Heartbeat, theirs: Sequence[str]) -> Callable[[int], bytes]:
-        """Return a function that seals this heartbeat with any sequence number."""
+        """Return a function that signs and encodes this heartbeat with any sequence number."""
         turns = [known for known in self._by_id if known.hex() in theirs][:1] or list(self._by_id)
         before, _, after = _body(beat).partition(b',"seq":%d,' % beat.sequence)
         rest = b'%b,"seq":%%d,%b' % (_literal(before), _literal(after))

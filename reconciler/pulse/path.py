@@ -17,7 +17,7 @@ _CLASS_SELECTOR_6 = 0xC0  # network control: some switches give these packets pr
 _SO_SNDBUFFORCE, _SO_RCVBUFFORCE = 32, 33
 _RECEIVE_BUFFER = 1 << 20
 _RECEIVED_OF_PEER = 32 << 10
-# Datagrams for a dead server wait for its hardware address, and fill our buffer meanwhile.
+# Datagrams for a dead server wait for address resolution, and fill our buffer meanwhile.
 _WAITING_FOR_PEER = 256 << 10
 _TIMESPEC = struct.Struct("=qq")
 _ANCILLARY = socket.CMSG_SPACE(16)

@@ -1,4 +1,7 @@
-"""All heartbeat paths of one pulse: opens and closes them as configured. `process` uses it."""
+"""All heartbeat paths of one heartbeat daemon: opens and closes them as configured.
+
+`process` uses it.
+"""
 
 import selectors
 import time
@@ -75,7 +78,7 @@ class Paths:
         path.close()
 
     def listen(self, *, wanted: bool) -> None:
-        """Choose whether datagrams wake the process, which is a waste while all is calm.
+        """Choose whether datagrams wake the process, which is needless while no peer is suspected.
 
         A serial line always does, because the kernel buffers little of its data.
         """
@@ -93,7 +96,7 @@ class Paths:
         return self._listening or not isinstance(path, HeartbeatPath)
 
     def due(self, now: float) -> Iterator[AnyHeartbeatPath]:
-        """Yield the paths that take a heartbeat now.
+        """Yield the paths on which a heartbeat is due now.
 
         A serial line is slow, and takes one in each of its own intervals. A disk takes the newest
         heartbeat in each round of its thread.
@@ -119,7 +122,7 @@ class Paths:
     def retract(self, timeout_s: float) -> bool:
         """Withdraw the promises of all mailboxes. Return False if a disk did not answer in time.
 
-        This blocks, so it is only for an orderly end.
+        This blocks, so it is only for a graceful end.
         """
         boxes = tuple(box for _, box in self.mailboxes())
         for mailbox in boxes:

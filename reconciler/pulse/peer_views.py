@@ -8,7 +8,7 @@ from reconciler.pulse.judge import Judge
 
 
 def peer_view(judge: Judge, name: str, now: float) -> dict[str, Any]:
-    """Return what is known of one peer."""
+    """Return the fields that describe one peer in a `view` message."""
     peer, view = judge.peers[name], _without_reports(judge, name, now)
     view["sees_silent"], view["sees_suspect"] = (
         sorted(peer.silent_there),
@@ -35,7 +35,7 @@ def _without_reports(judge: Judge, name: str, now: float) -> dict[str, Any]:
 
 
 class ManyPeers:
-    """The form for clusters with neighbours, whose size is linear in the servers.
+    """Encodes the peers of a cluster with `heartbeatNeighbours`, in linear size.
 
     Whom a peer calls silent is a bit mask over `servers`. The peers that are not watched are one
     JSON text, `unwatched`, which is neither written nor read again until it changes.

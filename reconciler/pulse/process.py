@@ -1,4 +1,4 @@
-"""The pulse process: one loop over sockets and timers.
+"""The heartbeat daemon's main loop over sockets and timers.
 
 `__main__` runs it, and `adapters.peers` talks to it over `link`. Each pass reads the clock *before*
 it drains the sockets, and judges at that instant. So everything that had arrived by then is known.
@@ -48,7 +48,7 @@ Told = tuple[frozenset[str], frozenset[str], str, bool, int]
 
 @dataclass(frozen=True, slots=True)
 class _Summary:
-    """What follows from a judgement and the agent's last report, until one of them changes."""
+    """Cached values derived from the peers' states and the agent's last report."""
 
     told: Told = (frozenset(), frozenset(), "unknown", False, 0)
     majority: bool | None = None
@@ -106,7 +106,7 @@ class Pulse:
         self._stopping = False
 
     def stop(self) -> None:
-        """End in order, after the current pass."""
+        """Exit gracefully after the current pass of the loop."""
         self._stopping = True
 
     def run(self) -> None:
@@ -121,7 +121,7 @@ class Pulse:
                 self._pass()
         finally:
             if self._stopping:
-                if self._link.is_reachable():  # else the agent starts a new pulse
+                if self._link.is_reachable():  # else the agent starts a new heartbeat daemon
                     self._freezing.close()
                 self._feeding.let_go()
             self._paths.close()
@@ -140,11 +140,11 @@ class Pulse:
             self._work(now, ready)
 
     def _slow_down(self, began: float, used_s: float, *, is_tick: bool) -> None:
-        """Put off the next tick after a pass that took most of an interval, as in an alarm.
+        """Delay the next tick after a pass that took most of an interval, as during an alarm.
 
-        Our own work is no pause: the kernel has received meanwhile. A slow server that took it for
-        one would never call anybody silent, and so prevent every failover. Only a tick is followed
-        by a rest, so that other passes cannot keep the next one away.
+        Our own work does not count as a pause, because the kernel kept receiving. A slow server
+        that treated it as one would never declare any peer silent, and so prevent every failover.
+        Only a tick is followed by a delay, so that other passes cannot postpone the next one.
         """
         if self._judge is not None:
             longest = self._judge.settings.interval * self._judge.settings.misses

@@ -1,4 +1,4 @@
-"""Makes this process hard to delay: real-time policy, locked memory, no garbage collection."""
+"""Protects this process from delays: real-time policy, locked memory, no garbage collection."""
 
 import ctypes
 import gc
@@ -9,7 +9,7 @@ from contextlib import suppress
 PRIORITY = 50
 BUSY_SHARE = 0.8
 CALM_SHARE = 0.4
-FLOOD = 5000  # refused datagrams between two looks
+FLOOD = 5000  # refused datagrams between two checks
 _BUSY_NICE = -20
 _MCL_CURRENT_FUTURE = 3
 
@@ -41,9 +41,9 @@ def _schedule(policy: int, priority: int) -> None:
 
 
 class Share:
-    """Keeps a flooded pulse from taking a whole core from the agent and etcd, which rank lower.
+    """Limits the daemon's CPU use during a flood, so that the agent and etcd are not starved.
 
-    It does all its work as before, at the highest ordinary priority.
+    It then does all its work as before, at the highest ordinary priority.
     """
 
     def __init__(self, now: float, used_s: float) -> None:
@@ -52,7 +52,7 @@ class Share:
         self.is_lowered = False
 
     def bound(self, now: float, used_s: float, refused: int) -> None:
-        """Leave or enter real time by the totals of processor time and of refused datagrams."""
+        """Leave or re-enter real-time scheduling, based on CPU time and rejected datagrams."""
         share = (used_s - self._used_s) / max(now - self._since, 1.0)
         self._since, self._used_s = now, used_s
         is_flooded, self._refused = refused - self._refused > FLOOD, refused

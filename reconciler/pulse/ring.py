@@ -14,7 +14,10 @@ def nearest(server: str, others: Iterable[str], count: int) -> frozenset[str]:
 
 
 def in_order(servers: Iterable[str]) -> list[str]:
-    """Return the servers as they stand in the ring: not by name, for similar names share a rack."""
+    """Return the servers in ring order.
+
+    It is not name order, as similar names often share a rack.
+    """
     return sorted(servers, key=_position)
 
 

@@ -110,7 +110,7 @@ class Configuration:
 def parse(message: Mapping[str, Any]) -> Configuration:
     """Return the configuration in a message.
 
-    Raises `ValueError` with a sentence that shows no key.
+    Raises `ValueError` with a message that shows no key.
     """
     try:
         if message.get("policy", "keep") != "keep":

@@ -1,7 +1,7 @@
-"""The dead-man at work: keeps the kill list and the newest proof, and ends what must not run.
+"""The dead-man switch: keeps the kill list and the last lease renewal, and kills when due.
 
 `process` calls it, `deadman` decides, and `emergency` acts. The state is also in a file, so that a
-new pulse inherits the deadline.
+new heartbeat daemon inherits the deadline.
 """
 
 import json
@@ -53,15 +53,15 @@ class DeadMan:
         self._boot_id = ""
         self.condemned = False
         # Promises that mailboxes of this boot may have written to their disks: by path, the
-        # watchdog's time-out and when the mailbox was last read. A pulse that cannot read such a
-        # disk must not feed.
+        # watchdog's timeout and when the mailbox was last read. A heartbeat daemon that cannot read
+        # such a disk must not feed.
         self.promises: dict[str, tuple[int, float]] = {}
         self.fired = 0
         self.outcomes: list[Outcome] = []
         self._load(now)
 
     def bind(self, boot_id: str) -> None:
-        """Serve this boot. State that was inherited from another boot is forgotten."""
+        """Set the current boot id, and discard state that was inherited from another boot."""
         if self._boot_id and self._boot_id != boot_id:
             self._entries, self._hold, self.condemned = [], False, False
             self._stretch, self._stretched_until = "", 0.0
@@ -77,7 +77,7 @@ class DeadMan:
         self._save(now)
 
     def stretch(self, hold: str, until: float, now: float) -> None:
-        """Allow the agent to be away until `until`.
+        """Apply an `agent hold`, which lets the agent be down until `until`.
 
         A repetition of the same hold may only end it earlier. Raises `ValueError` if the hold has
         no name.
@@ -91,32 +91,33 @@ class DeadMan:
         self._save(now)
 
     def hold(self, wanted: bool, now: float) -> None:
-        """Note that something that must stop without the store may run before it is on the list.
+        """Record whether a workload that needs the store may be running before it is on the list.
 
-        While this is set, an overdue proof stops the feeding of the watchdog.
+        While this is set, an overdue lease renewal stops the feeding of the watchdog.
         """
         self._hold = wanted
         self._save(now)
 
     def set_self_fencing(self, wanted: bool, now: float) -> None:
-        """While this is set, a server that is cut off for the deadline stops feeding the watchdog.
+        """Turn self-fencing on or off.
 
-        The kill list may be incomplete, so only the agent can say that nothing runs any more.
+        While it is on, a server that is cut off for the deadline stops feeding the watchdog. The
+        kill list may be incomplete, so only the agent can say that nothing runs any more.
         """
         self.self_fencing = wanted
         self._save(now)
 
     def needs_acknowledgement(self, now: float, deadline: float) -> bool:
-        """Return whether the proof is so old that acknowledgements may come to matter."""
+        """Return whether the last lease renewal is so old that acknowledgements may soon matter."""
         return self.self_fencing and now - self._proven_at > deadline / 2
 
     def acknowledge(self, at: float | None, now: float) -> None:
-        """Note when a majority last acknowledged this server; see `witnesses`."""
+        """Record when a majority last acknowledged this server; see `witnesses`."""
         if at is None or at <= self._acknowledged_at:
             return
         self._acknowledged_at = min(at, now)
         if now - self._saved_at >= _SAVE_EVERY_S:
-            with suppress(OSError):  # the next pulse would only have an earlier deadline
+            with suppress(OSError):  # the next heartbeat daemon would only have an earlier deadline
                 self._save(now)
 
     def promise(self, path: str, seconds: int, read_at: float, now: float) -> None:
@@ -135,20 +136,20 @@ class DeadMan:
             self._save(self._saved_at)
 
     def condemn(self, now: float) -> None:
-        """End this boot for good because of a poison pill, whatever is heard or proven."""
+        """Condemn this boot because of a poison pill, regardless of heartbeats and renewals."""
         self.condemned = True
         self.outcomes = self._end(self._entries)
         self.fired += 1
         self._save(now)
 
     def prove(self, sent_at: float, now: float) -> None:
-        """Note that the store confirmed a renewal of the session that was sent at `sent_at`."""
+        """Record that the store confirmed a renewal of the session that was sent at `sent_at`."""
         self._proven_at = min(max(self._proven_at, sent_at), now)
         if now - self._saved_at >= _SAVE_EVERY_S:
             self._save(now)
 
     def judge(self, now: float, deadline: float, hears_majority: bool | None) -> list[Outcome]:
-        """Decide what must end, and end it when it is time.
+        """Decide which entries must not run, and kill them when that is due.
 
         Return the outcomes, or nothing if it fired again with the same result.
         """
@@ -199,9 +200,9 @@ class DeadMan:
         return outcomes
 
     def _keep_isolation(self, now: float) -> None:
-        """Save since when this server is alone.
+        """Save the time at which this server became isolated.
 
-        Otherwise a pulse that is killed repeatedly would start to count again each time.
+        Otherwise a heartbeat daemon that is killed repeatedly would start to count again each time.
         """
         if self._state.isolated_since != self._kept_isolation:
             try:
@@ -211,9 +212,9 @@ class DeadMan:
             self._kept_isolation = self._state.isolated_since
 
     def may_feed(self) -> bool:
-        """Return False while something runs that the last judgement wanted ended.
+        """Return False while something still runs that should have been killed.
 
-        Then only a reset can end it.
+        Then only a reset can stop it.
         """
         if self.condemned or self._inherited or (self._hold and self._overdue):
             return False
@@ -227,12 +228,12 @@ class DeadMan:
 
     @property
     def proven_at(self) -> float:
-        """When the newest renewal that the store confirmed was sent."""
+        """The send time of the last lease renewal that the store confirmed."""
         return self._proven_at
 
     @property
     def due(self) -> Sequence[Mapping[str, Any]]:
-        """The entries that must not run now, by the last judgement."""
+        """The entries that must not run now, according to the last call of `judge`."""
         return self._due
 
     @property
@@ -244,7 +245,7 @@ class DeadMan:
 
     @property
     def is_armed(self) -> bool:
-        """Whether there is anything to end."""
+        """Whether the kill list has any entries."""
         return self._hold or self.self_fencing or bool(self._entries)
 
     def summary(self, now: float) -> dict[str, Any]:
@@ -298,7 +299,7 @@ class DeadMan:
             self._proven_at, self._hold = 0.0, True
 
     def _inherit(self, content: Mapping[str, Any], now: float) -> None:
-        """Take over the state that an earlier pulse saved."""
+        """Take over the state that an earlier heartbeat daemon saved."""
         if content["schema"] != SCHEMA or content["proven_at"] > now:
             return
         for entry in content["entries"]:

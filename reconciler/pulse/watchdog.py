@@ -1,13 +1,13 @@
 """The hardware watchdog, which resets the machine if it is not fed. `process` feeds it.
 
 The agent opens the device and passes the descriptor, so that the device stays open after this
-process ends: a pulse that dies neither feeds nor closes it. There are two kinds of device. One is a
-character device with the kernel's ioctls. The other is a unix stream socket to a program that does
-the same, such as one that multiplexes the device, or the stand-in of a lab. It reads lines:
-`timeout SECONDS` (which also arms it), `feed`, and `stop`, which alone disarms it.
+process ends: a heartbeat daemon that dies neither feeds nor closes it. There are two kinds of
+device. One is a character device with the kernel's ioctls. The other is a unix stream socket to a
+program that does the same, such as one that multiplexes the device, or the stand-in of a lab. It
+reads lines: `timeout SECONDS` (which also arms it), `feed`, and `stop`, which alone disarms it.
 
-An open device is never left armed and unfed. If a driver refuses a time-out as too short, the
-device runs with the shortest one that the driver accepts, or with the driver's own, and that one is
+An open device is never left armed and unfed. If a driver refuses a timeout as too short, the device
+runs with the shortest one that the driver accepts, or with the driver's own, and that one is
 reported.
 """
 
@@ -29,15 +29,17 @@ _SET_OPTIONS = 0x80045704
 _DISABLE = 1
 _INFO = struct.Struct("II32s")  # struct watchdog_info: options, firmware, identity
 TWO_TURNS = frozenset({"iTCO_wdt"})
-"""Drivers whose hardware may count down twice before it resets. For iTCO_wdt this is so if TCO SMIs
-are off, which no program can find out."""
-_LONGER_BY = 16  # seconds above the wanted time-out to try before the driver's own is used
+"""Drivers whose hardware may count down twice before it resets.
+
+For iTCO_wdt this is so if TCO SMIs are off, which no program can find out.
+"""
+_LONGER_BY = 16  # seconds above the wanted timeout to try before the driver's own is used
 _FEEDS_PER_TIMEOUT = 5
-_LONGEST_PAUSE_S = 0.5  # what has passed since the last feeding is lost for outlasting a stall
+_LONGEST_PAUSE_S = 0.5  # time since the last feeding shortens the stall that can be survived
 
 
 def feed_pause_s(timeout: float) -> float:
-    """Return the time between two feedings of a device with this time-out."""
+    """Return the time between two feedings of a device with this timeout."""
     return min(timeout / _FEEDS_PER_TIMEOUT, _LONGEST_PAUSE_S)
 
 
@@ -46,16 +48,17 @@ class WatchdogDevice(Protocol):
 
     It never blocks, and every call raises `OSError` if the device does not obey.
 
-    `turns` is how often its time-out may pass before it resets the machine.
+    `turns` is how often its timeout may pass before it resets the machine.
     """
 
     turns: int
 
     def set_timeout(self, seconds: int, *, may_feed: bool) -> int:
-        """Set the time-out, and return the time by which the device surely resets.
+        """Set the timeout, and return the time by which the device surely resets.
 
-        If the device has this time-out already, it is not fed: a new pulse inherits a deadline. If
-        setting the time-out would feed it, it is left as it is unless `may_feed` is set.
+        If the device has this timeout already, it is not fed: a new heartbeat daemon inherits a
+        deadline. If setting the timeout would feed it, it is left as it is unless `may_feed` is
+        set.
         """
         ...
 
@@ -74,12 +77,12 @@ class KernelWatchdog:
     def set_timeout(self, seconds: int, *, may_feed: bool) -> int:
         wanted = max(seconds // self.turns, 1)
         known = self._ask(_GET_TIMEOUT, 0)
-        if known != wanted and may_feed:  # setting the time-out also feeds the device
+        if known != wanted and may_feed:  # setting the timeout also feeds the device
             known = self._shortest(wanted, known)
         return known * self.turns
 
     def _shortest(self, wanted: int, known: int) -> int:
-        """Set the wanted time-out, or else the next longer one that the driver accepts.
+        """Set the wanted timeout, or else the next longer one that the driver accepts.
 
         Never set one that is longer than both the wanted and the known one: others may rely on
         that.
@@ -90,7 +93,7 @@ class KernelWatchdog:
             except OSError as error:
                 if error.errno == errno.EINVAL:
                     continue
-                break  # the driver only has its own time-out
+                break  # the driver only has its own timeout
             return found if found <= max(wanted, known) else self._ask(_SET_TIMEOUT, known)
         return known
 
@@ -151,7 +154,7 @@ def device(descriptor: int) -> WatchdogDevice:
 
 
 class Watchdog:
-    """The watchdog that this pulse feeds, if any.
+    """The watchdog that this heartbeat daemon feeds, if any.
 
     `timeout` is the number of seconds after the last feeding by which the machine is reset. It is 0
     while nothing is armed that others may rely on. With `stall`, the device is fed only if an
@@ -163,13 +166,13 @@ class Watchdog:
         self._device: WatchdogDevice | None = None
         self._fed_at = float("-inf")
         self._canary = Canary()
-        self._told = 0  # last time-out requested from a kernel device, which may use another one
+        self._told = 0  # last timeout requested from a kernel device, which may use another one
         self.timeout = 0
         self.error = ""
 
     @property
     def descriptor(self) -> int | None:
-        """The open device, to lend to an agent that has lost it. It remains ours."""
+        """The open device's descriptor, to lend to an agent that has lost it. We keep ownership."""
         return self._descriptor
 
     @property
@@ -188,7 +191,7 @@ class Watchdog:
     ) -> bool:
         """Arm the device and use it from now on. This object owns the descriptor.
 
-        Without `may_feed`, nothing is done that feeds the device. Return False if the time-out has
+        Without `may_feed`, nothing is done that feeds the device. Return False if the timeout has
         to be set again later. Raises `OSError` or `ValueError`. In that case the previous device
         stays in use, and a device that is new is disarmed.
         """
@@ -211,7 +214,7 @@ class Watchdog:
         return settled
 
     def _set(self, made: WatchdogDevice, wanted: int, *, may_feed: bool) -> int:
-        """Set the time-out, and return the one in force. Raises `OSError`.
+        """Set the timeout, and return the one in force. Raises `OSError`.
 
         Return 0 if the device reports none and cannot be disarmed: it is fed, but nobody may rely
         on it.
@@ -248,7 +251,7 @@ class Watchdog:
         self._fed_at, self.error = now, ""
 
     def disarm(self) -> str:
-        """Disarm the device with the magic close, for an orderly end.
+        """Disarm the device with the magic close, for a graceful end.
 
         Return the reason if it refuses.
         """

@@ -1,8 +1,9 @@
-"""Tells until when a majority acknowledged a server, for self-fencing. Pure; `process` feeds it.
+"""Tracks when a majority last acknowledged each server, for self-fencing. Pure.
 
-A heartbeat acknowledges every server that it does not list as silent. A pulse sends the same list
-to all, and leaves a server off it for at least K x H after it heard that server. So whoever follows
-a sender's heartbeats without such a gap has seen every acknowledgement that the sender gave.
+A heartbeat acknowledges every server that it does not list as silent. A heartbeat daemon sends the
+same list to all, and leaves a server off it for at least K x H after it heard that server. So
+whoever follows a sender's heartbeats without such a gap has seen every acknowledgement that the
+sender gave.
 """
 
 from collections.abc import Iterable, Mapping
@@ -42,7 +43,7 @@ class _Testimony:
 
 
 class Witnesses:
-    """Follows whom the servers list as silent, this one included."""
+    """Tracks which servers each server, including this one, lists as silent."""
 
     def __init__(self) -> None:
         self._of: dict[str, _Testimony] = {}
@@ -50,7 +51,7 @@ class Witnesses:
     def note(
         self, sender: str, beat: tuple[str, int], silent: frozenset[str], at: float, span: float
     ) -> None:
-        """Take the sender's newest heartbeat. `beat` is its start and sequence, `span` is K x H."""
+        """Record the sender's last heartbeat. `beat` is its start and sequence, `span` is K x H."""
         if not silent:
             self._of.pop(sender, None)
             return

@@ -1,8 +1,8 @@
-"""Process holders: a small process for each workload, so that none depends on the agent.
+"""Process supervisors: one small process per workload, so that none depends on the agent.
 
 Standard library only. `adapters.linux.holders` starts `python -S -m reconciler.runner` once. This
-forks a holder for each workload, with a control socket as descriptor 3. Everything else is in the
-runner's directory:
+forks a supervisor for each workload, with a control socket as descriptor 3. Everything else is in
+the runner's directory:
 
     <run directory>/runners/<resource>/runner.json   what runs (record.py), replaced as a whole
                                        socket        stop and watch, one JSON object a line

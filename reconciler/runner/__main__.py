@@ -1,4 +1,4 @@
-"""`python -S -m reconciler.runner`: forks holders for one agent."""
+"""`python -S -m reconciler.runner`: forks supervisors for one agent."""
 
 from reconciler.runner.fork_server import main
 

@@ -1,8 +1,8 @@
-"""Start of a holder: receives its job, prepares, and starts the workload when the agent says go.
+"""A supervisor's start: receives its job, prepares, and starts the workload on the agent's go.
 
-`fork_server.py` forks the holder. The agent (`adapters.linux.runners`) sends {"job": ...} on the
-control socket and, when its permit is valid, {"go": time}. If the agent goes away before that,
-nothing is left behind. A spare holder gets {"load": ...} before its job.
+`fork_server.py` forks the supervisor. The agent (`adapters.linux.runners`) sends {"job": ...} on
+the control socket and, when its permit is valid, {"go": time}. If the agent goes away before that,
+nothing is left behind. A spare supervisor gets {"load": ...} before its job.
 """
 
 import fcntl
@@ -22,7 +22,7 @@ from reconciler.runner.output import CHUNK, OutputLog
 
 CONTROL = 3
 GO_FRESH_S = 0.1
-"""An older go may come from an agent that has lost its permit since, so it is refused."""
+"""The maximum age of a go message. The sender of an older one may have lost its permit."""
 
 JOB_LIMIT = 16 << 20
 """A spec has a million characters at most; JSON may need twelve bytes for one."""
@@ -99,7 +99,7 @@ def _start_on_go(holder: Holder, control: socket.socket, words: Iterator[dict[st
 def _detach() -> int:
     """Restore normal scheduling and close inherited descriptors.
 
-    Return where signals can be read.
+    Return the descriptor from which signals can be read.
     """
     os.closerange(CONTROL + 1, 1 << 20)
     os.set_inheritable(CONTROL, False)

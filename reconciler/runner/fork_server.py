@@ -1,8 +1,9 @@
-"""Forks process holders. Their code is loaded once here, so a new holder starts in a millisecond.
+"""Forks process supervisors. Their code is preloaded here, so one starts in a millisecond.
 
 The agent (`adapters.linux.holders`) starts `python -S -m reconciler.runner` with a control socket
-as descriptor 3. For each byte that arrives with a descriptor, this process forks one holder, which
-uses that descriptor as its own control socket. The fork server ends with the agent; holders do not.
+as descriptor 3. For each byte that arrives with a descriptor, this process forks one supervisor,
+which uses that descriptor as its own control socket. The fork server ends with the agent;
+supervisors do not.
 """
 
 import gc
@@ -17,12 +18,12 @@ from reconciler.runner import entry
 
 
 def main() -> NoReturn:
-    """Fork a holder for each request, until the agent is gone."""
+    """Fork a supervisor for each request, until the agent is gone."""
     with suppress(OSError):  # refused in some containers; it runs all the same
         os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))
-    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # nobody waits for holders: the kernel reaps
+    signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # nobody waits for supervisors: the kernel reaps
     gc.collect()
-    gc.freeze()  # holders share these pages as long as nobody counts references in them
+    gc.freeze()  # supervisors share these pages as long as nobody counts references in them
     with socket.socket(fileno=entry.CONTROL) as control:
         while True:
             word, descriptors, _, _ = socket.recv_fds(control, 1, 1)
@@ -35,7 +36,7 @@ def main() -> NoReturn:
 
 
 def _become_holder(descriptor: int) -> NoReturn:
-    """Run a holder in the forked child. Never returns to the loop of the fork server."""
+    """Run a supervisor in the forked child. Never returns to the loop of the fork server."""
     code: object = 1
     try:
         os.setsid()

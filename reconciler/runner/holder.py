@@ -1,7 +1,7 @@
-"""The holder at work: starts one workload, notices its end at once, and ends all of it.
+"""The supervisor's main loop: starts one workload, detects its exit, and stops all of it.
 
-`entry.py` runs it. Once the workload runs, the holder needs nobody. It answers `watch` and `stop`
-on its own socket.
+`entry.py` runs it. Once the workload runs, the supervisor needs nobody. It answers `watch` and
+`stop` on its own socket.
 """
 
 import os
@@ -58,7 +58,7 @@ class Stop:
     credit_s: float = 120.0  # no more than the agent grants, which must wait longer
 
     def skip_stall(self, waited_s: float, planned_s: float) -> None:
-        """Do not count a wait that a stall prolonged: the workload has stood still too."""
+        """Extend the stop's deadlines by a stall, during which the workload was stalled too."""
         if waited_s - planned_s > _LATE_S:
             stalled_s = min(waited_s - planned_s, self.credit_s)
             self.credit_s -= stalled_s
@@ -75,7 +75,10 @@ class Stop:
 
 @dataclass
 class Holder:
-    """The state of this process. `job` is what the agent sent, see `adapters.linux.runners`."""
+    """The supervisor of one workload.
+
+    `job` is what the agent sent; see `adapters.linux.runners`.
+    """
 
     job: dict[str, Any]
     record: records.Record
@@ -116,7 +119,7 @@ class Holder:
         self._note(state=records.RUNNING, main=main, started_wall=time.time())
 
     def run(self) -> None:
-        """Run until nothing is left to hold."""
+        """Run until the workload has ended and there is nothing left to supervise."""
         poller = select.poll()
         while not self.finished:
             listening = {self.wake: None, self.listener.fileno(): None, self.output[0]: None}
@@ -145,7 +148,7 @@ class Holder:
 
     @property
     def _is_clearing(self) -> bool:
-        """Whether a resident program ended by itself. The processes that it left must end too."""
+        """Whether a long-running program exited by itself, so that its children must be stopped."""
         return self.record.state == records.EXITED and not self.job["keep_after_exit"]
 
     def _serve(self, number: int, client: Client | None) -> None:
@@ -330,14 +333,14 @@ class Holder:
             os.unlink(os.path.join(self.directory, records.RECORD))
 
     def _end(self) -> None:
-        """Free the directory for the next holder before any client learns that this one is gone."""
+        """Free the directory for the next supervisor before any client sees this one exit."""
         self._drain()
         self.log.settle()
         self.finished = True
         self.discard()
 
     def discard(self) -> None:
-        """Remove everything that belongs only to this holder."""
+        """Remove everything that belongs only to this supervisor."""
         if self.record.cgroup is not None:
             cgroup.remove(self.record.cgroup)
         with suppress(FileNotFoundError):

@@ -1,4 +1,4 @@
-"""Forks and executes one program for the holder, with its own session, cgroup, user and log."""
+"""Forks and executes one program for the supervisor, with its own session, cgroup, user and log."""
 
 import ctypes
 import errno
@@ -27,7 +27,7 @@ class LaunchError(Exception):
 
 @dataclass(frozen=True)
 class Identity:
-    """The user and groups that the program runs as. None means the same as the holder."""
+    """The user and groups that the program runs as. None means the same as the supervisor."""
 
     uid: int | None
     gid: int | None
@@ -122,7 +122,7 @@ def _become(
     with suppress(OSError), open("/proc/self/oom_score_adj", "w") as file:
         file.write("0")
     # What a shell starts in the background ignores SIGINT and SIGQUIT, with which databases and web
-    # servers end in order.
+    # servers end gracefully.
     for number in _CATCHABLE:
         _LIBC.signal(number, None)  # SIG_DFL, without the enums that `signal.signal` makes
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
@@ -141,8 +141,8 @@ def _become(
     if who.uid is not None:
         os.setresuid(who.uid, who.uid, who.uid)
     os.chdir(place)
-    # If the holder is killed, its program dies too. Set this after the change of user, which clears
-    # it.
+    # If the supervisor is killed, its program dies too. Set this after the change of user, which
+    # clears it.
     _LIBC.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
     if os.getppid() != holder:
         os._exit(127)

@@ -9,8 +9,10 @@ from contextlib import suppress
 CHUNK = 65536
 HIDDEN = b"***"
 STAMP = struct.Struct("<Qd")
-"""An offset in a log, and when it was written. Stamps have their own file, so that the log is
-exactly what the workload wrote."""
+"""An offset in a log, and when it was written.
+
+Stamps have their own file, so that the log is exactly what the workload wrote.
+"""
 
 
 def stamps_path(log: str) -> str:
@@ -19,9 +21,9 @@ def stamps_path(log: str) -> str:
 
 
 class Concealer:
-    """Replaces secrets in a stream that arrives in pieces.
+    """Masks secrets in a stream that arrives in chunks.
 
-    Each line of a secret is replaced by itself. The end of a piece is kept back while it may be the
+    Each line of a secret is masked separately. The end of a chunk is held back while it may be the
     beginning of a secret; `flush` returns it.
     """
 
@@ -75,12 +77,12 @@ class OutputLog:
         self._append(self._concealer.feed(data))
 
     def settle(self) -> None:
-        """Write what was kept back, because the workload has ended."""
+        """Flush the output that was held back, because the workload has ended."""
         self._append(self._concealer.flush())
 
     def _append(self, data: bytes) -> None:
         if not data:
-            return  # else a full file would be put away, and the last words with it
+            return  # or a full file would be rotated out, with the last output in it
         try:
             size = os.fstat(self._file).st_size
             if size and (size + len(data) > self._limit or self._stamps_are_full):
@@ -92,7 +94,7 @@ class OutputLog:
             return
 
     def _stamp(self, offset: int) -> None:
-        """Note the time, once a millisecond at most. The output matters more than its time."""
+        """Record a timestamp, at most once a millisecond. The output matters more than its time."""
         now = time.time()
         if offset and 0 <= now - self._stamped_at < 0.001:
             return

@@ -1,7 +1,7 @@
-"""What a runner saves about itself, and how to identify a process beyond its number.
+"""A runner's state file, and how to identify a process when its pid may have been reused.
 
-The holder writes the record. The agent (`adapters.linux.runners`) reads it, even one that started
-later.
+The supervisor writes the record. The agent (`adapters.linux.runners`) reads it, even one that
+started later.
 """
 
 import json
@@ -33,7 +33,7 @@ class Process:
 
 @dataclass(frozen=True)
 class Record:
-    """One workload.
+    """The saved state of one workload.
 
     `exit_code` is negative for a signal. `token` marks the environment of its processes.
     """
@@ -74,7 +74,7 @@ def write(directory: str, record: Record) -> None:
 
 
 def note_emptied(directory: str, record: Record) -> None:
-    """Say that the holder has seen the last process of this run end. Raises `OSError`.
+    """Record that the last process of this run has exited. Raises `OSError`.
 
     It is a file of its own, because older agents refuse a record with a new field.
     """
@@ -82,7 +82,7 @@ def note_emptied(directory: str, record: Record) -> None:
 
 
 def is_emptied(directory: str, record: Record) -> bool:
-    """Return whether nothing of this very run is left, so that nobody has to search for it."""
+    """Return whether this run is recorded as fully ended, so that no search is needed."""
     if record.state != EXITED or (record.cgroup and os.path.exists(record.cgroup)):
         return False
     try:

@@ -1,7 +1,8 @@
 """Finds all processes of a workload, even if they left its session or lost their runner.
 
-The holder is the subreaper of its workload, so the workload is everything below it. If the holder
-is dead, the cgroup, the session and a mark in the environment still identify the processes.
+The supervisor is the subreaper of its workload, so the workload is everything below it. If the
+supervisor is dead, the cgroup, the session and a mark in the environment still identify the
+processes.
 """
 
 import os

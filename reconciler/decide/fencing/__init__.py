@@ -1,5 +1,5 @@
-"""Fencing: which server must be switched off, who does it, and what its fence device's word proves.
+"""Fencing: which server to power off, who does it, and what the device's response proves.
 
-Imports `servers` and `ownership`. Begin with `plan`; `execution` is what the server does that sends
-the command.
+Imports `servers` and `ownership`. Begin with `plan`; `execution` runs on the server that sends the
+command.
 """

@@ -1,6 +1,6 @@
-"""Attempts to fence one server: who tries next, which level, and when after a failure.
+"""Schedules fence attempts: the next executor, the fence level, and the time of a retry.
 
-Each server that is online tries each level once, one right after the other; then pauses follow.
+Each online server tries each level once without delay; after that, retries back off.
 """
 
 from reconciler.decide.servers.membership import (
@@ -20,8 +20,11 @@ MOST_DOUBLINGS = 16
 
 
 def executors(snapshot: Snapshot, victim: str) -> list[str]:
-    """Return the servers that can fence the victim. This server comes first, because its session to
-    the device is already open. Nobody fences itself."""
+    """Return the servers that can fence the victim.
+
+    This server comes first, because its session to the device is already open. Nobody fences
+    itself.
+    """
     others = [
         name
         for name in sorted(snapshot.specs.servers)
@@ -37,7 +40,7 @@ def _failed_attempts(snapshot: Snapshot, victim: str) -> int:
         return 0
     drill = snapshot.drills.get(victim)
     if drill is not None and drill.record.is_running and drill.mod_revision > stored.mod_revision:
-        return 0  # a drill tries everything anew
+        return 0  # a drill starts with a fresh count
     same_boot = set(boots_of(snapshot, victim)) & set(stored.record.covers)
     return stored.record.attempt if same_boot else 0
 
@@ -60,8 +63,11 @@ def _round(snapshot: Snapshot, victim: str) -> int:
 
 
 def retry_at(snapshot: Snapshot, victim: str) -> float:
-    """Return when the next attempt is due. Each executor tries each level at once; after a full
-    round the pauses double, up to a limit."""
+    """Return when the next fence attempt is due.
+
+    Each executor tries each level without delay; after a full round the backoff doubles, up to a
+    limit.
+    """
     failed = failures(snapshot, victim)
     if failed == 0:
         return float("-inf")
@@ -74,8 +80,10 @@ def retry_at(snapshot: Snapshot, victim: str) -> float:
 
 
 def is_tried(snapshot: Snapshot, victim: str, since: int) -> bool:
-    """Return whether, since this revision of the store, an attempt worked or every server that can
-    reach the device has failed on every level."""
+    """Return whether fencing has succeeded or been exhausted since this store revision.
+
+    It is exhausted when every server that can reach the device has failed on every level.
+    """
     fence = snapshot.fences.get(victim)
     if fence is None or fence.mod_revision <= since:
         return False

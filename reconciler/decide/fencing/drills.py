@@ -1,4 +1,4 @@
-"""Which servers are to be switched off for a drill of their fencing, and what a drill may touch."""
+"""Selects the servers to power off for a fence drill, and checks that they are not in use."""
 
 from reconciler.decide.actions import Advice
 from reconciler.decide.fencing.attempts import is_tried
@@ -8,8 +8,10 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def drilled(snapshot: Snapshot, server: str) -> bool:
-    """Return whether a drill of this server is running. It is then switched on again, whatever its
-    `afterFence` says."""
+    """Return whether a drill of this server is running.
+
+    It is then switched on again, whatever its `afterFence` says.
+    """
     stored = snapshot.drills.get(server)
     return stored is not None and stored.record.is_running
 
@@ -24,8 +26,7 @@ def drills_asked(snapshot: Snapshot) -> list[str]:
 
 
 def why_in_use(snapshot: Snapshot, server: str) -> Advice | None:
-    """Explain why switching the server off would disturb somebody, and what helps; None for a
-    drained server."""
+    """Explain why the server is still in use, with advice; None for a drained server."""
     cordon = cordon_of(snapshot, server)
     if cordon is None:
         return Advice(f"{server} is not drained", f"clusterctl drain {server}")
@@ -37,8 +38,10 @@ def why_in_use(snapshot: Snapshot, server: str) -> Advice | None:
 
 
 def to_switch_off(snapshot: Snapshot) -> list[str]:
-    """Return the servers to switch off for a drill, until one attempt worked or every way was
-    tried. Servers that somebody needs are left out."""
+    """Return the servers to power off for a drill, leaving out those that are in use.
+
+    A server stays listed until an attempt has succeeded or all attempts have failed.
+    """
     return [
         name
         for name, stored in sorted(snapshot.drills.items())

@@ -1,7 +1,7 @@
-"""The executor's side of a fence: which intent to run, and what a power-off report is worth.
+"""Decides which fence intent this server executes, and whether a power-off report is a proof.
 
-Invariants: an intent is executed by the incarnation that it names, while it is valid, once; what
-comes of it never takes away a proof; a report that anything contradicts is none.
+Invariants: an intent is executed once, while it is valid, by the incarnation that it names; its
+result never revokes a proof; a report that any evidence contradicts is not a proof.
 """
 
 from collections.abc import Sequence
@@ -65,8 +65,11 @@ def execution(snapshot: Snapshot, keys: Keys) -> tuple[tuple[Write, ...], tuple[
 
 
 def claims(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
-    """Rewrite ("claim") an intent from another server before acting on it, since it may have been
-    delayed. Its time counts from the claim; for this server, from before the claim was sent."""
+    """Claim another server's fence intent by rewriting it, before executing it.
+
+    The intent may have been delayed. Its validity counts from the claim; for this server, from
+    before the claim was sent.
+    """
     slot = _own_intent(snapshot)
     if slot is None or slot.record.counts_from is not None or named_in_slot(snapshot, snapshot.me):
         return ()
@@ -87,21 +90,19 @@ def _own_intent(snapshot: Snapshot) -> Stored[FenceIntent] | None:
         return None
     if own is None or slot.record.executor_incarnation != own.incarnation:
         return None
-    # Else it may have stood still, and the intent may be older than it looks.
+    # Otherwise this server may have stalled, and the intent may be older than it looks.
     return slot if session_proven(snapshot) else None
 
 
 def _called_off(snapshot: Snapshot, slot: Stored[FenceIntent]) -> str:
-    """Explain why an intent that nobody has claimed is not needed any more. Nothing was sent for
-    it."""
+    """Explain why an unclaimed intent is no longer needed. No command was sent for it."""
     if slot.record.counts_from is not None or snapshot.now >= slot_end(slot):
         return ""
     return needless(snapshot, slot.record)
 
 
 def needless(snapshot: Snapshot, intent: FenceIntent) -> str:
-    """Explain why this fence is not needed any more, so that nobody is fenced for what is over.
-    Return "" while it is needed, or when nobody can tell."""
+    """Explain why this fence is no longer needed; "" if it is needed, or if that is unknown."""
     victim = intent.victim
     if intent.reason == FenceReason.ASKED:
         asked = _is_asked(snapshot, victim)
@@ -168,7 +169,7 @@ def _result(
         guid=done.guid,
         at_wall=snapshot.wall,
         duration_ms=done.duration_ms,
-        # An operator who asked for it wants it off; whoever switches it on again does it by hand.
+        # An operator who requested the fence wants the server off, and powers it on by hand.
         power_on_due=confirmed
         and intent.reason != FenceReason.ASKED
         # With others that missed a restore, it could form a majority of the old store.
@@ -186,7 +187,7 @@ def _result(
         duration_ms=round(done.duration_ms, 1),
     )
     if not confirmed and _proven_meanwhile(snapshot, intent):
-        # What a person or a device has proven since then is the last word.
+        # A proof that an operator or a device has given since then takes precedence.
         return (_closed(snapshot, keys, intent, instead or reason),)
     put = Write(
         key=keys.fence(intent.victim),
@@ -205,8 +206,10 @@ def _proven_meanwhile(snapshot: Snapshot, intent: FenceIntent) -> bool:
 
 
 def still_proven(snapshot: Snapshot, server: str, anew: tuple[str, ...]) -> dict[str, FenceOutcome]:
-    """Return the proofs of the stored record that the next one does not repeat, for boots that
-    something still depends on."""
+    """Return the proofs that the next fence record must carry over from the stored one.
+
+    These are the proofs that it does not repeat, for boots that something still depends on.
+    """
     stored = snapshot.fences.get(server)
     if stored is None:
         return {}
@@ -223,9 +226,11 @@ def _closed(
 
 
 def abandoned(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
-    """Close an intent that is not needed any more, or that ended without a result because its time
-    is over or its executor is gone. The latter counts as a failed attempt, so that the next
-    executor is tried."""
+    """Close an intent that is no longer needed, has timed out, or has lost its executor.
+
+    An intent that ended without a result counts as a failed attempt, so that the next executor is
+    tried.
+    """
     slot = snapshot.fence_slot
     if slot is None or slot.record.closed:
         return ()
@@ -253,8 +258,9 @@ def _abandoned(intent: FenceIntent) -> Reason:
 
 
 def ends_all(boot_id: str | None, covers: tuple[str, ...], newest: str | None) -> bool:
-    """Return whether a device that ended this boot (None: it cut the power) ended all covered
-    boots. Of several, only the session's boot is known to be the newest; older ones ended with it.
+    """Return whether ending this boot (None: cutting the power) ended all covered boots.
+
+    Of several boots, only the session's is known to be the newest; older ones ended with it.
     """
     if boot_id is None:
         return True
@@ -262,16 +268,17 @@ def ends_all(boot_id: str | None, covers: tuple[str, ...], newest: str | None) -
 
 
 def delay_s(specs: Specs, server: str) -> float:
-    """Return how late the last heartbeat of a server may arrive. A heartbeat disk is read in
-    rounds, and a serial line is slow."""
+    """Return how late the last heartbeat of a server may arrive.
+
+    A heartbeat disk is read in rounds, and a serial line is slow.
+    """
     usual = specs.timing.heartbeat_interval
     paths = specs.cluster.spec.heartbeat_paths
     return max((p.every(usual) for p in paths if server in p.devices), default=0.0)
 
 
 def time_to_silence_s(specs: Specs, server: str) -> float:
-    """Return how long a server that was heard until now may take to be called silent. Its slowest
-    path counts."""
+    """Return how long it can take to declare a server silent, given its slowest heartbeat path."""
     timing = specs.timing
     slowest = max(timing.heartbeat_interval, delay_s(specs, server))
     alarm = ALARM_INTERVALS if specs.cluster.spec.heartbeat_neighbours else 0
@@ -281,10 +288,10 @@ def time_to_silence_s(specs: Specs, server: str) -> float:
 def ask_member_for_s(
     specs: Specs, intent: FenceIntent, members: Sequence[StoreMember], now: float
 ) -> float:
-    """Return how long the victim's member of the store may take to contradict a power-off.
+    """Return how long to wait for the victim's etcd member to contradict a power-off report.
 
-    After a crash it has just failed to answer, and is not asked again: 0. Later attempts wait
-    longer, because one late answer among them all would make a lie a proof.
+    After a crash the member has just failed to answer, so the result is 0. Later attempts wait
+    longer, because otherwise one late answer would turn a false report into a proof.
     """
     if intent.attempt > 1:
         return REPEATED_ASK_FACTOR * specs.timing.challenge_timeout
@@ -299,9 +306,11 @@ def member_runs_on(server: str, members: Sequence[StoreMember]) -> bool:
 
 
 def not_wanted(intent: FenceIntent, peers: PeersView, latest: float = float("inf")) -> str | None:
-    """Explain why the command must not be sent, asked right before it. A server that is fenced for
-    its silence must still be silent for this server, and must not have been heard after `latest`.
-    So a fence that evidence began early only reads the power."""
+    """Explain why the power-off command must not be sent; checked right before sending it.
+
+    A server that is fenced for silence must still be silent for this server, and must not have been
+    heard after `latest`. So a fence that began early on evidence only reads the power state.
+    """
     peer = peers.peers.get(intent.victim)
     if intent.reason != FenceReason.SILENT or peer is None:
         return None

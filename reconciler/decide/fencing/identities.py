@@ -1,9 +1,9 @@
-"""Which machine each server is, and which fence devices are known to be that machine's.
+"""Tracks which machine each server runs on, and which fence devices belong to that machine.
 
-A device that reads *off* before any command proves something only if it surely is the server's.
-Invariants: what is known holds for the boots that the server itself said it of, so never for a
-machine that took its place; a GUID that two servers have identifies neither; a device that read
-*off* while its server ran is not believed.
+A device that reads *off* before any command is a proof only if it certainly belongs to the server.
+Invariants: an identity holds only for the boots that reported it, so never for a replacement
+machine; a GUID shared by two servers identifies neither; a device that read *off* while its server
+ran is not trusted.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -20,10 +20,12 @@ from specs.guid import same_guid, says_nothing
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """The result of a self-test: what the device's settings switch, the GUID that it reported, and
-    whether it read *on*. `ran`: its server surely ran then, in a boot that it identified.
-    `belongs_to`: the other server whose GUID it reported. `drilled`: that machine went off and on
-    again with a device that reported this GUID."""
+    """The result of a fence device's self-test: its outlets, its GUID, and whether it read *on*.
+
+    `ran` means that its server was certainly running then, in an identified boot. `belongs_to` is
+    the other server whose GUID it reported. `drilled` means that the machine was power-cycled by a
+    device that reported this GUID.
+    """
 
     outlets: str
     guid: str | None
@@ -81,8 +83,7 @@ def known(snapshot: Snapshot, server: str, covers: Iterable[str] = ()) -> Known:
 
 
 def learnt(identity: Identity, finding: Finding, by: str, wall: float) -> Identity | None:
-    """Return the identity after a self-test of one of the server's devices; None when nothing
-    changes."""
+    """Return the server's identity after a self-test of a fence device; None if unchanged."""
     if not finding.ran or finding.reads_on is None:
         return None
     before = identity.device(finding.outlets)
@@ -127,14 +128,12 @@ def is_drilled(drill: Drill | None, identity: Identity, guid: str | None) -> boo
 
 
 def is_its_own(identity: Identity, guid: str) -> bool:
-    """Return whether the device reports the GUID of the machine's firmware, in any order of
-    bytes."""
+    """Return whether the device reports the GUID of the machine's firmware, in any byte order."""
     return not says_nothing(guid) and same_guid(guid, identity.uuid)
 
 
 def owner_of(guid: str, identities: Mapping[str, Identity], besides: str) -> str:
-    """Return another server whose machine has this GUID, unless this server's has it too; "" if
-    there is none."""
+    """Return another server whose machine has this GUID; "" if none, or if this one has it too."""
     if besides in identities and is_its_own(identities[besides], guid):
         return ""
     owners = (name for name, found in sorted(identities.items()) if is_its_own(found, guid))

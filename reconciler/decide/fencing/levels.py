@@ -1,4 +1,4 @@
-"""The fence levels of a server, as they are used."""
+"""Computes the effective fence levels of a server."""
 
 import math
 from typing import Any
@@ -13,8 +13,11 @@ LONGEST_PILL_S = 300.0
 
 
 def levels_in_force(specs: Specs, server: str) -> tuple[dict[str, Any], ...]:
-    """Return the levels. A poison pill waits for the watchdog, so where `stallTolerance` prolongs
-    that, the pill gets the additional time."""
+    """Return the server's fence levels with their effective timeouts.
+
+    A poison pill waits for the watchdog, so where `stallTolerance` extends the watchdog's timeout,
+    the pill gets the additional time.
+    """
     found = specs.servers.get(server)
     if found is None or found.spec.fencing is None:
         return ()

@@ -1,7 +1,6 @@
-"""Owners that still send heartbeats but have lost their session, and own what must not run without
-one.
+"""Finds owners that send heartbeats but have lost the session that their groups require.
 
-Called by `plan`, which ends them.
+Called by `plan`, which fences them.
 """
 
 from reconciler.decide.memo import memoized
@@ -13,10 +12,12 @@ from specs.rules.timing_rules import STORE_CALL_S
 
 @memoized
 def deserting(snapshot: Snapshot) -> list[str]:
-    """Return owners that are heard, have no session any more, and own a group that must not run
-    without one: because of `onStoreLoss: stop`, or because they hear too few others and therefore
-    end what they run. A new boot is left out: it runs nothing of the group, and reports that
-    itself."""
+    """Return the owners that send heartbeats but lost the session that one of their groups needs.
+
+    A group needs it under `onStoreLoss: stop`, or if its owner hears too few other servers and
+    therefore stops its groups. A new boot is left out: it runs nothing of the group, and reports
+    that itself.
+    """
     away = (name for name in snapshot.peers.peers if session_of(snapshot, name) is None)
     if all(standing(snapshot, name) is not Standing.STORE_ISOLATED for name in away):
         return []
@@ -38,17 +39,17 @@ def deserting(snapshot: Snapshot) -> list[str]:
 
 
 def is_back(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the server's agent reaches the store again, and only the fence keeps it from a
-    session."""
+    """Return whether the agent reaches the store again, and only the fence blocks its session."""
     peer = snapshot.peers.peers.get(server)
     well = peer is not None and bool(peer.agent_alive) and peer.store == "quorum"
     return well and not is_deaf(snapshot, server)
 
 
 def deserted_at(snapshot: Snapshot, server: str) -> float:
-    """Return when the server has had enough time to make its next session. A healthy agent notices
-    the end at once or at its next renewal, and one renewal may be lost: etcd can end the sessions
-    of all servers.
+    """Return the deadline by which the server should have created a new session.
+
+    A healthy agent notices the loss at once or at its next renewal, and one renewal may be lost:
+    etcd can end the sessions of all servers.
 
     If this agent did not see the session end, it started later than that. All agents may have been
     restarted at once, so each gets the time to come back.

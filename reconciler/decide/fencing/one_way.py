@@ -1,7 +1,7 @@
-"""Owners that are heard but hear no majority themselves: their packets arrive, but none reach them.
+"""Handles one-way partitions: owners whose heartbeats arrive, but that hear no majority.
 
-Such an owner will end what it runs, and could never report that. Called by `plan`, which asks these
-owners through the store and ends those that do not answer.
+Such an owner will stop its groups, and may be unable to report that. Called by `plan`, which
+challenges these owners through the store and fences those that do not answer.
 """
 
 from reconciler.decide.actions import Reason, Write
@@ -12,13 +12,16 @@ from reconciler.decide.servers.membership import Standing, can_judge, is_deaf, s
 from reconciler.decide.servers.patience import CHALLENGE_RENEW_S, tolerated_until
 from reconciler.decide.snapshot import Snapshot, Stored
 
-# Longer than for a silent one: it still serves its clients, and its words may be a moment old.
+# Longer than for a silent server: this one still serves clients, and its report may be stale.
 ANSWER_S = 1.0
 
 
 @memoized
 def deaf_owners(snapshot: Snapshot) -> list[str]:
-    """Return such owners that still have a session. Those without one belong to `lost_session`."""
+    """Return the owners that hear no majority but still have a session.
+
+    Those without a session are handled by `lost_session`.
+    """
     if not can_judge(snapshot) or not any(is_deaf(snapshot, name) for name in snapshot.peers.peers):
         return []
     found = set()
@@ -36,7 +39,7 @@ def deaf_owners(snapshot: Snapshot) -> list[str]:
 
 
 def deaf_challenges(snapshot: Snapshot, keys: Keys) -> list[Write]:
-    """Write a new challenge for each such owner that has no fresh one."""
+    """Write a new challenge for each owner that hears no majority and has no recent challenge."""
     writes = []
     for server in deaf_owners(snapshot):
         stored = snapshot.challenges.get(server)
@@ -55,8 +58,7 @@ def cut_off(snapshot: Snapshot) -> list[str]:
 
 
 def answer_due(snapshot: Snapshot, server: str) -> float:
-    """Return until when the server may answer. The time never ends if it has answered or was not
-    asked."""
+    """Return the deadline of the server's challenge; infinite if it answered or was not asked."""
     challenge, answer = _fresh(snapshot, server), snapshot.answers.get(server)
     if challenge is None or (answer and answer.record.nonce == challenge.record.nonce):
         return float("inf")
@@ -80,5 +82,5 @@ def _fresh(snapshot: Snapshot, server: str) -> Stored[Challenge] | None:
         or snapshot.now - stored.seen_at > CHALLENGE_RENEW_S
     ):
         return None
-    # from before this agent began: how old it is cannot be known
+    # The record predates this agent, so its age is unknown.
     return None if own is not None and stored.mod_revision < own.mod_revision else stored

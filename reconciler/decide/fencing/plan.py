@@ -1,4 +1,4 @@
-"""From suspicion to intent: challenges, attempts, and when a server may be fenced at all.
+"""Plans fencing: challenges suspected servers, and decides when one may be fenced.
 
 Invariants: one fence at a time; no fence that would lose the store's quorum; none of a server that
 answers or is heard, or whose silence is tolerated; an unanswered or failed fence is never a proof.
@@ -56,16 +56,16 @@ from reconciler.decide.snapshot import Snapshot, StoreMember
 from specs.scalars import parse_duration
 
 POWER_OFF_S = 5.0
-"""Of a level that names no time-out."""
+"""The power-off timeout for a fence level that sets none."""
 SPARE_S = 5.0
-"""For what comes before and after the device: claim, probe, and the word to the others."""
+"""Extra time around the device's command: the claim, the address probe and the report."""
 CHALLENGE_LEAD_S = 1.0
 MEMBERS_FRESH_S = 1.0
 MEMBERS_ASK_S = 0.3
 LOOK_AGAIN_S = (0.2, 1.0)
-"""Shortest and longest pause between two looks at the power of a silent server."""
+"""The minimum and maximum interval for polling the power state of a silent server."""
 LAST_LOOK_S = 0.3
-"""No look begins this shortly before a fence, which would find the device's session in use."""
+"""No poll starts this shortly before a fence, which would find the device's session in use."""
 
 
 class Suspicion(StrEnum):
@@ -79,8 +79,11 @@ class Suspicion(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class FencingPlan:
-    """`blocked` maps a server that needs fencing to why it cannot be fenced now. `unanswered`
-    are the silent servers that did not answer, also those whose silence is still tolerated."""
+    """The fencing part of a decision.
+
+    `blocked` maps a server that needs fencing to why it cannot be fenced now. `unanswered` are the
+    silent servers that did not answer, including those whose silence is still tolerated.
+    """
 
     challenges: tuple[Write, ...] = ()
     intent: Write | None = None
@@ -92,8 +95,11 @@ class FencingPlan:
 
 
 def matters(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the server has a session, may run something from before a restore, or owns a
-    group that is neither released nor proven stopped."""
+    """Return whether the server's failure would need fencing.
+
+    That is so if it has a session, may run something from before a restore, or owns a group that is
+    neither released nor proven stopped.
+    """
     session = session_of(snapshot, server)
     return (session is not None and not is_leaving(snapshot, server)) or _may_run(snapshot, server)
 
@@ -113,7 +119,7 @@ def _may_run(snapshot: Snapshot, server: str) -> bool:
 
 
 def suspicion(snapshot: Snapshot, server: str) -> Suspicion:
-    """Combine what is heard and what the store says of one other server."""
+    """Judge another server by its heartbeats and its records in the store."""
     peer = snapshot.peers.peers.get(server)
     if peer is None or not (peer.suspect or peer.silent) or not can_judge(snapshot):
         return Suspicion.NONE
@@ -135,14 +141,17 @@ def _patient_until(snapshot: Snapshot, server: str) -> float:
 
 
 def _is_due(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the wait for a silent server is over. Evidence is good for one attempt: if
-    that fails, the device was wrong or the server is on again."""
+    """Return whether the wait for a silent server is over.
+
+    Evidence that it is off shortens the wait for one attempt only: if that fails, the device was
+    wrong or the server is on again.
+    """
     is_evident = reads_off(snapshot, server) and not failures(snapshot, server)
     return is_evident or snapshot.now >= _patient_until(snapshot, server)
 
 
 def _prepare(snapshot: Snapshot, server: str) -> PrepareFence:
-    """Open the session to the device, and look for evidence for as long as that would help."""
+    """Open the session to the fence device, and poll the power state while that can save time."""
     whose = known(snapshot, server, boots_of(snapshot, server))
     is_late = snapshot.now >= _patient_until(snapshot, server) - LAST_LOOK_S
     if is_late or reads_off(snapshot, server) or failures(snapshot, server):
@@ -153,13 +162,12 @@ def _prepare(snapshot: Snapshot, server: str) -> PrepareFence:
 
 
 def _outstanding(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the challenge belongs to this suspicion: nothing was heard since it was
-    stored."""
+    """Return whether the challenge is current: no heartbeat has arrived since it was stored."""
     challenge, own = snapshot.challenges.get(server), snapshot.own_session
     if challenge is None or snapshot.now - challenge.seen_at > CHALLENGE_RENEW_S:
         return False
     if own is not None and challenge.mod_revision < own.mod_revision:
-        return False  # `seen_at` is when this agent began: how old it is cannot be known
+        return False  # `seen_at` is this agent's start, so the age is unknown
     heard_at = snapshot.peers.peers[server].heard_at
     return heard_at is None or challenge.seen_at > heard_at
 
@@ -198,15 +206,18 @@ def challenge_writes(snapshot: Snapshot, keys: Keys, suspects: Sequence[str]) ->
 
 
 def _rests(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the next fence attempt is not due yet. Its challenge is renewed shortly
-    before."""
+    """Return whether the next fence attempt is not due yet.
+
+    Its challenge is renewed shortly before.
+    """
     ahead = snapshot.now + snapshot.specs.timing.challenge_timeout + CHALLENGE_LEAD_S
     return server in snapshot.specs.servers and retry_at(snapshot, server) > ahead
 
 
 def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> FencingPlan:
-    """Decide what to do about silent servers. Every role calls this, because any server may have to
-    execute a fence.
+    """Decide what to do about silent servers.
+
+    Every role calls this, because any server may have to execute a fence.
 
     `cold` means that the startup barrier stands: a server that was never heard may still be
     booting, and is waited for.
@@ -250,7 +261,7 @@ def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> F
     victims += [n for n in requested if n not in victims]
     victims += [n for n in to_switch_off(snapshot) if n not in victims]
     if role is Role.DEPUTY and snapshot.coordinator is not None:
-        # A deputy's only intent deposes; whoever else is dead is the next coordinator's business.
+        # A deputy fences only the coordinator; other dead servers are left to the next coordinator.
         victims = [n for n in victims if n == snapshot.coordinator.record.server]
     if not results and role is Role.COORDINATOR:
         results = abandoned(snapshot, keys)
@@ -274,8 +285,10 @@ def _is_suspect(snapshot: Snapshot, server: str) -> bool:
 
 
 def fences_requested(snapshot: Snapshot) -> list[str]:
-    """Return the servers that an operator asked to fence, until one attempt worked or every way was
-    tried."""
+    """Return the servers that an operator asked to fence.
+
+    A server stays listed until an attempt has succeeded or all attempts have failed.
+    """
     found = set()
     for stored in snapshot.operations.values():
         operation = stored.record
@@ -345,9 +358,11 @@ def obstacle(snapshot: Snapshot, victim: str) -> Obstacle | None:
 
 
 def _answers_now(snapshot: Snapshot, member: StoreMember) -> bool:
-    """Return whether the store member answered recently, and after its server was last seen off or
-    silent. Otherwise the second of two fences in a row could count on the member that the first one
-    ended."""
+    """Return whether the etcd member answered recently, after its server was last off or silent.
+
+    Otherwise the second of two fences in a row could count on the member that the first one powered
+    off.
+    """
     at = member.answered_at
     if at is None or snapshot.now - at > MEMBERS_FRESH_S:
         return False
@@ -358,8 +373,10 @@ def _answers_now(snapshot: Snapshot, member: StoreMember) -> bool:
 
 
 def _members_asked(snapshot: Snapshot, suspects: list[str]) -> bool:
-    """Return whether the members were asked just now, and since the suspicions began. An answer
-    from before a crash would make the fence wait for another one."""
+    """Return whether the etcd members were polled recently, and after the suspicions began.
+
+    An answer from before a crash would make the fence wait for another poll.
+    """
     missed_s = 2 * snapshot.specs.timing.heartbeat_interval
     for member in snapshot.store_members:
         if member.server in suspects and member.answered_at is not None:
@@ -391,7 +408,7 @@ def _intent(snapshot: Snapshot, keys: Keys, victim: str) -> Write:
         executor_boot=session.record.boot_id if session else "",
         level=level,
         attempt=failed + 1,
-        # For a drill the device may be looked at before.
+        # In a drill, the device may be checked first.
         valid_for_s=off_s * (2 if why is FenceReason.DRILL else 1) + SPARE_S,
         counts_from=snapshot.now if executor == snapshot.me else None,
         ends_with_session=executor == snapshot.me,
@@ -437,8 +454,10 @@ def _depends(
 
 
 def _signs_of_life(snapshot: Snapshot, keys: Keys, victim: str) -> tuple[tuple[str, int], ...]:
-    """Return the records that would save the victim, with the revisions known here. The intent may
-    be stored seconds later."""
+    """Return the records whose change must cancel the fence, with their known revisions.
+
+    The intent may be stored seconds later.
+    """
     session, answer = snapshot.sessions.get(victim), snapshot.answers.get(victim)
     return (
         (keys.session(victim), session.mod_revision if session else 0),

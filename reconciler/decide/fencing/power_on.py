@@ -1,10 +1,11 @@
-"""Switching a fenced server on again (`afterFence: on`): once, out of what is stored.
+"""Powers a fenced server on again (`afterFence: on`), once, driven by the fence record.
 
-That it is due stays in the fence record until a device says that it is done, the server is back by
-itself, or every try has failed: a coordinator that dies in between costs nothing. Each try is
-counted before it is made. What a person switched off is left off: after an operator's fence nothing
-is due, and while one is asked for, or with `stay-off` in the spec by now, nothing is done.
-A drill ends with its server on.
+The power-on stays pending in that record until a device confirms it, the server is back by itself,
+or every attempt has failed, so it survives a change of coordinator. Each attempt is counted before
+it is made.
+
+A server that an operator fenced stays off. Nothing is done while an operator's fence is requested,
+or if the spec now says `stay-off`. A drill ends with its server on.
 """
 
 from dataclasses import dataclass
@@ -21,9 +22,9 @@ from reconciler.decide.snapshot import Snapshot, Stored
 
 MOST_TRIES = 5
 OFF_FOR_S = 0.25
-"""Before the first try, whose write and command would compete with the start of the groups."""
+"""The delay before the first attempt, which would compete with the start of the groups."""
 FIRST_PAUSE_S = 10.0
-"""After the first try; doubled after each further one."""
+"""The backoff after the first attempt; it doubles after each further one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,8 +37,11 @@ class PowerOnPlan:
 
 
 def plan_power_on(snapshot: Snapshot, keys: Keys, asked_off: list[str], room: int) -> PowerOnPlan:
-    """Plan the coordinator's part. `asked_off` are servers that an operator wants off. `room` is
-    how many writes fit now; the rest follows later."""
+    """Plan the coordinator's part.
+
+    `asked_off` are servers that an operator wants off. `room` is how many writes fit now; the rest
+    follows later.
+    """
     writes: list[Write] = []
     effects: list[Effect] = []
     wake: list[float] = []
@@ -51,7 +55,7 @@ def plan_power_on(snapshot: Snapshot, keys: Keys, asked_off: list[str], room: in
         is_paused = pause_of(snapshot) is not None and not drilled(snapshot, server)
         # A power-on that stayed due would apply to a later boot that was shut down on purpose.
         if is_paused and not _is_back(snapshot, server, stored.record):
-            continue  # somebody may have their hands in it
+            continue  # somebody may be working on the hardware
         again_at = _again_at(stored)
         end = _end(snapshot, server, stored, asked_off)
         if end is None and snapshot.now < again_at:
@@ -75,7 +79,7 @@ def _again_at(stored: Stored[FenceRecord]) -> float:
 def _end(
     snapshot: Snapshot, server: str, stored: Stored[FenceRecord], asked_off: list[str]
 ) -> tuple[Reason | None] | None:
-    """Return the event to emit when nothing is due any more; None while something is."""
+    """Return the event that ends a pending power-on; None while it is still pending."""
     record = stored.record
     fencing = snapshot.specs.servers[server].spec.fencing
     stays_off = fencing is None or fencing.after_fence != "on"

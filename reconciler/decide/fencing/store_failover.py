@@ -1,7 +1,7 @@
-"""When a server stops counting on another one's member of the store, before any time-out.
+"""Decides when to stop using a silent server's etcd member, before any timeout expires.
 
-Invariants: a server that is late, or hears no majority, gives up on nobody, because it may be the
-one that is cut off; watches leave a member only when all agree that its server is silent.
+Invariants: a server that runs late or hears no majority avoids no member, because it may be the one
+that is cut off; watches leave a member only when all servers agree that its server is silent.
 """
 
 from reconciler.decide.servers.membership import agreed_silent, can_judge, hears_majority
@@ -9,7 +9,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def suspected(snapshot: Snapshot) -> list[str]:
-    """Return the servers whose members are to be asked last."""
+    """Return the servers whose etcd members should be tried last."""
     if not can_judge(snapshot) or not hears_majority(snapshot):
         return []
     peers = sorted(snapshot.peers.peers.items())
@@ -18,5 +18,5 @@ def suspected(snapshot: Snapshot) -> list[str]:
 
 
 def is_gone(snapshot: Snapshot, server: str) -> bool:
-    """Return whether watches leave this server's member."""
+    """Return whether watches should move away from this server's etcd member."""
     return server in suspected(snapshot) and agreed_silent(snapshot, server)

@@ -1,4 +1,4 @@
-"""This server: what it may and must do with the groups that it owns, and when it ends itself.
+"""Local decisions: what this server does with its own groups, and when it resets itself.
 
 Imports all folders but `decide` itself. Begin with `rights`: nothing starts without its permission.
 """

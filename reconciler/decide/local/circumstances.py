@@ -1,5 +1,4 @@
-"""Explains why a group starts or stops on this server, and makes the variables that tell scripts
-so.
+"""Explains why a group starts or stops here, and builds the environment for its scripts.
 
 Script drivers call it through `plugin.Place`, as do standby scripts and recoveries of monitors.
 Each variable also exists under two older names, so that scripts written for other cluster products
@@ -21,14 +20,16 @@ TEXT_LIMIT = 1000
 
 @dataclass(frozen=True, slots=True)
 class Circumstances:
-    """Why a group starts or stops. `event` is START, FAILOVER or RECOVER; `factor` says why it
-    stops, if it does. `servers` are those of the group, the preferred ones first. `active_on` is
-    another server, the group's owner, if it reports that the resource is active there. `paused`
-    means that the group is paused.
+    """The reason why a group starts or stops, and the context that its scripts receive.
 
-    `receives` is the epoch at which this server gets the group while it runs (0: it does not).
-    `migrated` means that it has come that way: what was copied here is to be resumed. `deleted`
-    means that the specs no longer have the resource. `stall_tolerance` is the Cluster's."""
+    `event` is START, FAILOVER or RECOVER; `factor` says why it stops, if it does. `servers` are
+    those of the group, the preferred ones first. `active_on` is another server, the group's owner,
+    if it reports that the resource is active there. `paused` means that the group is paused.
+
+    `receives` is the epoch at which this server gets the group by live migration (0: it does not).
+    `migrated` means that it has come that way, so the copied state is to be resumed. `deleted`
+    means that the specs no longer have the resource. `stall_tolerance` is the Cluster's.
+    """
 
     cluster: str = ""
     event: str = START
@@ -46,8 +47,10 @@ class Circumstances:
 
 
 def circumstances(snapshot: Snapshot | None, group: str, resource: str = "") -> Circumstances:
-    """Return the circumstances of the group now. Without specs or a record they are those of a
-    first start."""
+    """Return the circumstances of the group now.
+
+    Without specs or a record they are those of a first start.
+    """
     if snapshot is None:
         return Circumstances()
     stored = snapshot.ownerships.get(group)
@@ -85,8 +88,7 @@ def _active_on(snapshot: Snapshot, record: Ownership, resource: str) -> str:
 
 
 def event_of(record: Ownership) -> str:
-    """Return FAILOVER when the previous owner could not go on, and START when a person asked for
-    the change."""
+    """Return FAILOVER if the previous owner failed, and START if the change was requested."""
     if record.operation or record.previous_owner in (None, record.owner):
         return START
     failed = record.cause_code in (CauseCode.FAILED, CauseCode.RESTARTED)
@@ -113,8 +115,10 @@ def _operation(snapshot: Snapshot, record: Ownership) -> Operation | None:
 def script_variables(
     found: Circumstances, *, group: str, resource: str, server: str, epoch: int, action: str
 ) -> dict[str, str]:
-    """Return the environment of a script. `action` is start, stop, status, standby-start or
-    standby-stop."""
+    """Return the environment of a script.
+
+    `action` is start, stop, status, standby-start or standby-stop.
+    """
     priority = found.servers.index(server) + 1 if server in found.servers else 0
     # What is stopped in the middle of a start is started again.
     factor = (found.factor or "RESOURCERESTART") if action.endswith("stop") else ""
@@ -149,8 +153,7 @@ def script_variables(
 
 
 def with_older_names(own: Mapping[str, str], older: Mapping[str, str]) -> dict[str, str]:
-    """Add each variable under CLUSTER_*, CLP_* and ARMS_*, and cut long texts to what an
-    environment may hold."""
+    """Add each variable as CLUSTER_*, CLP_* and ARMS_*, and truncate values that are too long."""
     given = {f"CLUSTER_{name}": text for name, text in own.items()}
     for prefix in ("CLP", "ARMS"):
         given |= {f"{prefix}_{name}": text for name, text in older.items()}

@@ -1,7 +1,7 @@
-"""Lists what this server may still claim to own while nobody hears it. Its pulse asks for that.
+"""Lists the groups that an isolated server may still claim, for its heartbeat daemon.
 
-Invariant: a claim holds only if a majority of the store's members finds every record behind it
-unchanged, later than the question. A server that is being fenced claims nothing.
+Invariant: a claim holds only if a quorum read, made after the request, finds all of its records
+unchanged. A server that is being fenced claims nothing.
 """
 
 from collections.abc import Iterable, Mapping
@@ -22,16 +22,20 @@ PILL = "poison-pill"
 
 
 def confirm_within(timing: Timing) -> float:
-    """Return how long groups run on unconfirmed once contact with the others is lost: about as long
-    as the others need to give them away."""
+    """Return how long groups may run unconfirmed after contact with the other servers is lost.
+
+    That is about as long as the others need to fail them over.
+    """
     return max(SHORTEST_S, 2 * timing.challenge_timeout)
 
 
 def may_freeze(specs: Specs, server: str, group: str) -> bool:
-    """Return whether the group is frozen while this server is alone and unconfirmed. Freezing is
-    useless where only this server, a person or a timeout can give the group away, because none of
-    them is that quick. A poison pill does not count either: it is this server's own watchdog, which
-    does not lie."""
+    """Return whether the group is frozen while this server is isolated and unconfirmed.
+
+    Freezing is useless if only this server, an operator or a timeout can reassign the group,
+    because none of them is that quick. A poison pill does not count either: it relies on this
+    server's own watchdog, which cannot report falsely.
+    """
     known, here = specs.groups.get(group), specs.servers.get(server)
     if known is None or here is None:
         return True
@@ -40,9 +44,12 @@ def may_freeze(specs: Specs, server: str, group: str) -> bool:
 
 
 def may_be_taken_alive(specs: Specs, server: str, group: str) -> bool:
-    """Return whether others may take the group over while it still runs on this server: without a
-    proof, or on the false report of a fence device. A hold does not keep such a group on a server
-    that is cut off, even during a pause: that can end early without this server hearing of it."""
+    """Return whether another server could take the group over while it still runs here.
+
+    That happens without a proof, or on a false report of a fence device. A hold does not keep such
+    a group on a server that is cut off, even during a pause: the pause can end early without this
+    server learning of it.
+    """
     known, here = specs.groups.get(group), specs.servers.get(server)
     if known is None or here is None:
         return True
@@ -68,8 +75,7 @@ class Claim:
 
 
 def claims(snapshot: Snapshot, keys: Keys) -> tuple[Claim, ...]:
-    """Return claims for all groups owned here, with as few questions as the store's limits
-    allow."""
+    """Return claims for all groups owned here, in as few requests as the store's limits allow."""
     me, own = snapshot.me, snapshot.own_session
     session, slot = snapshot.sessions.get(me), snapshot.fence_slot
     fence, life = snapshot.fences.get(me), snapshot.store_life

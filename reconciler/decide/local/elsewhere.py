@@ -1,7 +1,7 @@
-"""Tells whether a resource runs elsewhere already, before the cluster starts it for the first time.
+"""Checks whether a resource already runs elsewhere before the cluster first starts it.
 
-Somebody may have started it by hand, or another cluster manager that was there before. What came up
-once is not waited for: a server that does not answer must not hold up a failover.
+An administrator or a previous cluster manager may have started it. A resource that the cluster has
+run before does not wait for this check: an unresponsive server must not delay a failover.
 """
 
 from dataclasses import dataclass
@@ -13,7 +13,7 @@ from specs.resource import Resource
 
 @dataclass(frozen=True, slots=True)
 class Elsewhere:
-    """Other servers on which the resource `runs`, and those that have not looked yet.
+    """The other servers on which the resource `runs`, and those that have not checked yet.
 
     `silent` servers have reported nothing since they booted; they may never do, in an older
     version. `is_new` is false for a resource that came up once; then only `strays` names the
@@ -30,7 +30,7 @@ class Elsewhere:
 
     @property
     def is_changed(self) -> bool:
-        """Whether it came up before, but not yet with its current spec."""
+        """Whether the resource has started before, but not yet with its current spec."""
         return not (self.is_new or self.is_proven)
 
 
@@ -60,7 +60,7 @@ def elsewhere(snapshot: Snapshot | None, resource: str, spec: object = None) -> 
 
 
 def _was_stopped(snapshot: Snapshot, server: str, resource: Resource) -> bool:
-    """Return whether the server's check for strays, which is more frequent, finds nothing."""
+    """Return whether the server's more frequent check for stray instances finds nothing."""
     report, name, group = snapshot.strays.get(server), resource.metadata.name, resource.spec.group
     if report is None or report.boot_id != snapshot.readiness[server].boot_id:
         return False
@@ -69,8 +69,11 @@ def _was_stopped(snapshot: Snapshot, server: str, resource: Resource) -> bool:
 
 
 def is_proven(snapshot: Snapshot, resource: str, spec: object = None) -> bool:
-    """Return whether the resource has come up with `spec`, or its current one. A changed one may
-    name, by mistake, an address or a program that has nothing to do with the cluster."""
+    """Return whether the resource has started successfully with `spec` (default: the current one).
+
+    A changed spec may name, by mistake, an address or a program that has nothing to do with the
+    cluster.
+    """
     found = snapshot.specs.resources.get(resource)
     owned = snapshot.ownerships.get(found.spec.group) if found else None
     if found is None or owned is None:
@@ -83,7 +86,7 @@ def is_proven(snapshot: Snapshot, resource: str, spec: object = None) -> bool:
 
 
 def has_run(snapshot: Snapshot, group: str, resource: str) -> bool:
-    """Return whether the resource has come up once. An older coordinator does not say."""
+    """Return whether the resource has ever started. Older coordinators do not record that."""
     owned = snapshot.ownerships.get(group)
     if owned is None:
         return False

@@ -12,7 +12,7 @@ _FAULTS = (CauseCode.FAILED, CauseCode.RESTARTED, CauseCode.UNHEALTHY, CauseCode
 def failover_to_here(
     snapshot: Snapshot, group: str, lost_at: float | None
 ) -> FailoverReport | None:
-    """Describe how a group that has just come online got here, unless somebody planned that.
+    """Describe the failover that brought a group online here; nothing for a planned move.
 
     `lost_at` is the last heartbeat of its previous owner.
     """

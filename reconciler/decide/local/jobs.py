@@ -18,7 +18,7 @@ MOST_COUNTED = 1000
 
 @dataclass(frozen=True, slots=True)
 class JobStep:
-    """The record to store, the `tick` to run once it is stored, and how many were `skipped`."""
+    """A job's next step: the record to store, the `tick` to run then, and the `skipped` count."""
 
     record: JobRecord
     tick: float | None = None
@@ -35,8 +35,10 @@ def rescheduled(record: JobRecord, schedule: str, wall: float) -> JobRecord:
 
 
 def next_step(record: JobRecord, wall: float, not_before: float) -> JobStep | None:
-    """Return what is due; None if nothing is. Of all ticks that have passed only the last one runs,
-    unless it is before `not_before`."""
+    """Return the job's next step; None if nothing is due.
+
+    Of all ticks that have passed only the last one runs, unless it is before `not_before`.
+    """
     schedule = record.schedule
     latest = last_tick(schedule, record.through_wall, wall)
     if latest is None:

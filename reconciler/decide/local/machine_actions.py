@@ -21,8 +21,11 @@ from specs.scalars import format_duration
 
 
 class MachineAction(StrEnum):
-    """What a server can do to itself. STOP_AGENT, SHUTDOWN and REBOOT first give the groups away,
-    for a limited time; the others do not wait."""
+    """What a server can do to itself.
+
+    STOP_AGENT, SHUTDOWN and REBOOT first give the groups away, for a limited time; the others do
+    not wait.
+    """
 
     STOP_AGENT = "stop-agent"
     SHUTDOWN = "shutdown"
@@ -40,7 +43,7 @@ OF_GROUPS = {
 
 
 def machine_obstacle(snapshot: Snapshot) -> str:
-    """Explain why this server must not act on itself for a monitor or a group; "" if it may."""
+    """Explain why this server must not take a final action on itself; "" if it may."""
     if not session_proven(snapshot):
         return "final actions need the store, and it has not confirmed this server's session"
     if (pause := pause_on(snapshot, snapshot.me)) is not None:
@@ -61,7 +64,7 @@ def needed_here(snapshot: Snapshot) -> str:
 
 
 def limit_reached(snapshot: Snapshot) -> str:
-    """Return a sentence when this server has acted on itself as often as it may; otherwise ""."""
+    """Return a message if this server has reached its limit of final actions; otherwise ""."""
     limit = snapshot.specs.cluster.spec.reboot_limit
     recent = [a for a in snapshot.machine_actions if is_recent(a.wall, limit.window, snapshot.wall)]
     if len(recent) < limit.max:
@@ -73,8 +76,10 @@ def limit_reached(snapshot: Snapshot) -> str:
 
 
 def plan_machine(snapshot: Snapshot) -> tuple[Effect, ...]:
-    """Return the final actions of groups that failed too often, last of all on this boot of this
-    server, and the reset of the count once an operator cleared it."""
+    """Return the final actions that are due on this server, and a requested reset of their count.
+
+    An action is due for a group that failed too often, most recently on this boot of this server.
+    """
     effects: list[Effect] = []
     if snapshot.machine_actions:
         cleared = _cleared_wall(snapshot)
@@ -88,8 +93,11 @@ def plan_machine(snapshot: Snapshot) -> tuple[Effect, ...]:
 
 
 def _cleared_wall(snapshot: Snapshot) -> float:
-    """When an operator cleared the count last, by the coordinator's clock: that of the machine on
-    which somebody typed may be wrong by hours, and no action within them would be counted."""
+    """Return when an operator last cleared the count, by the coordinator's clock.
+
+    The clock of the operator's machine may be wrong by hours, and actions within those hours would
+    not be counted.
+    """
     done = (
         stored.record.finished_wall or float("-inf")
         for stored in snapshot.operations.values()
@@ -102,8 +110,10 @@ def _cleared_wall(snapshot: Snapshot) -> float:
 
 
 def _final_action(snapshot: Snapshot, name: str, group: Group) -> ActOnMachine | None:
-    """Return the group's final action, once for each epoch. After a reboot it is another boot, and
-    a restarted agent finds the action in its list."""
+    """Return the group's final action, once for each epoch.
+
+    After a reboot it is another boot, and a restarted agent finds the action in its list.
+    """
     action = OF_GROUPS.get(group.spec.final_action)
     if action is None:
         return None
@@ -117,7 +127,7 @@ def _final_action(snapshot: Snapshot, name: str, group: Group) -> ActOnMachine |
     if not (parked and mine and given_up.epoch == record.epoch):
         return None
     limit, failures = group.spec.failover, verdict.record.failures
-    # The group is tried again after that: its next failures are no reason to end another server.
+    # The group is retried afterwards; its later failures must not take down another server.
     just_now = len(recent_failures(failures, limit.window, snapshot.wall)) == limit.max_failures
     if not just_now or given_up.cause_code is not CauseCode.FAILED:
         return None

@@ -1,8 +1,8 @@
-"""The recovery ladder of a monitor on one server: healthy, suspect, faulty, scripts, restarts,
-failovers, final action, parked.
+"""Escalates the recovery of a monitor on one server, one step at a time.
 
-The monitor loop calls it after each probe and takes at most one step. The status counts each step
-before it is taken, so that no crash makes a monitor do more than its spec allows.
+The stages are healthy, suspect, faulty, scripts, restarts, failovers, final action, parked. The
+monitor loop calls it after each probe. The status counts each step before it is taken, so that no
+crash makes a monitor do more than its spec allows.
 """
 
 from collections.abc import Mapping
@@ -27,7 +27,7 @@ RESTARTS_USED_UP = Obstacle("the group has used up its restarts on this server",
 
 
 class Step(StrEnum):
-    """One rung of the ladder. FINAL ends in parked, whatever the final action is."""
+    """One recovery step. After FINAL the monitor is parked, whatever the final action is."""
 
     SCRIPT = "script"
     RESTART = "restart"
@@ -63,8 +63,7 @@ def judge(
 
 
 def _unknown(status: MonitorStatus) -> MonitorStatus:
-    """Return the status after a probe that failed to run: nothing is healthy any more, and nothing
-    is better."""
+    """Return the status after a probe that could not run: not healthy, and no fault is cleared."""
     if status.state in (MonitorState.HEALTHY, MonitorState.OFFLINE):
         return status.model_copy(update={"state": MonitorState.UNKNOWN})
     return status
@@ -108,7 +107,7 @@ def _climb(
     obstacle = obstacles.get(step)
     stops = spec.recovery.final_action != "none"
     if step is Step.FAILOVER and obstacle and stops and Step.FINAL not in obstacles:
-        # Nobody can take the group, and it shall not run as it is.
+        # No other server can take the group, and it must not keep running in this state.
         step, obstacle = Step.FINAL, None
     if obstacle is not None:
         return status.model_copy(update={"waiting": obstacle.text}), None
@@ -122,8 +121,10 @@ def _climb(
 
 
 def next_step(status: MonitorStatus, spec: MonitorSpec, *, skip_restarts: bool = False) -> Step:
-    """Return the lowest rung that is not used up. With target `server` there are only the script
-    and the final action."""
+    """Return the first recovery step that has attempts left.
+
+    With target `server` the only steps are the script and the final action.
+    """
     if spec.recovery.script is not None and status.scripts < spec.recovery.scripts:
         return Step.SCRIPT
     if spec.target != "server":
@@ -147,7 +148,7 @@ def groups_of(snapshot: Snapshot, spec: MonitorSpec) -> tuple[str, ...]:
 
 
 def pause_before(snapshot: Snapshot, spec: MonitorSpec, monitor: str) -> Pause | None:
-    """Return the pause that withholds this monitor's recovery here."""
+    """Return the pause that suspends this monitor's recovery on this server."""
     of_groups = (pause_of_group(snapshot, group) for group in groups_of(snapshot, spec))
     return pause_of(snapshot, f"monitor/{monitor}") or next(filter(None, of_groups), None)
 
@@ -160,9 +161,11 @@ def obstacles_to(
     final_wall: float | None = None,
     monitor: str = "",
 ) -> dict[Step, Obstacle]:
-    """Explain for each step why it cannot be taken now; steps that can be taken are left out.
-    `restarts_left`: the group's own `restarts` allow one more on this server. `final_wall`: when
-    this monitor took its final action here last."""
+    """Map each recovery step that cannot be taken now to the reason.
+
+    `restarts_left` means that the group's own `restarts` allow one more on this server.
+    `final_wall` is when this monitor last took its final action here.
+    """
     groups = groups_of(snapshot, spec)
     if (pause := pause_before(snapshot, spec, monitor)) is not None:
         return dict.fromkeys(Step, Obstacle(pause_words(pause), passes=True))
@@ -187,8 +190,10 @@ def obstacles_to(
 
 
 def _busy(snapshot: Snapshot, group: str) -> str:
-    """Explain why the group must be left alone: an operation is running, or this server could not
-    start again what a step stops."""
+    """Explain why a recovery must not touch the group now.
+
+    Either an operation is running, or this server could not restart what a step stops.
+    """
     targets = {f"group/{group}", f"server/{snapshot.me}"}
     targets |= {f"resource/{name}" for name in snapshot.specs.resources_of(group)}
     for stored in open_operations(snapshot):
@@ -203,15 +208,17 @@ def _busy(snapshot: Snapshot, group: str) -> str:
 
 
 def _stays_on(snapshot: Snapshot, final_wall: float | None) -> str:
-    """Explain why this server must not act on itself for a monitor."""
+    """Explain why this server must not take a monitor's final action on itself."""
     if final_wall is not None and is_recent(final_wall, FINAL_AGAIN_S, snapshot.wall):
         return "this monitor already took its final action here within the last hour"
     return machine_obstacle(snapshot)
 
 
 def _stays(snapshot: Snapshot, group: str) -> str:
-    """Explain why a failover would only take the group down. Unless the final action says
-    otherwise, a badly running group is better than none."""
+    """Explain why a failover would only take the group down.
+
+    Unless the final action says otherwise, a badly running group is better than none.
+    """
     spec = snapshot.specs.groups[group].spec if group in snapshot.specs.groups else None
     if spec is None:
         return f"group {group} is not in the specs"

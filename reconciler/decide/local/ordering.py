@@ -1,17 +1,21 @@
-"""Orders the starts and stops of a group's resources. Pure; the group runner and `clusterctl diff`
-call it."""
+"""Orders the starts and stops of a group's resources.
+
+Pure; the group runner and `clusterctl diff` call it.
+"""
 
 from collections.abc import Mapping, Set
 from dataclasses import dataclass, replace
 
 LAST_NETWORK_LEVEL = 20
-"""Up to this level come addresses, and the names that point to them."""
+"""The highest start level of addresses and of the names that point to them."""
 
 
 @dataclass(frozen=True, slots=True)
 class Ordered:
-    """What ordering must know of a resource: the level of its type, and its `dependsOn`, or None if
-    it has none and follows the levels."""
+    """The inputs for ordering a resource: its type's start level and its `dependsOn`.
+
+    Without `dependsOn` (None), the resource is ordered by level.
+    """
 
     level: int
     depends_on: tuple[str, ...] | None = None
@@ -19,21 +23,20 @@ class Ordered:
     binds_address: bool = False
 
     def within(self, names: Set[str]) -> "Ordered":
-        """Drop dependencies on resources that are not among these, so that nobody waits for
-        them."""
+        """Drop dependencies on resources outside this set, so that nothing waits for them."""
         if self.depends_on is None:
             return self
         return replace(self, depends_on=tuple(n for n in self.depends_on if n in names))
 
 
 class OrderError(ValueError):
-    """The dependencies have no order: there is a cycle, or a name that is not in the group."""
+    """The dependencies cannot be ordered: they have a cycle, or name an unknown resource."""
 
 
 def dependencies(resources: Mapping[str, Ordered]) -> dict[str, frozenset[str]]:
     """Return what each resource waits for: its `dependsOn`, or else everything of a lower level.
 
-    What needs the resource itself by `dependsOn` is not among that.
+    Resources that depend on this one through `dependsOn` are left out.
     """
     found: dict[str, frozenset[str]] = {}
     users, ranks = _users(resources), _ranks(resources)
@@ -75,7 +78,7 @@ def _users(resources: Mapping[str, Ordered]) -> dict[str, list[str]]:
 
 
 def _built_on(name: str, users: Mapping[str, list[str]]) -> set[str]:
-    """Return everything that needs this resource by `dependsOn`, such as a share its server."""
+    """Return all resources that depend on this one through `dependsOn`, directly or not."""
     found: set[str] = set()
     waiting = list(users.get(name, ()))
     while waiting:
@@ -87,8 +90,9 @@ def _built_on(name: str, users: Mapping[str, list[str]]) -> set[str]:
 
 
 def levels(resources: Mapping[str, Ordered]) -> tuple[tuple[str, ...], ...]:
-    """Return the names in start order; those in one tuple start in parallel. The stop order is the
-    reverse.
+    """Return the names in start order; those in one tuple start in parallel.
+
+    The stop order is the reverse.
 
     Raises `OrderError` for a cycle or an unknown name. The same input gives the same order.
     """

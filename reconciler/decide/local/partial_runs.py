@@ -1,7 +1,8 @@
-"""Finds out what of a group can run without some of its resources. Pure; the group runner asks it.
+"""Determines which resources of a group can run when others fail to start.
 
-A resource that never came up does not affect what ran without it. One that ran before stops what
-needs it. Nothing starts without its storage: a disk that looks new may only be changed or renamed.
+A resource that has never started does not block those that ran without it. One that ran before
+blocks those that need it. Nothing starts without its storage: a disk that looks new may only have
+been changed or renamed.
 """
 
 from collections.abc import Mapping, Set
@@ -12,8 +13,11 @@ from reconciler.decide.local.ordering import Ordered, dependencies
 
 @dataclass(frozen=True, slots=True)
 class Rest:
-    """A group without some of its resources. `waits` cannot start now, including the missing ones.
-    `serves` is useful by itself, not only for something that is missing."""
+    """A group without some of its resources.
+
+    `waits` cannot start now, including the missing ones. `serves` is useful by itself, not only for
+    something that is missing.
+    """
 
     waits: frozenset[str]
     serves: frozenset[str]
@@ -26,8 +30,11 @@ def rest_without(
     storage: Set[str],
     running: Set[str],
 ) -> Rest:
-    """Return what is left without the missing resources. `proven` names the resources that came up
-    once, `running` those that need no start. Raises `OrderError`."""
+    """Return what is left without the missing resources.
+
+    `proven` names the resources that came up once, `running` those that need no start. Raises
+    `OrderError`.
+    """
     needs = dependencies(resources)
     waits, more = set(missing) & set(resources), True
     while more:
@@ -49,8 +56,11 @@ def _waits(
     resources: Mapping[str, Ordered],
     proven: Set[str],
 ) -> bool:
-    """Return whether a resource must wait for a missing one. A `dependsOn` always counts; the order
-    of types does not where the resource ran before and the missing one never did."""
+    """Return whether a resource must wait for a missing one.
+
+    A `dependsOn` always counts; the order of types does not where the resource ran before and the
+    missing one never did.
+    """
     on = needs[name] & waits
     if resources[name].depends_on is None and name in proven:
         on &= proven

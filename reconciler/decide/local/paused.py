@@ -1,4 +1,4 @@
-"""Confirms a pause for this server, once nothing that it had begun before is still under way."""
+"""Acknowledges a pause for this server, once its actions in progress have finished."""
 
 from reconciler.decide.actions import Write
 from reconciler.decide.keys import Keys

@@ -5,7 +5,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def posted_failure(snapshot: Snapshot | None, monitor: str) -> PostedFailure | None:
-    """Return the failure that stands for this monitor here, unless it is about an earlier run."""
+    """Return the failure posted for this monitor here, unless it concerns an earlier run."""
     if snapshot is None or (stored := snapshot.posts.get(f"{monitor}.{snapshot.me}")) is None:
         return None
     for group, epoch in stored.record.epochs.items():

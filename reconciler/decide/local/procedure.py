@@ -20,7 +20,7 @@ from reconciler.decide.snapshot import Snapshot, Stored
 
 
 def own_turn(snapshot: Snapshot) -> Stored[Procedure] | None:
-    """Return the procedure if its present step is for this boot to take, or to report on."""
+    """Return the procedure if this boot has to take its current step, or report on it."""
     stored = snapshot.procedures.get(CLUSTER)
     if stored is None or doubt(snapshot) is not None:
         return None

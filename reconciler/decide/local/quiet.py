@@ -1,6 +1,6 @@
-"""Says for how long time alone cannot change what a server decides about its own groups.
+"""Tells when the passing of time alone cannot change a server's local decision.
 
-`loops.act` looks as often as ever, but spares itself the decision while this holds and no input has
+`loops.act` wakes as often as usual, but skips the decision while this holds and no input has
 changed. A rule of `decide_locally` that depends on the time in a new way adds its case here.
 """
 
@@ -11,7 +11,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def is_quiet(snapshot: Snapshot, decision: Decision) -> bool:
-    """Return whether the decision stays the same for as long as the session's proof stays fresh."""
+    """Return whether the decision stays the same for as long as the lease keeps being renewed."""
     slot, pulse = snapshot.fence_slot, snapshot.peers
     is_busy = decision.effects or decision.prepare or decision.own_writes or decision.wake_at
     is_timed = snapshot.me in snapshot.holds or snapshot.now < pulse.stretched_until
@@ -25,7 +25,7 @@ def is_quiet(snapshot: Snapshot, decision: Decision) -> bool:
 
 
 def follows_calmly(snapshot: Snapshot) -> bool:
-    """Return whether another server coordinates, and nothing hints that it may need a deputy."""
+    """Return whether another server is the coordinator and shows no sign of failure."""
     holder = snapshot.coordinator
     peer = snapshot.peers.peers.get(holder.record.server) if holder else None
     return peer is not None and not (peer.suspect or peer.silent or peer.sees_silent)

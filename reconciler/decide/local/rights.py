@@ -1,7 +1,7 @@
-"""What this server may and must do with the groups it owns.
+"""Decides whether this server may start, keep running or must stop the groups that it owns.
 
 Invariants: nothing is activated without a proven session and an ownership at exactly this epoch,
-read since the store was last out of reach; an epoch that was given up is never activated again; a
+read since the store was last unreachable; an epoch that was given up is never activated again; a
 server that others proved off runs nothing.
 """
 
@@ -43,7 +43,7 @@ from reconciler.decide.servers.store_life import RESTORED, doubt, first_epoch, i
 from reconciler.decide.snapshot import LocalGroup, Snapshot
 
 RESETS_AN_HOUR = 1
-"""Servers that one group may cost within an hour because it cannot be stopped."""
+"""The maximum number of server resets per hour for one group that cannot be stopped."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,26 +55,33 @@ class LocalPlan:
 
 @memoized
 def is_isolated(snapshot: Snapshot) -> bool:
-    """Return whether this server is cut off: its lease is unproven for the dead-man time, and it
-    hears too few others to believe that the store is down for everybody. Only then groups under
-    `keep` stop."""
+    """Return whether this server is cut off from both the store and the other servers.
+
+    Its lease is unconfirmed for the dead-man time, and it hears too few others to assume that the
+    store is down for everybody. Only then do groups under `keep` stop.
+    """
     dead_man = snapshot.specs.timing.dead_man
     stale_for = snapshot.now - snapshot.proof_at
     return stale_for > dead_man and not hears_majority(snapshot, within_s=dead_man / 2)
 
 
 def is_unproven(snapshot: Snapshot) -> bool:
-    """Return whether the time for an orderly stop has come, for lack of proof. Groups that must
-    not run without the store are then stopped while there is time; at the dead-man time the pulse
-    kills them. A new agent gets a little longer to make its session."""
+    """Return whether the lease has been unconfirmed for so long that a graceful stop is due.
+
+    Groups that must not run without the store are then stopped while there is time; at the dead-man
+    deadline the heartbeat daemon kills them. A new agent gets a little longer to create its
+    session.
+    """
     timing = snapshot.specs.timing
     longer = (timing.dead_man - timing.stop_after) / 2 if snapshot.own_session is None else 0.0
     return snapshot.now - snapshot.proof_at > timing.stop_after + longer
 
 
 def is_overdue(snapshot: Snapshot) -> bool:
-    """Return whether the dead-man deadline has passed. The lease may live on, but the dead-man
-    would end what is started now."""
+    """Return whether the dead-man deadline has passed.
+
+    The lease may live on, but the dead-man would end what is started now.
+    """
     return snapshot.now - snapshot.proof_at > snapshot.specs.timing.dead_man
 
 
@@ -136,7 +143,7 @@ def plan_local(snapshot: Snapshot, keys: Keys) -> LocalPlan:
     for group in sorted(own_groups(snapshot) | set(snapshot.local_groups)):
         local = snapshot.local_groups.get(group)
         if unreadable(snapshot, keys.group(group), keys.release(group)) is not None:
-            continue  # what runs goes on by the last decision; nothing is started or given up
+            continue  # running groups continue as last decided; nothing is started or given up
         want = _want(snapshot, group, local)
         if want is None:
             continue
@@ -169,8 +176,7 @@ def _reset_for(snapshot: Snapshot, group: str, local: LocalGroup) -> tuple[Reset
 
 
 def why_no_reset(snapshot: Snapshot, group: str, local: LocalGroup) -> str:
-    """Explain why a group that cannot be stopped must not cost this server; "" if the server must
-    reset.
+    """Explain why this server must not be reset for a group that cannot stop; "" if it must.
 
     Waiting is safe only while this server owns the group and the others know it, because then
     nobody else starts the group. Without that proof only the reset is safe.
@@ -195,17 +201,20 @@ def _is_owner(snapshot: Snapshot, group: str) -> bool:
 
 
 def _left_by_another_boot(snapshot: Snapshot, group: str) -> bool:
-    """Return whether the group was left by another boot, and this one has started nothing of it.
-    Another reset would only lead back here, so the group stays owned and blocked until it is seen
-    stopped."""
+    """Return whether the group is left over from another boot, and this boot started none of it.
+
+    Another reset would not help, so the group stays owned and blocked until it is observed stopped.
+    """
     stored = snapshot.ownerships.get(group)
     mine = stored is not None and stored.record.owner == snapshot.me
     return mine and stored is not None and stored.record.boot_id != snapshot.boot_id
 
 
 def _keep_in_doubt(snapshot: Snapshot) -> dict[str, LocalWant]:
-    """Keep everything running as it is while the store cannot be trusted, unless this server is
-    isolated, or the cluster has gone on with another store."""
+    """Keep running groups as they are while the store cannot be trusted.
+
+    That does not apply if this server is isolated, or the cluster has moved to another store.
+    """
     if is_replaced(snapshot):
         cause = Cause(RESTORED)
     elif is_isolated(snapshot):
@@ -226,7 +235,7 @@ def _want(snapshot: Snapshot, group: str, local: LocalGroup | None) -> LocalWant
     if local is not None and local.epoch < floor and local.phase is not Phase.OFFLINE:
         return LocalWant(Want.STOP, floor, Cause(RESTORED))
     if record is not None and record.epoch < floor:
-        return None  # it names an owner of before; whoever owns the group is decided anew
+        return None  # the record predates the restore; the owner will be chosen again
     if record is None or record.owner != snapshot.me:
         if local is None or local.phase is Phase.OFFLINE:
             return None
@@ -271,7 +280,7 @@ def _do_owned(
     dropped = snapshot.dropped_epochs.get(group, 0) >= epoch
     if local is not None and local.epoch == epoch and local.failure and (dropped or not paused):
         return LocalWant(Want.RELEASE, epoch, Cause.failed(local.failure))
-    # What stands still serves nobody, and goes on before it is stopped in order; until D at most.
+    # A frozen group serves nobody, and is thawed before a graceful stop; wait until D at most.
     frozen = group in snapshot.peers.frozen
     if dropped or (record.releasing and not frozen):
         cause, to = record.because.or_else("released"), record.migrates_to
@@ -289,9 +298,11 @@ def _do_owned(
 def _release(
     snapshot: Snapshot, keys: Keys, group: str, want: LocalWant, local: LocalGroup | None
 ) -> Write | None:
-    """Write the release, but only after the epoch was given up on disk and everything was seen
-    stopped. A group that was copied to its next server is given to that server instead. A
-    mirror whose last writes may be here only gets that into its record first."""
+    """Write the release, once the epoch is given up on disk and all resources are seen stopped.
+
+    A live-migrated group is handed to its target server instead. If a mirror's last writes may
+    exist only here, its record is updated first.
+    """
     stopped = local is not None and local.phase is Phase.OFFLINE and local.epoch == want.epoch
     dropped = snapshot.dropped_epochs.get(group, 0) >= want.epoch
     if want.want is not Want.RELEASE or not stopped or not dropped:

@@ -1,8 +1,8 @@
-"""Says whether load balancers should send a group's clients to this server.
+"""Tells whether load balancers should send a group's clients to this server.
 
-Invariant: two servers never say yes at the same time. Yes needs the permit, which ends before
-another server gets one, or a group that only a release or a fence can take from this server. A
-false proof breaks this for as long as the group itself runs twice.
+Invariant: two servers never report that they serve at the same time. Serving needs the permit,
+which ends before another server gets one, or a group that only a release or a fence can take from
+this server. A false proof breaks this for as long as the group itself runs twice.
 """
 
 from reconciler.decide.local.rights import may_activate
@@ -29,7 +29,7 @@ def why_not_serving(snapshot: Snapshot, group: str) -> str | None:
 
 
 def valid_without_agent(snapshot: Snapshot, group: str) -> float | None:
-    """Return until when a yes may be repeated if the agent ends now; None if it may not.
+    """Return until when "serving" may be reported if the agent exits now; None if not at all.
 
     Without an agent the group leaves only by a fence, which ends the answering process too, or at
     the dead-man deadline. The next agent gives the epoch up on disk before it releases the group.
@@ -44,7 +44,7 @@ def valid_without_agent(snapshot: Snapshot, group: str) -> float | None:
 
 
 def is_being_adopted(snapshot: Snapshot, group: str) -> bool:
-    """Return whether a new agent knows nothing yet that contradicts its predecessor's yes."""
+    """Return whether a new agent has nothing yet to contradict its predecessor's "serving"."""
     local, stored = snapshot.local_groups.get(group), snapshot.ownerships.get(group)
     if local is None or local.phase not in (Phase.STARTING, Phase.ONLINE):
         return False

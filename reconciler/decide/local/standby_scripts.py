@@ -12,8 +12,10 @@ STANDBY_START, STANDBY_STOP = "standby-start", "standby-stop"
 
 
 def standby_action(snapshot: Snapshot, group: str) -> tuple[str, int] | None:
-    """Return the (action, epoch) that this standby server should have run last. Return None when
-    nothing is due: the group is ours, is starting, or its state is unknown."""
+    """Return the (action, epoch) that this standby server should have run last.
+
+    Return None when nothing is due: the group is ours, is starting, or its state is unknown.
+    """
     stored = snapshot.ownerships.get(group)
     if stored is None or snapshot.me not in snapshot.specs.servers_of(group):
         return None

@@ -22,14 +22,16 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def is_current(report: StrayReport, session: Session | None) -> bool:
-    """Return whether the report is from the boot and version in session. An agent that was
-    downgraded would never update it."""
+    """Return whether the report is from the boot and version in session.
+
+    An agent that was downgraded would never update it.
+    """
     made_by = (report.boot_id, report.version)
     return session is not None and (session.boot_id, session.version) == made_by
 
 
 def is_superseded(snapshot: Snapshot, group: str, resource: str) -> bool:
-    """Return whether a live owner is to run the resource, which the cluster has run before."""
+    """Return whether the cluster has run the resource before and a live owner is to run it now."""
     if not runs(snapshot, group) or pause_of_group(snapshot, group) is not None:
         return False
     owned = snapshot.ownerships[group].record
@@ -50,7 +52,7 @@ def may_stop_stray(snapshot: Snapshot, group: str, resource: str) -> bool:
 def standby_reports(
     snapshot: Snapshot, group: str, *, after_pause: bool = False
 ) -> Iterator[StrayReport]:
-    """Yield the reports of the group's other servers. One that is down holds up no failover."""
+    """Yield the stray reports of the group's other servers, skipping servers that are down."""
     for server in snapshot.specs.servers_of(group):
         report, session = snapshot.strays.get(server), session_of(snapshot, server)
         if server == snapshot.me or report is None or proven_off(snapshot, server, report.boot_id):
@@ -59,7 +61,7 @@ def standby_reports(
         if session is not None and is_current(report, session.record):
             yield report
         elif session is None and peer is not None and peer.boot_id == report.boot_id:
-            # Its agent is away and checks nothing, but what it has found keeps running.
+            # Its agent is down and checks nothing, but the strays that it found keep running.
             unverified = report.unverified if after_pause else ()
             yield report.model_copy(update={"pending": (), "unverified": unverified})
 
@@ -71,7 +73,8 @@ def blocking_stray(snapshot: Snapshot, group: str, reports: list[StrayReport]) -
             known = snapshot.specs.resources_of(group).get(name)
             if known is None or not stray.certain or not is_superseded(snapshot, group, name):
                 continue
-            # With a changed spec only a person stops it. Addresses detect a duplicate themselves.
+            # With a changed spec only an operator stops it. Addresses detect a duplicate
+            # themselves.
             is_harmless = report.server == snapshot.me or known.spec.used_addresses()
             if is_proven(snapshot, name) or not is_harmless:
                 return f"{name} also runs on {report.server}, and must stop there first"
@@ -83,7 +86,8 @@ def suspects(
 ) -> Iterator[tuple[str, str]]:
     """Yield (resource, server) for each uncertain stray that a start could duplicate.
 
-    Weak evidence counts only after a pause: people have been at work, and one is there to decide.
+    Weak evidence counts only after a pause, when an administrator may have started something and is
+    present to decide.
     """
     for report in reports:
         for name in missing:

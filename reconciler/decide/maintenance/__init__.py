@@ -1,7 +1,6 @@
-"""The coordinator's part of maintenance: it ends pauses and drains on time, takes groups back, and
-walks updates, reboots and shutdowns.
+"""Maintenance: the coordinator ends pauses and drains, moves groups back, and runs procedures.
 
-These rules move no group themselves: they drain servers and request operations, as an operator
-would. They may import every other folder of `decide`. Begin with `plan`. What a pause withholds is
-in `servers.pause`.
+A procedure is an update, a reboot or a shutdown. These rules move no group themselves: they drain
+servers and request operations, as an operator would. They may import every other folder of
+`decide`. Begin with `plan`. What a pause withholds is in `servers.pause`.
 """

@@ -1,9 +1,9 @@
 """Shuts the whole cluster down: CHECK -> STOP -> DRAIN -> POWER.
 
 Groups stop while all servers still run, so nothing fails over and both sides of each mirrored disk
-end equal. Each group gets a way back, which starts it after the next cold start.
+end in sync. Each group gets a move-back record, which starts it after the next cold start.
 
-Invariant: no server ends itself before every group is released.
+Invariant: no server powers off before every group is released.
 """
 
 from collections.abc import Iterator
@@ -32,7 +32,7 @@ def plan_shutdown(progress: Progress) -> list[Write]:
     back = sum(map(progress.has_rebooted, procedure.boots))
     # A server that was away during the shutdown may make the majority of the cold start.
     is_back = back * 2 > len(procedure.boots) or 0 < back == len(progress.boots_of(procedure.boots))
-    if is_back:  # also if it had halted, and somebody pulled the plugs
+    if is_back:  # also if it had halted and the power was cut by hand
         return progress.end(ProcedureState.DONE)
     if procedure.state is ProcedureState.CANCELLING:
         freed = [write for server in procedure.boots for write in progress.undrain(server)]
@@ -44,7 +44,7 @@ def plan_shutdown(progress: Progress) -> list[Write]:
 
 
 def doubts_before_shutdown(snapshot: Snapshot) -> Iterator[str]:
-    """Yield why not every group could be stopped in order."""
+    """Yield the reasons why some group could not be stopped gracefully."""
     for server in sorted(snapshot.specs.servers):
         if (pause := pause_on(snapshot, server)) is not None:
             yield pause_words(pause)
@@ -54,8 +54,10 @@ def doubts_before_shutdown(snapshot: Snapshot) -> Iterator[str]:
 
 
 def next_to_stop(snapshot: Snapshot, running: set[str]) -> list[str]:
-    """Return the running groups that need not wait for another one. `stopAfter` counts first, then
-    the reverse of `after`."""
+    """Return the running groups that need not wait for another one.
+
+    `stopAfter` counts first, then the reverse of `after`.
+    """
     specs = {name: snapshot.specs.groups[name].spec for name in running}
     free = {g for g in running if not any(e.group in running for e in specs[g].stop_after)}
     needed = {entry.group for spec in specs.values() for entry in spec.after}

@@ -1,4 +1,7 @@
-"""Finds reasons not to take a server out now. Each function yields sentences, the worst first."""
+"""Finds the blockers for taking a server out of service.
+
+Each function yields messages, the most serious first.
+"""
 
 from collections.abc import Iterable, Iterator
 
@@ -18,7 +21,7 @@ _UNWELL = (MonitorState.SUSPECT, MonitorState.FAULTY, MonitorState.PARKED)
 
 
 def about_servers(snapshot: Snapshot, servers: Iterable[str]) -> Iterator[str]:
-    """Yield what is wrong with these servers, their members of the store, and their monitors."""
+    """Yield the problems of these servers, their etcd members and their monitors."""
     for server in servers:
         if (where := standing(snapshot, server)) is not Standing.ONLINE:
             yield f"{server} is {where.value}"
@@ -43,14 +46,14 @@ def about_readiness(snapshot: Snapshot, server: str) -> Iterator[str]:
 
 
 def about_copies(snapshot: Snapshot) -> Iterator[str]:
-    """Yield which mirrored disks have not caught up."""
+    """Yield a message for each mirrored disk that is not in sync."""
     for group in _wanted(snapshot, snapshot.specs.groups):
         behind = missing_copies(snapshot, group, snapshot.specs.servers_of(group))
         yield from (f"{server} lacks data of {missing}" for server, missing in behind.items())
 
 
 def about_groups(snapshot: Snapshot, groups: Iterable[str]) -> Iterator[str]:
-    """Yield which of these groups are wanted online, and do not run whole."""
+    """Yield a message for each of these groups that should be online but is not fully running."""
     for group in _wanted(snapshot, groups):
         server = online_on(snapshot, group)
         if server is None or snapshot.ownerships[group].record.releasing:
@@ -60,7 +63,7 @@ def about_groups(snapshot: Snapshot, groups: Iterable[str]) -> Iterator[str]:
 
 
 def about_quorum(snapshot: Snapshot, server: str) -> Iterator[str]:
-    """Yield why the other servers could not go on without this one."""
+    """Yield why the cluster would lose its quorum without this server."""
     if slot_open(snapshot) or any(about_to_be_fenced(snapshot)):
         yield "a server is being fenced"
     members, servers = snapshot.store_members, snapshot.specs.servers
@@ -73,14 +76,14 @@ def about_quorum(snapshot: Snapshot, server: str) -> Iterator[str]:
 
 
 def about_moves(snapshot: Snapshot, server: str) -> Iterator[str]:
-    """Yield which groups of the server have nowhere to go."""
+    """Yield a message for each group on the server that no other server can take."""
     for group in leading_groups(snapshot, server):
         if not destinations(snapshot, group, server):
             yield f"no other server can run group {group}; --stop-groups would stop it meanwhile"
 
 
 def leading_groups(snapshot: Snapshot, server: str) -> list[str]:
-    """Return the server's groups without those that go where another one makes them go."""
+    """Return the server's groups, except those that follow another group by colocation."""
     here = [group for group in groups_on(snapshot, server) if group in snapshot.specs.groups]
     leaders = snapshot.specs.relations.leader
     return [g for g in here if not followed(snapshot, g) and leaders.get(g) not in here]

@@ -20,7 +20,9 @@ def plan_maintenance(
     snapshot: Snapshot, keys: Keys, barrier: str | None, earlier: Sequence[Write], limit: int
 ) -> list[Write]:
     """Return the writes that fit into one transaction with the `earlier` ones, `limit` in all.
-    The writes of one step are stored together, or left to a later decision."""
+
+    The writes of one step are stored together, or left to a later decision.
+    """
     taken = {write.key for write in earlier}
     found: list[Write] = []
     for step in _steps(snapshot, keys, barrier):
@@ -32,7 +34,7 @@ def plan_maintenance(
 
 
 def maintenance_due(snapshot: Snapshot) -> list[float]:
-    """Return when time alone may make a step due."""
+    """Return the next time at which a maintenance step may become due."""
     ends = [stored.record.until_wall for stored in snapshot.pauses.values()]
     ends += [stored.record.until_wall for stored in snapshot.cordons.values()]
     if snapshot.returns or any(stored.record.is_open for stored in snapshot.procedures.values()):
@@ -52,7 +54,7 @@ def _steps(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterator[list
 
 
 def _time_pauses(snapshot: Snapshot, keys: Keys) -> Iterator[Write]:
-    """Give each new pause its end, and delete those that are over."""
+    """Set the end time of each new pause, and delete expired pauses."""
     for name, stored in sorted(snapshot.pauses.items()):
         pause, key = stored.record, keys.pause(name)
         # The second condition ends it although the wall clock was set back.

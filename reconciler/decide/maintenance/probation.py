@@ -1,6 +1,6 @@
-"""Judges by their monitors whether groups work on the servers that an update has moved them to.
+"""Checks the monitors of groups that an update has moved to another server.
 
-Only a probe counts that was made after the group came online there. No result is not a pass.
+A probe counts only if it ran after the group came online there. A missing result is not a pass.
 """
 
 from collections.abc import Collection, Iterator
@@ -14,14 +14,14 @@ from specs.monitor import MonitorSpec
 
 
 def failed_monitors(snapshot: Snapshot, groups: Collection[str]) -> Iterator[str]:
-    """Yield a sentence for each monitor of these groups that has used up its retries."""
+    """Yield a message for each monitor of these groups that has used up its retries."""
     for group, monitor, server, status in _results(snapshot, groups):
         if status and status.state in (MonitorState.FAULTY, MonitorState.PARKED):
             yield f"monitor {monitor} of group {group} failed on {server}: {status.reason}"
 
 
 def pending_monitors(snapshot: Snapshot, groups: Collection[str]) -> Iterator[str]:
-    """Yield a sentence for each monitor of these groups that has not passed."""
+    """Yield a message for each monitor of these groups that has not passed."""
     for group, monitor, server, status in _results(snapshot, groups):
         if status is None or status.state is not MonitorState.HEALTHY:
             yield f"monitor {monitor} of group {group} has not passed on {server} yet"
@@ -62,7 +62,7 @@ def _running_group(snapshot: Snapshot, target: str) -> str:
     owner = online_on(snapshot, group)
     if owner is None:
         return ""
-    # A resource also rests if one that it depends on was stopped.
+    # A resource also stays stopped if one that it depends on was stopped.
     has_stops = bool(snapshot.ownerships[group].record.stopped_resources)
     states = {one.name: one.state for one in snapshot.group_status[owner, group].resources}
     return "" if resource and has_stops and states.get(name) != "active" else group

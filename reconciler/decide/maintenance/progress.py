@@ -1,4 +1,4 @@
-"""Moves a procedure on: it takes its next step, waits, halts or ends, and drains its servers."""
+"""Advances a procedure: takes the next step, waits, halts or ends, and drains its servers."""
 
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
@@ -25,7 +25,7 @@ RESUMABLE = (ProcedureKind.UPDATE, ProcedureKind.CLUSTER_SHUTDOWN)
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """The open procedure in one decision. Methods return the writes that they stand for."""
+    """The open procedure during one decision. Each method returns the writes for its action."""
 
     snapshot: Snapshot
     keys: Keys
@@ -37,11 +37,11 @@ class Progress:
 
     @property
     def waited_s(self) -> float:
-        """How long the present step has lasted."""
+        """How long the current step has lasted."""
         return self.snapshot.wall - self.procedure.step_wall
 
     def before_any_step(self) -> list[Write]:
-        """Halt a procedure out of a backup; start the clock of one that was begun or resumed."""
+        """Halt a procedure restored from a backup; start the timer of a new or resumed one."""
         if self.procedure.generation != generation(self.snapshot):
             return self.halt("the store was restored from a backup")
         return [] if self.procedure.step_wall else self._write(step_wall=self.snapshot.wall)
@@ -59,18 +59,18 @@ class Progress:
         return self._write(event, step=step, passed_wall=0.0, retreat={}, **fresh, **changes)
 
     def note(self, **changes: Any) -> list[Write]:
-        """Change fields within the present step."""
+        """Change fields within the current step."""
         return self._write(**changes)
 
     def wait(self, reason: str, limit_s: float | None = None) -> list[Write]:
-        """Say what the step waits for, and halt when it has lasted too long."""
+        """Record what the step waits for, and halt the procedure when the step times out."""
         limit_s = limit_s or self.procedure.step_timeout_s
         if self.waited_s >= limit_s:
             return self.halt(f"after {format_duration(limit_s)}, {reason}")
         return [] if reason == self.procedure.reason else self._write(reason=reason)
 
     def halt(self, reason: str, **changes: Any) -> list[Write]:
-        """Wait for a person. The work on a single server is simply asked for again."""
+        """Halt until an operator resumes. A procedure for one server is requested again instead."""
         procedure = self.procedure
         state = ProcedureState.HALTED if procedure.kind in RESUMABLE else ProcedureState.FAILED
         event = Reason.of(
@@ -94,7 +94,7 @@ class Progress:
     # -- servers -----------------------------------------------------------------------------
 
     def boots_of(self, servers: Iterable[str]) -> dict[str, str]:
-        """Return the present boot of each of these servers that has a session."""
+        """Return the current boot of each of these servers that has a session."""
         sessions = (session_of(self.snapshot, server) for server in servers)
         return {s.record.server: s.record.boot_id for s in sessions if s is not None}
 
@@ -102,8 +102,12 @@ class Progress:
         return self.boots_of([server]).get(server) not in (None, self.procedure.boots.get(server))
 
     def drain(self, server: str, *, ending: bool = False, this_boot: bool = False) -> list[Write]:
-        """Drain a server. `ending`: it may fall silent, and stops what has nowhere to go.
-        `this_boot`: its next boot takes groups again. An operator's own drain outlasts all this."""
+        """Drain a server for the procedure.
+
+        With `ending` it may fall silent, and stops groups that no other server can take. With
+        `this_boot` its next boot takes groups again. An operator's own drain stays in force
+        afterwards.
+        """
         procedure = self.procedure
         cordon = cordon_of(self.snapshot, server) or Cordon(
             server=server,

@@ -10,7 +10,7 @@ from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.ulid import RANDOM_BYTES, ulid
 
 AT_ONCE = 8
-"""Groups or servers that one step writes records for. A transaction has room for few."""
+"""The maximum number of groups or servers per step, because transactions are limited in size."""
 
 
 def request(snapshot: Snapshot, keys: Keys, kind: OperationKind, group: str, **more: Any) -> Write:

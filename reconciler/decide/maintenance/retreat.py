@@ -42,8 +42,10 @@ def _is_due(snapshot: Snapshot, group: str, home: str) -> bool:
 
 
 def _has_failed(snapshot: Snapshot, group: str) -> bool:
-    """Return whether the group is down because of its last run. Its failover policy may keep it
-    from returning by itself."""
+    """Return whether the group is down because of its last run.
+
+    Its failover policy may keep it from returning by itself.
+    """
     verdict, epoch = snapshot.verdicts.get(group), snapshot.ownerships[group].record.epoch
     failures = verdict.record.failures if verdict else ()
     return not runs(snapshot, group) and any(failure.epoch == epoch for failure in failures)

@@ -22,8 +22,11 @@ def obstacle_to(snapshot: Snapshot, way: WayBack) -> str:
 
 
 def detour(snapshot: Snapshot, ways: Mapping[str, WayBack]) -> tuple[str, str] | None:
-    """Return a group and a third server for it, if groups that must be apart occupy each other's
-    homes. One of them has to step aside, or none could return."""
+    """Return a group and a temporary server for it, if move-backs block each other.
+
+    That happens when groups with anti-affinity run on each other's original servers. One has to
+    step aside, or none could return.
+    """
     for group, way in ways.items():
         rivals = sorted(_rivals(snapshot, group) & ways.keys())
         if not rivals or not _waits_for_itself(snapshot, ways, group):
@@ -58,7 +61,7 @@ def _rivals(snapshot: Snapshot, group: str) -> set[str]:
 
 
 def _party(snapshot: Snapshot, way: WayBack) -> list[WayBack]:
-    """Return the move-backs that begin together, because their groups stop in an order."""
+    """Return the move-backs that must begin together, because their groups have a stop order."""
     relations, party = snapshot.specs.relations, [way]
     for one in party:
         bundle = (one.group, *relations.followers.get(one.group, ()))

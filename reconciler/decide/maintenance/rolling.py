@@ -5,9 +5,9 @@
 Only an update has a COMMAND, and without a reboot it goes from there to VERIFY. Whoever coordinates
 takes the next step, so the procedure outlives the terminal and the server that it was typed on.
 
-Invariants: the next server is not touched before the last one is back and well. A server that was
-changed and is not seen well stays drained. An update changes no server before the groups that have
-left it have passed their monitors.
+Invariants: the next server is not touched before the last one is back and healthy. A server that
+was changed and is not seen healthy stays drained. An update changes no server before the groups
+that have left it have passed their monitors.
 """
 
 from collections.abc import Iterator
@@ -36,7 +36,7 @@ from reconciler.decide.wall_time import is_recent
 
 MEMBERS_FRESH_S = 1.5
 BEGIN_S = 30.0
-"""A server that has not begun its step by then must not do so later: the checks are too old."""
+"""The timeout for a server to begin its step. After that the checks are too old."""
 
 UNTOUCHED = (ProcedureStep.CHECK, ProcedureStep.DRAIN)
 
@@ -66,8 +66,10 @@ def plan_rolling(progress: Progress) -> list[Write]:
 
 
 def next_server(snapshot: Snapshot, procedure: Procedure) -> str | None:
-    """Return the server with the fewest groups that would have to move a second time, because no
-    server that is done can take them."""
+    """Return the next server to process: the one whose groups would least often move twice.
+
+    A group moves twice if no server that is already done can take it.
+    """
     remaining = [server for server in procedure.remaining if server in snapshot.specs.servers]
 
     def second_moves(server: str) -> int:
@@ -80,9 +82,9 @@ def next_server(snapshot: Snapshot, procedure: Procedure) -> str | None:
 
 
 def doubts_before(snapshot: Snapshot, procedure: Procedure, server: str | None) -> Iterator[str]:
-    """Yield why this server must not be taken out now, or (None) why the procedure is not done.
+    """Yield why this server must not be taken out now; for None, why the procedure cannot end.
 
-    An update needs a cluster that is well. A single server may be rebooted to make it so.
+    An update needs a healthy cluster. A single server may be rebooted to make it healthy.
     """
     if procedure.kind is ProcedureKind.UPDATE:
         yield from doubts.about_servers(snapshot, sorted(snapshot.specs.servers))
@@ -187,8 +189,10 @@ def _stays(snapshot: Snapshot, group: str) -> bool:
 
 
 def _halt_and_begin_anew(progress: Progress, reason: str, *, retreat: bool = False) -> list[Write]:
-    """Halt, and let the server take groups again: it may be the only one that can run them. With
-    `retreat`, an update also takes back the groups that it has moved from there."""
+    """Halt and undrain the server, which may be the only one that can run its groups.
+
+    With `retreat`, an update also moves back the groups that it has moved from there.
+    """
     procedure, snapshot = progress.procedure, progress.snapshot
     server, back = procedure.server, {}
     if retreat and procedure.kind is ProcedureKind.UPDATE:
@@ -230,7 +234,7 @@ def _wait_for_begin(progress: Progress) -> list[Write]:
 
 
 def _quorum(progress: Progress) -> list[Write]:
-    """Look at the other servers once more: the command may have taken an hour."""
+    """Check the other servers again, because the command may have taken a long time."""
     snapshot, server = progress.snapshot, progress.procedure.server
     if doubt := next(doubts.about_quorum(snapshot, server), ""):
         return progress.wait(doubt)

@@ -1,7 +1,7 @@
-"""Ends drains on time, and takes groups back to the server that they ran on before maintenance.
+"""Ends drains on time, and moves groups back to the server that ran them before maintenance.
 
-A group goes back once, and only to a server that can run it: a mirrored disk must have caught up
-first. Whatever else moves the group meanwhile has the last word.
+A group moves back once, and only to a server that can run it: a mirrored disk must have caught up
+first. Any other move of the group in the meantime cancels the move-back.
 """
 
 from collections.abc import Iterator, Mapping
@@ -29,15 +29,17 @@ from reconciler.decide.servers.pause import pause_of_group
 from reconciler.decide.snapshot import Snapshot, Stored
 
 GIVE_UP_S = 3600.0
-"""A move that comes later than this would surprise everybody."""
+"""A move-back expires after this time, because a later move would be unexpected."""
 
 HOME_FIRST_S = 30.0
-"""After a cold start, a server that is back has this long to become fit for its groups."""
+"""After a cold start, how long groups wait for their original server to become ready."""
 
 
 def ways_back(snapshot: Snapshot, keys: Keys, homes: Mapping[str, str], who: str) -> list[Write]:
-    """Return the next records that are missing to move these groups back; none once all are stored.
-    A group that must be with another one follows that by itself."""
+    """Return the next missing move-back records for these groups; none once all are stored.
+
+    A colocated group needs no record, because it follows its leader.
+    """
     writes = []
     for group, home in sorted(homes.items()):
         leader = snapshot.specs.relations.leader.get(group, "")
@@ -73,7 +75,7 @@ def end_of_drains(snapshot: Snapshot, keys: Keys) -> Iterator[list[Write]]:
 
 
 def plan_returns(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterator[list[Write]]:
-    """Turn each way back into an operation as soon as that can succeed."""
+    """Turn each move-back record into an operation as soon as that can succeed."""
     if not snapshot.returns or _is_busy(snapshot):
         return
     requested = requested_groups(snapshot)
@@ -146,7 +148,7 @@ def _move(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Write
 def _start(snapshot: Snapshot, keys: Keys, stored: Stored[WayBack]) -> list[Write]:
     way = stored.record
     if snapshot.ownerships[way.group].record.operation != way.stopped_by:
-        return [_end(keys, stored)]  # the stop was cancelled, or a person has asked for another
+        return [_end(keys, stored)]  # the stop was cancelled, or an operator has asked for another
     to: str | None = way.server
     # A request that has to wait for other groups names no server: that one may be gone by then.
     if why_not_home(snapshot, way.group, way.server) or started_without(snapshot, way.group):

@@ -1,12 +1,13 @@
-"""Finds out who has all data of a mirrored disk after the store was restored from a backup. The
-restored record may name a side that has been stale ever since.
+"""Determines which side of a mirror is current after the store was restored from a backup.
 
-Both sides report which generations of data they have and had. Nobody serves meanwhile, so that
-stays true. Only when no doubt is left, the record is written anew, at an epoch of the store's new
-generation; everybody refuses older ones. The rest is for a person: `mirror promote`.
+The restored record may name a side that has become stale since. Both sides report their current and
+earlier data generations, which cannot change while there is no primary. Only if the result is
+certain is the record rewritten, at an epoch of the store's new generation; older epochs are
+refused. Otherwise an operator must run `mirror promote`.
 
-On one side of a hybrid disk a server follows, and its engine reports. Nobody writes to the disk of
-the other side, so its servers read it; that counts while neither role is given anew.
+On one side of a hybrid disk a server acts as secondary, and its engine reports. Nothing writes to
+the disk of the other side, so its servers read it; that result holds until either role is
+reassigned.
 """
 
 from collections.abc import Sequence
@@ -96,9 +97,11 @@ def _own(snapshot: Snapshot, resource: Resource, servers: Sequence[str]) -> dict
 def _shared(
     snapshot: Snapshot, resource: Resource, servers: Sequence[str]
 ) -> dict[str, MirrorStatus]:
-    """Return what is known of the disk of each server group: from the engine of the server that has
-    it, or from those that read it while nobody has it. Return nothing if two of them read different
-    things."""
+    """Return the state of each server group's disk; nothing if two servers disagree about it.
+
+    It comes from the engine of the server that holds the disk, or else from the servers that read
+    it while it is unused.
+    """
     sides: dict[str, MirrorStatus] = {}
     group, known = resource.spec.group, roles(snapshot, resource.spec.group)
     for server in servers:
@@ -128,18 +131,17 @@ def _content(status: MirrorStatus) -> tuple[object, ...]:
 
 
 def holders_of(sides: dict[str, MirrorStatus]) -> tuple[str, ...]:
-    """Return which of two sides have all data that was ever acknowledged; none when that is in
-    doubt."""
+    """Return which of two sides have all acknowledged data; none if that is uncertain."""
     if len(sides) != 2 or any(side.content and not side.discard for side in sides.values()):
         return ()
     (a, one), (b, other) = sorted(sides.items())
     if not (_has_data(one) and _has_data(other)):
-        # The unfinished target of a copy, or a side that never had any: the other one is whole.
+        # One side is an unfinished copy or never had data, so the other one is complete.
         whole = [name for name, status in ((a, one), (b, other)) if _has_data(status)]
         return tuple(whole) if not (one.unfit or other.unfit) else ()
     if one.generation == other.generation:
-        # In the order of writes, but behind: the one that served has the last ones. It may have
-        # stopped in order before the other one had them: then it knows which those are.
+        # The secondary is consistent but behind: the former primary has the last writes. It may
+        # have stopped gracefully before they were replicated, and then knows which they are.
         ahead = [name for name, status in ((a, one), (b, other)) if status.served or status.to_copy]
         behind = (one.asynchronous or other.asynchronous) and len(ahead) == 1
         return tuple(ahead) if behind else (a, b)

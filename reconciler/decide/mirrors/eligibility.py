@@ -35,7 +35,9 @@ class Missing(NamedTuple):
 
 def missing_copies(snapshot: Snapshot, group: str, servers: Iterable[str]) -> dict[str, Missing]:
     """Map each server that must not run the group to the first mirrored disk that it cannot serve.
-    A mirror on two blank disks excludes nobody."""
+
+    A mirror on two blank disks excludes nobody.
+    """
     if not (
         snapshot.awaits_disks or snapshot.mirrors or snapshot.unreadable or generation(snapshot)
     ):
@@ -54,8 +56,7 @@ def missing_copies(snapshot: Snapshot, group: str, servers: Iterable[str]) -> di
 
 
 def side_of(snapshot: Snapshot, resource: Resource, server: str) -> str | None:
-    """Return the name by which the record knows the side that this server would serve; None if
-    there is no mirror."""
+    """Return the name of this server's side in the mirror record; None if there is no mirror."""
     group = snapshot.specs.groups.get(resource.spec.group)
     within = [
         name
@@ -92,14 +93,15 @@ def _objection(status: MirrorStatus | None, record: MirrorRecord) -> str | None:
 
 
 def is_of_before(snapshot: Snapshot, record: MirrorRecord) -> bool:
-    """Return whether the record was written before the store was restored, so that it may be
-    outdated."""
+    """Return whether the record predates the restore of the store, and so may be outdated."""
     return record.epoch < first_epoch(snapshot)
 
 
 def is_unsettled(snapshot: Snapshot, name: str) -> bool:
-    """Return whether nobody knows since the restore who has all data of this mirror: its record is
-    older, or there is none although a server has a side that was served."""
+    """Return whether it is unknown since the restore which side of this mirror is current.
+
+    Either its record is older than the restore, or there is none although a side has been primary.
+    """
     stored = snapshot.mirrors.get(name)
     if stored is not None:
         return is_of_before(snapshot, stored.record)

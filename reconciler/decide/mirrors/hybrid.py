@@ -1,14 +1,13 @@
-"""Hybrid disks: which server of each server group is the *current* one, the only one that touches
-the disk that the group shares.
+"""Hybrid disks: selects the one server in each server group that may use its shared disk.
 
-In the server group of the owner it is the owner. In the other one it is the owner of a derived
-group `<group>-standby`, which runs the following side of the mirror. So the role is given, proven
-and taken over as every group is: by a record with an epoch, bound to a session, and only with a
-proof that its last holder is over.
+In the owner's server group that is the owner. In the other one it is the owner of a derived group
+`<group>-standby`, which runs the secondary. So the role is granted and taken over like any group:
+by a record with an epoch, bound to a session, and only with a proof that its last holder has
+stopped.
 
-Invariants: in each server group one server at most holds the disk of it, as owner of either group;
-epochs of both groups together only grow, so that the disk's reservation keys have an order; the
-epoch of the one never equals one of the other.
+Invariants: in each server group at most one server holds the disk, as owner of either group; the
+epochs of both groups together only grow, so that the disk's reservation keys are ordered; the two
+groups never have the same epoch.
 """
 
 from collections.abc import Mapping
@@ -26,7 +25,7 @@ from specs.group import FailoverSpec, Group
 from specs.resource import STANDBY_SUFFIX, Resource
 
 TRIES_WINDOW_S = 60.0
-"""A server where following failed is tried again after so long: nothing is lost by it."""
+"""The delay before a server on which the secondary failed is tried again."""
 
 TRIES = 100
 
@@ -82,9 +81,11 @@ def held_back(
     *,
     by_operator: bool = False,
 ) -> str | None:
-    """Explain why this server must not hold the disk of its server group for this group; None if it
-    may, and for groups without a hybrid disk. `owners` are those after this decision. While nobody
-    serves, an operator may have either side looked at."""
+    """Explain why this server must not hold its server group's disk for this group.
+
+    Return None if it may, and for groups without a hybrid disk. `owners` are those after this
+    decision. While there is no primary, an operator may have either side inspected.
+    """
     pairing = snapshot.specs.pairings.get(group)
     if pairing is None:
         return None
@@ -109,8 +110,7 @@ def held_back(
 def _why_not_follow(
     snapshot: Snapshot, pairing: Pairing, site: str, serving: str | None
 ) -> str | None:
-    """Explain why the following side cannot be here: it must not be where the group serves, or
-    served last."""
+    """Explain why the secondary cannot run here: this is the current or last primary side."""
     if serving is None:
         stored = snapshot.ownerships.get(pairing.partner)
         last = stored.record.previous_owner if stored else None
@@ -129,8 +129,10 @@ def is_over(snapshot: Snapshot, record: Ownership) -> bool:
 
 
 def misplaced(snapshot: Snapshot, group: str, owner: str) -> str | None:
-    """Explain why the derived group must leave its healthy owner: its server group serves now. It
-    stays until the serving group is up there, which may take over its data, or has given up."""
+    """Explain why the derived group must leave its healthy owner: that side is now the primary.
+
+    It stays until the main group, which may take over its data, is up there or has given up.
+    """
     pairing = snapshot.specs.pairings.get(group)
     if pairing is None or not pairing.follows:
         return None
@@ -149,14 +151,17 @@ def misplaced(snapshot: Snapshot, group: str, owner: str) -> str | None:
 
 
 def followed(snapshot: Snapshot, group: str) -> str:
-    """Return the group that this one was derived for; "" if it was not derived."""
+    """Return the group that this one was derived from; "" if it was not derived."""
     pairing = snapshot.specs.pairings.get(group)
     return pairing.partner if pairing is not None and pairing.follows else ""
 
 
 def next_epoch(snapshot: Snapshot, group: str, last: int) -> int:
-    """Return the epoch of the next grant, above `last`. In a pair the serving group has the even
-    epochs and the derived one the odd ones, above those of both."""
+    """Return the epoch of the next grant, above `last`.
+
+    In a pair the serving group has the even epochs and the derived one the odd ones, above those of
+    both.
+    """
     last = max(last, highest_epoch(snapshot, group))  # a mirror's engine refuses lower ones
     pairing = snapshot.specs.pairings.get(group)
     if pairing is None:
@@ -167,8 +172,7 @@ def next_epoch(snapshot: Snapshot, group: str, last: int) -> int:
 
 
 def partner_depends(snapshot: Snapshot, keys: Keys, group: str) -> tuple[tuple[str, int], ...]:
-    """Return the records of the other group that a grant depends on, so that its transaction
-    compares them."""
+    """Return the partner group's records that a grant's transaction must compare."""
     pairing = snapshot.specs.pairings.get(group)
     if pairing is None:
         return ()

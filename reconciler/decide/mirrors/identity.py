@@ -1,7 +1,7 @@
-"""Relates a mirror's spec, its record and the reports of its servers by their disks.
+"""Matches a mirror's spec, its record and its servers' reports by the disks that they name.
 
-The record is stored under the resource's name, but it counts only for the disks that hold its
-generation. While it does not, the mirror's source is *undecided*, and `source` looks for one.
+The record is stored under the resource's name, but is valid only for the disks that hold its
+generation. Otherwise the mirror's source is *undecided*, and `source` looks for one.
 """
 
 from collections.abc import Mapping
@@ -43,7 +43,7 @@ def shares_disk(record: MirrorRecord, disks: Mapping[str, str]) -> bool:
 
 
 def mirror_status(snapshot: Snapshot, server: str, resource: str) -> MirrorStatus | None:
-    """Return what the server's present boot reports of its side; None when it reports nothing."""
+    """Return what the server's current boot reports of its side; None when it reports nothing."""
     status, session = snapshot.mirror_status.get((server, resource)), session_of(snapshot, server)
     if status is None or session is None or status.boot_id != session.record.boot_id:
         return None
@@ -73,7 +73,7 @@ def is_blank(status: MirrorStatus | None) -> bool:
 
 
 def lacks_source(record: MirrorRecord | None, reports: Reports) -> bool:
-    """Return whether no record says which disk counts, although one of them may hold data."""
+    """Return whether no record names the authoritative disk, although a disk may hold data."""
     if not reports:
         return False
     if record is None:

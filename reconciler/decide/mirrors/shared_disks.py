@@ -1,5 +1,4 @@
-"""The two disks of a hybrid disk, one in each server group: who has one now, and how long it stays
-true what was read from one that nobody has.
+"""Tracks who holds each disk of a hybrid disk, and how long a read of an unused one is valid.
 
 Called by `after_restore`, by requests about mirrors, and by the loop that reads such a disk.
 """
@@ -11,8 +10,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def holder(snapshot: Snapshot, group: str, server: str) -> str | None:
-    """Return who has, or may still have, the disk of this server's server group; None if nobody
-    has."""
+    """Return the server that holds, or may still hold, this server group's disk; None if none."""
     pairing = snapshot.specs.pairings.get(group)
     site = pairing.site_of(server) if pairing is not None else None
     if pairing is None or site is None:
@@ -28,8 +26,10 @@ def holder(snapshot: Snapshot, group: str, server: str) -> str | None:
 
 
 def roles(snapshot: Snapshot, group: str) -> tuple[int, int] | None:
-    """Return the epochs of the group and of its derived one; nobody gets a disk while they stay the
-    same. Return None when they are unknown, and for groups without a hybrid disk."""
+    """Return the epochs of the group and its derived group; a disk changes hands only with them.
+
+    Return None when they are unknown, and for groups without a hybrid disk.
+    """
     pairing = snapshot.specs.pairings.get(group)
     if pairing is None:
         return None
@@ -41,8 +41,10 @@ def roles(snapshot: Snapshot, group: str) -> tuple[int, int] | None:
 
 
 def at_rest(snapshot: Snapshot, group: str, server: str) -> tuple[int, int] | None:
-    """Return the `roles` under which nobody has the disk of this server's server group. What is
-    read from it stays true while they stay the same. Return None when somebody may have it."""
+    """Return the current `roles` if no server holds this server group's disk; otherwise None.
+
+    Data read from the disk stays valid while the roles stay the same.
+    """
     pairing = snapshot.specs.pairings.get(group)
     if pairing is None or pairing.site_of(server) is None:
         return None

@@ -1,7 +1,7 @@
-"""Finds the side that counts for a mirror without a valid record: new, renamed or re-created.
+"""Finds the authoritative side of a new, renamed or re-created mirror without a valid record.
 
 A record follows its disks to their new name. Without one, the reports of both sides decide, but
-only if they leave no doubt. Everything else waits for `mirror discard` or `mirror promote`.
+only if they are unambiguous. Everything else waits for `mirror discard` or `mirror promote`.
 """
 
 from collections.abc import Iterator, Mapping
@@ -102,7 +102,7 @@ def _heirs(record: MirrorRecord, reports: Reports) -> tuple[str, ...]:
 def _by_reports(
     sides: Mapping[str, MirrorStatus], claims: list[MirrorRecord]
 ) -> tuple[tuple[str, ...], str]:
-    """Return the sides that count, and why. `claims` are earlier records about these disks."""
+    """Return the authoritative sides, and why. `claims` are earlier records about these disks."""
     kept = [name for name, side in sides.items() if not is_blank(side) and not side.discard]
     if len(kept) == 1 and (only := sides[kept[0]]).consistent:
         if any(side.discard for side in sides.values()):

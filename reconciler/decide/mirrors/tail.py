@@ -37,7 +37,10 @@ def _served(snapshot: Snapshot, owned: Ownership) -> Iterator[tuple[str, Stored[
 def _served_and_removed(
     snapshot: Snapshot, owned: Ownership
 ) -> Iterator[tuple[str, Stored[MirrorRecord]]]:
-    """Yield the same for mirrors that have left the specs: a rollback brings their records back."""
+    """Yield the results of `_served` for mirrors that were removed from the specs.
+
+    A rollback would bring their records back into use.
+    """
     owner, records = owned.owner or "", snapshot.mirrors
     sides = {n for n, one in snapshot.specs.server_groups.items() if owner in one.spec.servers}
     for name, stored in sorted(records.items()):
@@ -74,7 +77,7 @@ def keep_tail(snapshot: Snapshot, keys: Keys, ownership: Stored[Ownership]) -> W
 
 
 def tail_depends(snapshot: Snapshot, keys: Keys, group: str) -> tuple[tuple[str, int], ...]:
-    """Return the records that the release compares: the agent's copy of them may be late."""
+    """Return the records that the release must compare, because the agent's cache may be stale."""
     names = {name for name, one in snapshot.mirrors.items() if one.record.async_group == group}
     for name, resource in snapshot.specs.resources_of(group).items():
         if (mirror := resource.spec.mirror()) is not None and mirror.asynchronous:

@@ -1,4 +1,4 @@
-"""Operations: what people ask for once (move, stop, fence, drain), and how each one ends.
+"""Operations: one-time requests (move, stop, fence, drain), and how each one ends.
 
 Imports everything that an operation can be about. Begin with `plan`.
 """

@@ -1,8 +1,7 @@
-"""Carries out a fence drill: a server is switched off by its own fence levels, as in an emergency,
-and on again.
+"""Runs a fence drill: powers a server off through its real fence levels, and on again.
 
-Invariants: no server is drilled that anybody needs; one drill at a time; a server that may have
-gone off is switched on again, whether the drill passes or not.
+Invariants: a server that is in use is never drilled; one drill runs at a time; a server that may
+have gone off is powered on again, whether the drill passes or not.
 """
 
 from dataclasses import dataclass
@@ -34,11 +33,11 @@ from reconciler.decide.snapshot import Snapshot, Stored
 from specs.guid import same_guid, says_nothing
 
 ASK_S = 5.0
-"""For the members of the store to answer: one that is slow once is no reason to refuse."""
+"""The timeout for the etcd members to answer, so that one slow answer does not refuse a drill."""
 IDLE_S = 60.0
-"""Without an attempt to switch it off."""
+"""A drill times out after this long without a power-off attempt."""
 RETURN_S = 900.0
-"""Large servers test their memory for minutes."""
+"""The timeout for the server to return. Large servers test their memory for minutes."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,8 +95,10 @@ def drill_step(
 
 
 def refusal(snapshot: Snapshot, server: str) -> Advice | None:
-    """Explain why this server must not be drilled now, and what helps; None if it may. Whether the
-    store keeps its majority is checked elsewhere."""
+    """Explain why this server must not be drilled now, and what helps; None if it may.
+
+    Whether the store keeps its majority is checked elsewhere.
+    """
     spec, look = snapshot.specs.servers.get(server), "clusterctl fence status"
     if spec is None:
         return Advice(f"there is no server {server}", "clusterctl get servers")
@@ -203,7 +204,7 @@ def _coming_back(case: _Case, drill: Stored[Drill]) -> tuple[Write | None, list[
 
 
 def _story(snapshot: Snapshot, drill: Drill) -> str:
-    """Describe how a drill went that passed."""
+    """Summarise a drill that passed."""
     fence = snapshot.fences[drill.server].record
     took = snapshot.wall - drill.began_wall
     text = f"was switched off by fence level {drill.level} and was back after {took:.0f} s"
@@ -222,7 +223,7 @@ def _is_here(snapshot: Snapshot, server: str) -> bool:
 
 
 def drills_end(snapshot: Snapshot) -> list[float]:
-    """Return when running drills must be looked at again at the latest."""
+    """Return the latest time at which running drills must be checked again."""
     limits = {DrillStep.OFF: IDLE_S, DrillStep.ON: RETURN_S}
     return [
         stored.seen_at + limits.get(stored.record.step, RETURN_S) + 0.001

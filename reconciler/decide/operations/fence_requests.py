@@ -1,5 +1,4 @@
-"""Requests about a server's power: an operator's fence, and a person's word that a server
-is off."""
+"""Handles an operator's request to fence a server, or confirmation that it is off."""
 
 from collections.abc import Iterable
 
@@ -51,7 +50,7 @@ def fence_step(snapshot: Snapshot, keys: Keys, stored: Stored[Operation]) -> Wri
 def confirm_step(
     snapshot: Snapshot, keys: Keys, stored: Stored[Operation]
 ) -> tuple[Write | None, Iterable[Effect], Iterable[Write]]:
-    """Accept a person's word that a server is off, unless anything still hears it."""
+    """Accept an operator's confirmation that a server is off, unless it shows signs of life."""
     operation = stored.record
     victim = operation.target.removeprefix("server/")
     problem = unreadable(snapshot, keys.session(victim), keys.fence(victim))
@@ -104,7 +103,7 @@ def confirm_step(
 
 
 def _may_judge_soon(snapshot: Snapshot, victim: str, asked_at: float) -> bool:
-    """Return whether only this server's own lateness is in the way of a recent confirmation."""
+    """Return whether a recent confirmation is blocked only because this server was running late."""
     peer = snapshot.peers.peers.get(victim)
     if can_judge(snapshot) or peer is None or snapshot.now - asked_at >= JUDGE_WITHIN_S:
         return False
@@ -112,7 +111,7 @@ def _may_judge_soon(snapshot: Snapshot, victim: str, asked_at: float) -> bool:
 
 
 def _why_not_off(snapshot: Snapshot, victim: str, probe: LocalProbe) -> str | None:
-    """Explain what of a silent server may still answer; None if nothing does."""
+    """Explain which part of a silent server may still respond; None if none does."""
     if probe.error:
         return (
             f"{snapshot.me} cannot check whether addresses of {victim} still answer: {probe.error}"
@@ -126,11 +125,11 @@ def _why_not_off(snapshot: Snapshot, victim: str, probe: LocalProbe) -> str | No
 
 
 def _why_not_silent(snapshot: Snapshot, victim: str) -> str | None:
-    """Explain why not everybody calls this server silent; None if everybody does."""
+    """Explain why not all servers report this one as silent; None if all do."""
     if victim == snapshot.me:
         return f"{victim} is not off: it is the coordinator right now"
     if victim not in snapshot.specs.servers:
-        return None  # nobody listens to it any more; its session and its addresses are asked for
+        return None  # its heartbeats are no longer watched; its session and addresses are checked
     if not can_judge(snapshot):
         return f"{snapshot.me} ran late itself and cannot judge who is silent; try again"
     peer = snapshot.peers.peers.get(victim)

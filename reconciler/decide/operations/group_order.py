@@ -1,8 +1,7 @@
-"""Makes an operator's start, move or stop of a group wait for other groups, unless it asks to
-`preempt` them.
+"""Makes an operator's start, move or stop wait for other groups, unless `preempt` is set.
 
 Groups wait without an operator, too; see `ownership.waits`. Here the request itself waits, so that
-whoever typed it reads why and can cancel it.
+the operator sees why and can cancel it.
 """
 
 from reconciler.decide.actions import Advice, Write
@@ -14,8 +13,10 @@ from reconciler.decide.snapshot import Snapshot, Stored
 
 
 def others_before(snapshot: Snapshot, operation: Operation) -> Wait | None:
-    """Return what the request has to wait for; None when it need not, does not want to, or has
-    begun. What monitors and final actions ask for never waits."""
+    """Return what the request must wait for; None if nothing, if it preempts, or if it has begun.
+
+    Requests from monitors and final actions never wait.
+    """
     scope, _, name = operation.target.partition("/")
     waits = operation.phase is OperationPhase.PENDING and not operation.preempt
     by_person = operation.requester is Requester.PERSON
@@ -35,7 +36,7 @@ def others_before(snapshot: Snapshot, operation: Operation) -> Wait | None:
 def wait_step(
     snapshot: Snapshot, keys: Keys, stored: Stored[Operation], wait: Wait
 ) -> Write | None:
-    """Return the next state of a request that waits. A stop fails when its time-out says so."""
+    """Return the next state of a waiting request. A stop may fail when its wait times out."""
     text = "; ".join(wait.reasons)
     if wait.refused and stored.record.kind is OperationKind.STOP:
         advice = Advice(text, f"clusterctl stop group/{wait.first}")

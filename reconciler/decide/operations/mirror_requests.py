@@ -38,7 +38,7 @@ BY_OWNER = (
     OperationKind.MIRROR_VERIFY,
     OperationKind.MIRROR_LIMIT,
 )
-"""The side that serves does it; the others name their server."""
+"""The requests that the primary carries out. All others name their server."""
 
 MIRROR_KINDS = (
     *BY_OWNER,
@@ -52,8 +52,11 @@ LONGEST_ISOLATION_S = 7 * 86400.0
 
 @dataclass(frozen=True, slots=True)
 class MirrorStep:
-    """One step of a request. `result` (ok, sentence) ends it, `to` begins it on that server, and
-    without both it goes on. `record` is stored together with a good result."""
+    """One step of a request.
+
+    `result` (ok, message) ends it, `to` begins it on that server, and without both it goes on.
+    `record` is stored together with a good result.
+    """
 
     result: tuple[bool, str | Advice] | None = None
     to: str | None = None
@@ -61,8 +64,10 @@ class MirrorStep:
 
 
 def mirror_step(snapshot: Snapshot, keys: Keys, operation: Operation) -> MirrorStep:
-    """Return the next step of a request. A pending one is refused or begun; for a running one look
-    for its result."""
+    """Return the next step of a request.
+
+    A pending one is refused or begun; for a running one check for its result.
+    """
     name = operation.target.removeprefix("resource/")
     resource = snapshot.specs.resources.get(name)
     if resource is None:
@@ -158,7 +163,7 @@ def _why_not_discard(snapshot: Snapshot, resource: Resource, to: str, serves: bo
 
 
 def _why_not_choose_other(snapshot: Snapshot, resource: Resource, to: str) -> str | None:
-    """Allow to discard a side only in favour of one that is known to hold usable data."""
+    """Explain why a side must not be discarded: the other is not known to hold usable data."""
     for server, status in reports_of(snapshot, resource).items():
         if status is None:
             return f"{server} has not reported what its disk holds"
@@ -168,8 +173,11 @@ def _why_not_choose_other(snapshot: Snapshot, resource: Resource, to: str) -> st
 
 
 def _why_not_promote(snapshot: Snapshot, resource: Resource, to: str) -> str | Advice | None:
-    """Explain why data must not be given up. That is allowed only when nothing else is left: nobody
-    runs the group, and no server that has all data is present."""
+    """Explain why a promotion that discards data is refused.
+
+    It is a last resort, allowed only if the group runs nowhere and no server with all data is
+    present.
+    """
     name, group = resource.metadata.name, resource.spec.group
     if (owner := _owner(snapshot, group)) is not None:
         return f"{owner} owns group {group} and is not proven stopped"

@@ -9,8 +9,10 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def refusal_by_pause(snapshot: Snapshot, operation: Operation) -> Advice | None:
-    """Explain why a pause refuses this request; None if it may begin, or has begun. The drain of a
-    server that is shutting down cannot wait."""
+    """Explain why a pause refuses this request; None if it may begin, or has begun.
+
+    The drain of a server that is shutting down cannot wait.
+    """
     if operation.phase is not OperationPhase.PENDING:
         return None
     pause = None

@@ -1,7 +1,6 @@
-"""Decides which operation counts for a group now, and when each one has ended.
+"""Selects the current operation of each group, and decides when each operation has ended.
 
-Every operation ends as done or failed, with a sentence. None is forgotten, and none outlives its
-purpose.
+Every operation ends as done or failed, with a message.
 """
 
 from collections.abc import Iterable, Sequence, Set
@@ -50,8 +49,10 @@ KEEP_FINISHED_S = 3600.0
 
 @dataclass(frozen=True, slots=True)
 class OperationsPlan:
-    """The next steps of all operations. `ended` are the ids that this plan finishes or refuses:
-    they change nothing any more."""
+    """The next steps of all operations.
+
+    `ended` are the ids that this plan finishes or refuses: they change nothing any more.
+    """
 
     writes: tuple[Write, ...] = ()
     effects: tuple[Effect, ...] = ()
@@ -61,8 +62,10 @@ class OperationsPlan:
 
 
 def operation_for(snapshot: Snapshot, group: str, ended: Set[str]) -> Operation | None:
-    """Return the oldest open operation for this group, unless it ends now. The others wait
-    for it."""
+    """Return the oldest open operation for this group, unless it ends now.
+
+    The others wait for it.
+    """
     for stored in open_operations(snapshot):
         if recovery_before(snapshot, stored.record) or others_before(snapshot, stored.record):
             continue
@@ -166,8 +169,7 @@ def _step_with_records(
 
 
 def _clear_server(snapshot: Snapshot, keys: Keys, stored: Stored[Operation]) -> Write:
-    """End a `clear` of a server. The server keeps the count itself, and forgets it when it sees
-    this end."""
+    """Complete a `clear` of a server. The server resets its own count when it sees the result."""
     server = stored.record.target.removeprefix("server/")
     known = server in snapshot.specs.servers
     text = f"the count of final actions of {server} was reset"
@@ -198,7 +200,7 @@ def _group_step(snapshot: Snapshot, keys: Keys, stored: Stored[Operation]) -> Wr
 def _refusal(
     snapshot: Snapshot, operation: Operation, name: str, record: Ownership | None
 ) -> tuple[bool, str | Advice] | None:
-    """Return (ok, sentence) when there is nothing to do or it cannot be done; None to go on."""
+    """Return (ok, message) if the operation is unnecessary or impossible; None to proceed."""
     owner = record.owner if record else None
     if operation.kind is OperationKind.STOP:
         return None
@@ -231,8 +233,10 @@ def _refusal(
 def _unready(
     snapshot: Snapshot, operation: Operation, name: str, server: str
 ) -> tuple[bool, Advice] | None:
-    """Refuse to stop a group for a server that reports that it could not start it. The report may
-    be wrong, so the operator can insist."""
+    """Refuse to stop a group for a server that reports that it could not start it.
+
+    The report may be wrong, so the operator can insist.
+    """
     is_move = operation.kind is OperationKind.MOVE and operation.requester is Requester.PERSON
     if not is_move or operation.even_unready or not runs(snapshot, name):
         return None
@@ -243,7 +247,7 @@ def _unready(
 
 
 def _taking_along(snapshot: Snapshot, name: str, found: Candidate, places: Places) -> Candidate:
-    """Return the candidate, ruled out if a group that must be with this one could not follow."""
+    """Return the candidate, marked ineligible if a colocated group could not follow."""
     left = left_behind(snapshot, name, found.server, places) if found.eligible else None
     return found.model_copy(update={"eligible": False, "reason": left}) if left else found
 
@@ -251,8 +255,7 @@ def _taking_along(snapshot: Snapshot, name: str, found: Candidate, places: Place
 def _pointless(
     snapshot: Snapshot, operation: Operation, name: str, record: Ownership | None
 ) -> tuple[bool, str | Advice] | None:
-    """Return (ok, sentence) when the group is already where it should be, or runs nowhere and
-    cannot be moved."""
+    """Return (ok, message) if the group is already at its target, or is stopped and cannot move."""
     owner = record.owner if record else None
     stopping = record is not None and record.releasing and record.wanted is Wanted.OFFLINE
     if operation.kind is OperationKind.MOVE and owner is None:
@@ -354,8 +357,10 @@ def stopped_resources(snapshot: Snapshot, group: str, record: Ownership) -> tupl
 def _drain_step(
     snapshot: Snapshot, keys: Keys, stored: Stored[Operation]
 ) -> tuple[Write | None, list[Write]]:
-    """Store the cordon first, together with the start of the operation. The groups then leave
-    because of it."""
+    """Store the cordon first, together with the start of the operation.
+
+    The groups then leave because of it.
+    """
     operation = stored.record
     server = operation.target.removeprefix("server/")
     if server not in snapshot.specs.servers:

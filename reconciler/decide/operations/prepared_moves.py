@@ -1,4 +1,4 @@
-"""Makes a move wait until its target has prepared the group, so that this is no part of the outage.
+"""Delays a move until its target has prepared the group, which shortens the outage.
 
 The move stays pending meanwhile: it can be cancelled, and is refused if its target drops out.
 """
@@ -16,7 +16,7 @@ LONGEST_WAIT_S = 1.0
 
 
 def waits_for_target(snapshot: Snapshot, stored: Stored[Operation]) -> bool:
-    """Return whether this is a move of a group that serves, to a server that still prepares."""
+    """Return whether this moves a running group to a server that is still preparing it."""
     move = stored.record
     if not _may_wait(move) or snapshot.now >= stored.seen_at + LONGEST_WAIT_S:
         return False
@@ -35,13 +35,13 @@ def waits_for_target(snapshot: Snapshot, stored: Stored[Operation]) -> bool:
 
 def _may_wait(operation: Operation) -> bool:
     is_new_move = operation.kind is OperationKind.MOVE and operation.phase is OperationPhase.PENDING
-    # A way back is requested only once, and nobody would repeat it after a refusal.
+    # A move-back is requested only once, and would not be repeated after a refusal.
     is_typed = operation.requester is Requester.PERSON and not operation.move_back
     return is_new_move and is_typed and not operation.preempt
 
 
 def waits_end(snapshot: Snapshot) -> list[float]:
-    """Return when moves go on without their target's report."""
+    """Return when waiting moves proceed without their target's report."""
     moves = open_moves(snapshot).values()
     return [one.seen_at + LONGEST_WAIT_S for one in moves if waits_for_target(snapshot, one)]
 

@@ -1,5 +1,4 @@
-"""Makes operations wait for a recovery of their group that is under way, visibly, unless they ask
-to `preempt` it.
+"""Makes operations wait for a monitor's recovery of their group, unless `preempt` is set.
 
 The coordinator uses it through `plan`. The recovery itself uses it to end when it is preempted.
 """
@@ -13,7 +12,7 @@ GROUP_KINDS = (OperationKind.MOVE, OperationKind.START, OperationKind.STOP)
 
 
 def recovery_before(snapshot: Snapshot, operation: Operation) -> str:
-    """Explain why an operation has to wait; "" when it need not, does not want to, or has begun."""
+    """Explain which recovery an operation waits for; "" if none, if it preempts, or has begun."""
     waits = operation.phase is OperationPhase.PENDING and not operation.preempt
     if not waits or operation.kind not in GROUP_KINDS:
         return ""
@@ -31,7 +30,7 @@ def group_of(snapshot: Snapshot, operation: Operation) -> str:
 
 @memoized
 def recovery_of(snapshot: Snapshot, group: str) -> str:
-    """Describe the recovery that holds the group now. Only that of a healthy owner counts."""
+    """Describe the group's recovery in progress. Only that of a healthy owner counts."""
     stored = snapshot.ownerships.get(group)
     owner = stored.record.owner if stored else None
     if owner is None or standing(snapshot, owner) is not Standing.ONLINE:

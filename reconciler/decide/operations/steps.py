@@ -1,4 +1,4 @@
-"""Moves an operation on: it begins, waits, or ends with a sentence."""
+"""Advances an operation: starts it, makes it wait, or ends it with a message."""
 
 from reconciler.decide.actions import Advice, Reason, Write
 from reconciler.decide.keys import Keys
@@ -61,7 +61,7 @@ def running(keys: Keys, stored: Stored[Operation]) -> Write | None:
 def waiting_for(
     keys: Keys, stored: Stored[Operation], reason: str, since_wall: float = 0.0
 ) -> Write | None:
-    """Store what the operation waits for, once for each reason, and since when if that matters."""
+    """Record what the operation waits for, once per reason, and optionally since when."""
     if stored.record.result == reason:
         return None
     changes = {"result": reason, "waits_since_wall": since_wall or stored.record.waits_since_wall}

@@ -1,4 +1,4 @@
-"""Tells which floating addresses of a group clients would not reach on a server."""
+"""Tells which floating addresses of a group clients could not reach on a given server."""
 
 from reconciler.decide.memo import memoized
 from reconciler.decide.ownership.waits import runs
@@ -9,7 +9,7 @@ from specs.resource import Attachment
 
 
 def own_addresses(snapshot: Snapshot, group: str) -> list[Attachment]:
-    """Return the group's addresses that follow reachability, except those that were stopped."""
+    """Return the group's addresses whose reachability affects placement, except stopped ones."""
     stored = snapshot.ownerships.get(group)
     stopped = stored.record.stopped_resources if stored else ()
     found = snapshot.specs.attachments.get(group, {})
@@ -23,7 +23,7 @@ def moves_by_itself(snapshot: Snapshot, group: str) -> bool:
 
 @memoized
 def addresses_of(snapshot: Snapshot, group: str) -> list[Attachment]:
-    """Return the addresses that choose the group's server: its own, and those of its followers."""
+    """Return the addresses that affect the group's placement: its own and its followers'."""
     found = own_addresses(snapshot, group)
     for other in snapshot.specs.relations.followers.get(group, ()):
         stored = snapshot.ownerships.get(other)
@@ -63,8 +63,7 @@ def would_lose(snapshot: Snapshot, group: str, server: str) -> str | None:
 
 
 def restores(snapshot: Snapshot, group: str, owner: str | None, server: str) -> bool:
-    """Return whether the server is known to reach an address that the owner has lost, and all that
-    the owner still has."""
+    """Return whether the server reaches all addresses that the owner does, and one that it lost."""
     lost = cut_off(snapshot, group, owner)
     if not lost:
         return False

@@ -37,11 +37,10 @@ KEPT_FAILURES = 20
 
 @dataclass(frozen=True, slots=True)
 class GroupPlan:
-    """A new ownership record (None: keep the old one) and the verdict to store (None: nothing to
-    say).
+    """The plan for one group: a new ownership record and a verdict, each None if there is none.
 
-    `keep_verdict` leaves a stored verdict alone, because this decision does not know better.
-    `leaves` means that the group is about to leave its server, once others have stopped.
+    `keep_verdict` leaves a stored verdict unchanged, because this decision has no newer
+    information. `leaves` means that the group will leave its server once other groups have stopped.
     """
 
     ownership: Write | None = None
@@ -65,7 +64,7 @@ class GroupCase:
     blocked: Mapping[str, str] | None
     barrier: str | None
     planned: Owners | None = None  # owners after this decision, as far as it is made
-    places: Places | None = None  # the same for groups that others must be with or apart from
+    places: Places | None = None  # the same for groups with colocation or anti-affinity
     unanswered: tuple[str, ...] = ()  # silent servers that did not answer through the store
 
     @property
@@ -80,15 +79,14 @@ class GroupCase:
         return asked or (stored.record.waits_since_wall if stored else 0.0) or self.snapshot.wall
 
     def placing(self, previous: str | None) -> Placing:
-        """Return what the choice of a server starts from; `previous` is the last owner."""
+        """Return the inputs for choosing a server; `previous` is the last owner."""
         return Placing(
             planned=self.planned, places=self.places, failures=self.failures, previous=previous
         )
 
 
 def unreadable_case(snapshot: Snapshot, keys: Keys, name: str) -> str | None:
-    """Explain why nothing can be decided about this group; None if all records that matter can be
-    read."""
+    """Explain which unreadable record prevents a decision about this group; None if none does."""
     stored = snapshot.ownerships.get(name)
     owner = stored.record.owner if stored else None
     fence = (keys.fence(owner),) if owner else ()
@@ -96,8 +94,10 @@ def unreadable_case(snapshot: Snapshot, keys: Keys, name: str) -> str | None:
 
 
 def new_failures(snapshot: Snapshot, record: Ownership | None, name: str) -> tuple[Failure, ...]:
-    """Return the failures that count for a group, including the one that ended its last epoch.
-    Failures of other specs are forgotten, because a changed group begins anew."""
+    """Return the group's relevant failures, including the one that ended its last epoch.
+
+    Failures under other specs are dropped, because a changed group starts with a clean record.
+    """
     stored = snapshot.verdicts.get(name)
     found = stored.record.failures if stored else ()
     if record is not None and record.cause_code is CauseCode.DELETED:
@@ -109,8 +109,7 @@ def new_failures(snapshot: Snapshot, record: Ownership | None, name: str) -> tup
 
 
 def _last_failure(snapshot: Snapshot, record: Ownership) -> Failure | None:
-    """Return the failure that ended the epoch of this record; None when it ended because somebody
-    asked for it."""
+    """Return the failure that ended this record's epoch; None if the epoch ended on request."""
     group, release = record.group, snapshot.releases.get(record.group)
     given_up = release.record if release and release.record.epoch == record.epoch else None
     ran_s = max(0.0, snapshot.wall - record.since_wall)
@@ -130,7 +129,7 @@ def _last_failure(snapshot: Snapshot, record: Ownership) -> Failure | None:
     stuck = status.stuck if status is not None and status.epoch == record.epoch else ""
     restarted = given_up is not None and given_up.cause_code is CauseCode.RESTARTED
     lost = restarted or (given_up is None and proof_of_stop(snapshot, record) is not None)
-    # A server that is lost after a good run, or while it gave the group up, says nothing about it.
+    # Losing a server after a good run, or during a release, is not the group's fault.
     if not stuck and (not lost or record.releasing or ran_s >= STEADY_S):
         return None
     return Failure(
@@ -194,8 +193,11 @@ def ownership_write(
 
 
 def _resets(snapshot: Snapshot, old: Ownership, new: Ownership) -> tuple[float, ...]:
-    """Return when the group cost a server within the last hour. Changed specs and `clear` forget
-    failures, but must not cost one server after the other."""
+    """Return the times within the last hour at which the group caused a server reset.
+
+    Unlike failures, these survive changed specs and `clear`, so that one server after another is
+    not reset.
+    """
     known = tuple(wall for wall in old.resets if is_recent(wall, HOUR_S, snapshot.wall))
     status = snapshot.group_status.get((old.owner or "", old.group))
     was_stuck = status is not None and status.epoch == old.epoch and bool(status.stuck)
@@ -204,8 +206,10 @@ def _resets(snapshot: Snapshot, old: Ownership, new: Ownership) -> tuple[float, 
 
 
 def with_late_reset(snapshot: Snapshot, record: Ownership) -> tuple[float, ...]:
-    """Return `resets`, also with that of the epoch before if it was reported late: the report and
-    the end of its server reach the coordinator in any order."""
+    """Return `resets`, plus a reset in the previous epoch that was reported late.
+
+    The report and the loss of its server reach the coordinator in any order.
+    """
     is_noted = any(wall >= record.since_wall for wall in record.resets)
     if is_noted or not is_recent(record.since_wall, STEADY_S, snapshot.wall):
         return record.resets

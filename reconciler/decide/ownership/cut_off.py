@@ -1,7 +1,8 @@
 """Moves a group away from a server on which clients cannot reach its floating address.
 
 Invariants: the move is a planned one, with a release; a group is stopped only for a server that is
-known to be better and able to run it; a group that stays says so, whatever else its verdict says.
+known to be better and able to run it; if the group stays, its verdict always reports the
+unreachable address.
 """
 
 from dataclasses import replace
@@ -23,7 +24,7 @@ from reconciler.decide.servers.reach import losses
 
 
 def escape(case: GroupCase) -> Cause | None:
-    """Return why the group leaves its owner; None if it need not, or cannot."""
+    """Return why the group should leave its owner; None if it need not, or cannot."""
     snapshot, owner = case.snapshot, case.owner or ""
     lost = addresses.cut_off(snapshot, case.name, owner)
     if not lost or not addresses.moves_by_itself(snapshot, case.name):
@@ -90,7 +91,7 @@ def _may_lose_writes(case: GroupCase, server: str) -> bool:
 
 
 def _mirrors_follow(case: GroupCase, group: str, server: str) -> bool:
-    """Return whether the last writes can reach the server.
+    """Return whether the mirrors can still replicate the last writes to the server.
 
     The fault may have cut the replication too, before the mirror's record says so. The group would
     then be stopped for a server that cannot have it.
@@ -151,7 +152,7 @@ def _why_it_stays(case: GroupCase) -> str:
 
 
 def cut_off_event(group: str, old: Verdict | None, new: Verdict | None) -> Reason | None:
-    """Return the event for a verdict that begins or ends to say that an address is cut off."""
+    """Return the event to emit when an address becomes unreachable, or reachable again."""
     before, now = (old.cut_off if old else ""), (new.cut_off if new else "")
     if now and not before:
         return Reason.of("address_cut_off", group=group, reason=now)

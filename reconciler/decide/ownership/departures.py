@@ -32,13 +32,13 @@ def drain_expired(snapshot: Snapshot, server: str) -> bool:
 
 
 def followers_on(snapshot: Snapshot, group: str, server: str) -> list[str]:
-    """Return the groups that must be with this one and are on the server, or have just left it."""
+    """Return the groups colocated with this one that are on the server, or have just left it."""
     followers = snapshot.specs.relations.followers.get(group, ())
     return [other for other in followers if _owner(snapshot, other) == server]
 
 
 def splits(snapshot: Snapshot, group: str, target: str) -> str | None:
-    """Explain which group that runs with this one could not follow it to the target."""
+    """Explain which colocated group could not follow this one to the target."""
     here = followers_on(snapshot, group, _owner(snapshot, group))
     for other in here:
         if lack := lacking(snapshot, other).get(target):
@@ -98,8 +98,10 @@ def stops_before(snapshot: Snapshot, group: str, places: Places) -> list[StopAft
 
 
 def needed_elsewhere(snapshot: Snapshot, group: str, server: str) -> list[AfterSpec]:
-    """Return the `after` entries that would keep this group from starting again, or a group that
-    has to go with it or before it."""
+    """Return the `after` entries that would block a restart on another server.
+
+    That covers this group, and groups that must move with it or before it.
+    """
     specs, party = snapshot.specs.groups, [group]
     for name in party:
         first = (e.group for e in specs[name].spec.stop_after if departs(snapshot, e.group, server))
@@ -127,8 +129,7 @@ def _went_ahead(snapshot: Snapshot, group: str, server: str) -> bool:
 
 
 def stops_early(snapshot: Snapshot, group: str, server: str, places: Places) -> bool:
-    """Return whether a follower stops without waiting for its leader to arrive, because it has a
-    place in the stop order of the groups that leave."""
+    """Return whether a follower stops before its leader has moved, because of `stopAfter`."""
     relations = snapshot.specs.relations
     leader = relations.leader.get(group, "")
     if places.on.get(leader) == server and (
@@ -141,7 +142,7 @@ def stops_early(snapshot: Snapshot, group: str, server: str, places: Places) -> 
     ):
         return False
     elif snapshot.ownerships[group].mod_revision > snapshot.ownerships[leader].mod_revision:
-        return False  # It has started here again while its leader waits, and would do so for ever.
+        return False  # It has started here again while its leader waits, and would do so forever.
     others = stop_partners(snapshot).get(group, ())
     return any(departs(snapshot, other, server) for other in others)
 
@@ -158,8 +159,10 @@ def stop_partners(snapshot: Snapshot) -> dict[str, list[str]]:
 
 
 def about_to_stop(snapshot: Snapshot, record: Ownership | None) -> list[str]:
-    """Return the groups that this one starts after, and that are still to leave the server which it
-    has just left. They are online, but not for long."""
+    """Return the groups in this one's `after` that have yet to leave the server that it left.
+
+    They are online, but will stop soon.
+    """
     if record is None or record.migrates_to or not in_transit(snapshot, record.group):
         return []  # A machine that has migrated must not be kept waiting.
     server, specs = record.owner or "", snapshot.specs

@@ -15,8 +15,7 @@ class DrainedCopy(NamedTuple):
 
 
 def drained_copy(snapshot: Snapshot, group: str) -> DrainedCopy | None:
-    """Return the explanation if a drained server is up and has the data, and no other that could
-    take the group has."""
+    """Return an explanation if only a drained server that is up has the group's current data."""
     listed = snapshot.specs.servers_of(group)
     lacking = missing_copies(snapshot, group, listed)
     holders = [server for server in listed if server not in lacking]

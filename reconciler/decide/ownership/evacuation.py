@@ -1,8 +1,8 @@
-"""Moves groups off an unhealthy server while it can still stop them in order.
+"""Moves groups off an unhealthy server while it can still stop them gracefully.
 
-Invariants: a group leaves only for a server that is known to be well and able to run it, so no
-group is stopped for health; health moves a group at most once an hour, because the group itself may
-be what makes its servers ill.
+Invariants: a group leaves only for a server that is known to be healthy and able to run it, so
+evacuation never leaves a group stopped; a group is evacuated at most once an hour, because the
+group itself may be what makes its servers unhealthy.
 """
 
 from dataclasses import replace
@@ -18,7 +18,7 @@ REST_S = 3600.0
 
 
 def evacuation(case: GroupCase, record: Ownership) -> Cause | GroupPlan | None:
-    """Return why the group leaves its owner, or the plan to stay; None if health has no say."""
+    """Return why the group leaves its unhealthy owner, or the plan to stay; otherwise None."""
     snapshot, owner = case.snapshot, record.owner or ""
     if not snapshot.specs.health_monitors or owner not in snapshot.specs.servers_of(case.name):
         return None

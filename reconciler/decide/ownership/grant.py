@@ -113,7 +113,7 @@ def start_unowned(case: GroupCase, record: Ownership) -> GroupPlan:
         return _wait_for_barrier(case)
     if _is_given_up(case) and case.spec.failover.retry == "manual":
         return GroupPlan(verdict=unowned_verdict(case, record))
-    # Its cause is not passed on: a group that failed after it was applied again has failed.
+    # The cause is not carried over: if the group fails after being applied again, that counts.
     cause = Cause("the group was applied again") if deleted else record.because.or_else("start")
     return grant(case, record, record.proof, cause)
 
@@ -147,8 +147,7 @@ def take_over(case: GroupCase, record: Ownership, proof: Proof) -> GroupPlan:
 
 
 def _own_failure(case: GroupCase, record: Ownership) -> Failure | None:
-    """Return the failure by which the group itself ended the epoch of this record; None if it did
-    not."""
+    """Return the group's own failure that ended this record's epoch; None if there was none."""
     last = case.failures[-1] if case.failures else None
     if last is None or last.epoch != record.epoch or last.kind is FailureKind.LOST:
         return None
@@ -171,8 +170,10 @@ def _takeover_cause(case: GroupCase, record: Ownership, proof: Proof) -> Cause:
 
 @dataclass(frozen=True, slots=True)
 class _Choice:
-    """The chosen server, and the earliest time for the grant. `partial`: the group failed
-    everywhere, so the next owner runs what it can."""
+    """The chosen server, and the earliest time for the grant.
+
+    `partial`: the group failed everywhere, so the next owner runs what it can.
+    """
 
     found: tuple[Candidate, ...]
     chosen: Candidate | None
@@ -235,9 +236,8 @@ def grant(
 
 
 def _is_unplanned(case: GroupCase, record: Ownership, proof: Proof) -> bool:
-    """Return whether the group lost its server by a fault: nobody asked for it, and its owner did
-    not hand it over in order."""
-    # Unless the group is leaving, the record's cause is that by which it once came to its owner.
+    """Return whether the group lost its server by a fault, not by a request or a graceful stop."""
+    # Unless the group is leaving, the record's cause tells how it came to its current owner.
     is_leaving = record.releasing or record.owner is None
     wanted = is_leaving and record.cause_code in (CauseCode.DRAINED, CauseCode.DELETED)
     handed_over = record.releasing and proof is Proof.RELEASED
@@ -246,7 +246,7 @@ def _is_unplanned(case: GroupCase, record: Ownership, proof: Proof) -> bool:
 
 
 def _staying(case: GroupCase, record: Ownership, proof: Proof, choice: _Choice) -> _Choice:
-    """Choose the last owner of a group that would have to ask, if that server is back."""
+    """Choose the last owner if it is back and a failover would need an operator's approval."""
     asks = case.spec.failover.mode == "ask" and _is_unplanned(case, record, proof)
     if not asks or _own_failure(case, record) is not None:
         return choice
@@ -257,7 +257,7 @@ def _staying(case: GroupCase, record: Ownership, proof: Proof, choice: _Choice) 
 def _left_to_a_person(
     case: GroupCase, record: Ownership, proof: Proof, cause: Cause, choice: _Choice
 ) -> GroupPlan | None:
-    """Leave a failover to an operator if the group wants that."""
+    """Leave the failover to an operator if the group's failover mode requires that."""
     previous, chosen = record.owner or record.previous_owner, choice.chosen
     if chosen is None or chosen.server == previous or not _is_unplanned(case, record, proof):
         return None
@@ -278,7 +278,7 @@ def _left_to_a_person(
 
 
 def _not_yet(case: GroupCase, cause: Cause, choice: _Choice) -> GroupPlan | None:
-    """Wait for the next try of a group that failed, or for groups that start before it."""
+    """Wait for the next attempt of a group that failed, or for groups that start before it."""
     if choice.due_wall > case.snapshot.wall:
         return _wait_for_next_try(case, cause, choice)
     if case.operation is not None and case.operation.preempt:
@@ -309,7 +309,7 @@ def _no_server(case: GroupCase, cause: Cause, found: tuple[Candidate, ...]) -> G
 
 
 def _kept_off(case: GroupCase) -> tuple[str, ...]:
-    """Return a sentence for each server that is ruled out by another group only."""
+    """Return a message for each server that is ruled out by another group only."""
     snapshot, places = case.snapshot, case.places
     listed = snapshot.specs.servers_of(case.name) if places is not None else ()
     return tuple(
@@ -340,7 +340,7 @@ def _choose(
     first = _Choice(found, chosen or choose(found))
     if operation is not None or not case.failures or case.spec.failover.retry == "manual":
         return first
-    # Going on where it was is no failover: a group that waits for an operator does that, too.
+    # Restarting on the same server is no failover, so it needs no operator's approval.
     stays = case.spec.failover.mode == "manual" and _own_failure(case, record) is not None
     often = failed_too_often(case.failures, case.spec.failover, snapshot.wall)
     hopeless = any(failure.everywhere for failure in case.failures)
@@ -362,16 +362,17 @@ def _choose(
 
 
 def _has_come_since(snapshot: Snapshot, server: str, failed: Mapping[str, float]) -> bool:
-    """Return whether the server joined after the last failure and has not failed the group itself.
-    It may have brought back what was missing."""
+    """Return whether the server joined after the last failure, and the group has not failed on it.
+
+    It may provide what was missing.
+    """
     session = session_of(snapshot, server)
     last = max(failed.values())
     return server not in failed and session is not None and session.record.started_wall > last
 
 
 def _wait_for_next_try(case: GroupCase, cause: Cause, choice: _Choice) -> GroupPlan:
-    """Report loudly that the group failed and when it is tried again. `clear` only makes it
-    sooner."""
+    """Report that the group failed and when it is retried. `clear` makes the retry immediate."""
     wait_s = choice.due_wall - case.snapshot.wall
     phase = Phase.FAILED if _is_given_up(case) else Phase.BLOCKED
     at = f"the next try is at {clock_time(choice.due_wall)}"
@@ -381,8 +382,11 @@ def _wait_for_next_try(case: GroupCase, cause: Cause, choice: _Choice) -> GroupP
 
 
 def proven_resources(snapshot: Snapshot, record: Ownership) -> dict[str, str] | None:
-    """Return the resources that came up once, each with the digest of its spec: those known before
-    and those that the last owner reported. An older agent reports states only."""
+    """Map each resource that has ever started successfully to the digest of its spec.
+
+    That includes those known before and those that the last owner reported. An older agent reports
+    states only.
+    """
     status = snapshot.group_status.get((record.owner or record.previous_owner or "", record.group))
     if status is None or status.epoch != record.epoch:
         return record.proven
@@ -394,8 +398,10 @@ def proven_resources(snapshot: Snapshot, record: Ownership) -> dict[str, str] | 
 
 
 def _next_command(case: GroupCase) -> tuple[str, bool]:
-    """Return the command that shows why nobody can run the group, and whether it only shows
-    something. When all present servers lack the data, it is about the data."""
+    """Return the next command for a group that no server can run, and whether it is only a hint.
+
+    If all present servers lack the data, the command is about the data.
+    """
     snapshot = case.snapshot
     there = [s for s in snapshot.specs.servers_of(case.name) if availability(snapshot, s) is None]
     lacking = missing_copies(snapshot, case.name, there)

@@ -25,8 +25,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def target_of(snapshot: Snapshot, record: Ownership) -> str:
-    """Return the server to which a group that is asked to move can go while it runs; "" if it has
-    to stop first."""
+    """Return the target of a live migration of the group; "" if it has to stop first."""
     resources = snapshot.specs.resources_of(record.group).values()
     if record.wanted is Wanted.OFFLINE or record.partial or not resources:
         return ""
@@ -42,14 +41,18 @@ def receives_at(snapshot: Snapshot, record: Ownership) -> int:
 
 
 def resumes(snapshot: Snapshot, record: Ownership) -> bool:
-    """Return whether this server goes on with what was copied to it. Without the owner's word, that
-    may be from before the last owner ran on."""
+    """Return whether this server resumes the state that was migrated to it.
+
+    Without the previous owner's handover, that state may be stale.
+    """
     return record.migrated and record.owner == snapshot.me
 
 
 def hand_over(snapshot: Snapshot, keys: Keys, group: str) -> Write | None:
-    """Return the write that gives this server's group to where its machines were copied. None means
-    that this server can't have it any more, so the group has to be released."""
+    """Return the write that hands this server's group to the target of its live migration.
+
+    None means that the target can no longer take it, so the group has to be released.
+    """
     record = snapshot.ownerships[group].record
     to = record.migrates_to
     session = session_of(snapshot, to)

@@ -1,4 +1,4 @@
-"""Withholds what the coordinator would do with a paused group, and says what is withheld."""
+"""Suspends the coordinator's actions on a paused group, and reports what is suspended."""
 
 from dataclasses import replace
 
@@ -13,8 +13,10 @@ from reconciler.decide.servers.pause import is_spared, pause_of_group, still_unp
 
 
 def unless_paused(case: GroupCase, plan: GroupPlan) -> GroupPlan:
-    """Return the plan as far as a pause allows it. Without one, its write fails if a pause is
-    stored first."""
+    """Return the part of the plan that a pause allows.
+
+    If there is no pause, the plan's write fails should one be stored first.
+    """
     snapshot, write = case.snapshot, plan.ownership
     pause = pause_of_group(snapshot, case.name)
     if pause is None:
@@ -23,7 +25,7 @@ def unless_paused(case: GroupCase, plan: GroupPlan) -> GroupPlan:
         depends = (*write.depends, *still_unpaused(snapshot, case.keys, case.name))
         return replace(plan, ownership=replace(write, depends=depends))
     if case.record is not None and case.record.asked_wall:
-        # Nobody can answer during a pause, so the question is asked anew after it.
+        # Nobody can answer during a pause, so the question is asked again after it.
         unasked = case.record.model_copy(update={"asked_wall": 0.0})
         stored = snapshot.ownerships[case.name]
         return GroupPlan(
@@ -43,8 +45,10 @@ def unless_paused(case: GroupCase, plan: GroupPlan) -> GroupPlan:
 
 
 def _allowed(case: GroupCase, write: Write) -> Write | None:
-    """Return the write if it starts and stops nothing, or if the owner is being shut down: the
-    group ends then anyway, and should do so in order."""
+    """Return the write if a pause allows it: it starts and stops nothing, or the owner shuts down.
+
+    In a shutdown the group stops anyway, and should stop gracefully.
+    """
     old, new = case.record, write.record
     if old is None or not isinstance(new, Ownership) or new.epoch != old.epoch:
         return None

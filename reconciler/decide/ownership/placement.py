@@ -39,8 +39,11 @@ EXCLUSIVE = ("prefer", "require")
 
 
 class Owners:
-    """The owner of each group, first as stored, then as a decision changes it. A group that is
-    being released still counts as there. Nothing is computed until a group has to be placed."""
+    """The owner of each group, first as stored, then as a decision changes it.
+
+    A group that is being released still counts as there. Nothing is computed until a group has to
+    be placed.
+    """
 
     def __init__(self, snapshot: Snapshot) -> None:
         self._snapshot = snapshot
@@ -60,7 +63,7 @@ class Owners:
         return sorted(name for name in groups if _exclusion(self._snapshot, name) in EXCLUSIVE)
 
     def note(self, group: str, owner: str | None) -> None:
-        """Take over what was decided about a group."""
+        """Update the owners with the decision about one group."""
         self._load[owner] += 1
         self._load[self.of.pop(group, None)] -= 1
         if owner:
@@ -77,7 +80,7 @@ class Owners:
 
 @dataclass(frozen=True, slots=True)
 class Placing:
-    """What the choice of a server depends on, besides the servers themselves.
+    """The inputs for choosing a server, besides the servers themselves.
 
     `planned` maps each group to its owner after this decision, and `places` says where groups that
     this one cares for run; None means as stored. `leaving` is
@@ -147,8 +150,7 @@ def _as_stored(snapshot: Snapshot) -> tuple[Owners, Places]:
 
 
 def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candidate, ...]:
-    """Return every listed server in order of preference, eligible ones first, each with its
-    reason."""
+    """Return all listed servers, each with its reason: eligible ones first, by preference."""
     listed = snapshot.specs.servers_of(group)
     choice = _Choice(snapshot, group, placing, listed)
     ranked = [choice.judge(place, server) for place, server in enumerate(listed)]
@@ -157,7 +159,7 @@ def candidates(snapshot: Snapshot, group: str, placing: Placing) -> tuple[Candid
 
 
 class _Choice:
-    """The choice of a server for one group, with what is the same for all its servers."""
+    """Ranks the servers for one group, and holds the inputs that are common to all of them."""
 
     def __init__(
         self, snapshot: Snapshot, group: str, placing: Placing, listed: Sequence[str]
@@ -173,7 +175,7 @@ class _Choice:
         self._sick = faulty_monitors(snapshot, group) if watched else {}
         self._uncopied = missing_copies(snapshot, group, listed)
         self._unready = lacking(snapshot, group)
-        # These moves were begun because the followers can come along, so their needs count as well.
+        # These moves began because the followers can come along, so their requirements count too.
         self._is_cut_off = bool(cut_off(snapshot, group, previous))
         self._takes_along = self._is_cut_off or cordon_of(snapshot, previous or "") is not None
         followers = snapshot.specs.relations.followers.get(group, ()) if self._takes_along else ()
@@ -207,7 +209,7 @@ class _Choice:
         return obstacle
 
     def judge(self, place: int, server: str) -> tuple[tuple[float, ...], Candidate]:
-        """Return the rank of the server at this place of the list, lowest first, and its reason."""
+        """Return the sort key of the server at this list position, lowest first, and the reason."""
         snapshot, group, placing, spec = self._snapshot, self._group, self._placing, self._spec
         obstacle, faulty, unready = self._why_not(server), self._sick.get(server), self._unready
         illness = illness_of(snapshot, server)
@@ -281,8 +283,7 @@ def _obstacle(
 
 
 def faulty_monitors(snapshot: Snapshot, group: str) -> dict[str, str]:
-    """Return a sentence for each server on which a monitor of this group, or of the server, is
-    faulty."""
+    """Return a message for each server with a faulty monitor of this group or of the server."""
     targets = {f"group/{group}", "all-groups", "server"}
     targets |= {f"resource/{name}" for name in snapshot.specs.resources_of(group)}
     found: dict[str, str] = {}
@@ -310,8 +311,10 @@ def _exclusion(snapshot: Snapshot, group: str) -> str:
 
 
 def rivals(snapshot: Snapshot, group: str) -> tuple[str, ...]:
-    """Return groups that must not share a server with this one. The grant depends on where they
-    are."""
+    """Return groups that must not share a server with this one.
+
+    The grant depends on where they are.
+    """
     if _exclusion(snapshot, group) != "require":
         return ()
     others = (name for name in sorted(snapshot.specs.groups) if name != group)

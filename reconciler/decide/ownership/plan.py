@@ -91,8 +91,10 @@ def plan_group(case: GroupCase) -> GroupPlan:
 
 
 def plan_deleted(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
-    """Let the owner of a group without a spec stop and release it. Only the epoch is kept for ever:
-    if the group is applied again, it begins like a new one."""
+    """Have the owner of a deleted group stop and release it.
+
+    Only the epoch is kept: if the group is applied again, it starts like a new one.
+    """
     record = snapshot.ownerships[name].record
     if record.owner is None and record.cause_code is CauseCode.DELETED:
         return None
@@ -158,12 +160,15 @@ def _ask_release(
 def _hand_over(
     case: GroupCase, record: Ownership, cause: Cause, *, must: bool = False
 ) -> GroupPlan:
-    """Ask the owner to give the group up for another server. If it has to wait for other groups, it
-    runs on until then. `must`: it leaves although it cannot start elsewhere at once."""
+    """Ask the owner to release the group for another server.
+
+    The group keeps running while it waits for other groups. With `must` it leaves even if it cannot
+    start elsewhere at once.
+    """
     snapshot, since = case.snapshot, case.waits_since_wall
     if case.operation is not None and case.operation.preempt:
         return _ask_release(case, record, cause)
-    # A person's request has waited for the groups that it needs before it was accepted.
+    # An operator's request has waited for the groups that it needs before it was accepted.
     has_waited = case.operation is not None and case.operation.requester is Requester.PERSON
     must = must or is_leaving(snapshot, record.owner or "") or has_waited
     needed = () if must else departures.needed_elsewhere(snapshot, case.name, record.owner or "")
@@ -221,8 +226,11 @@ def _owned(case: GroupCase, record: Ownership) -> GroupPlan:
 
 
 def _without_proof(case: GroupCase, record: Ownership) -> GroupPlan | None:
-    """Move a group that needs no proof as soon as its owner is silent and has not answered, unless
-    a proof that it accepts is on its way. A stall then costs a move, but powers nobody off."""
+    """Fail over a group that needs no proof once its owner is silent and has not answered.
+
+    If an accepted proof is about to arrive, wait for it. A stall then causes a failover, but no
+    power-off.
+    """
     snapshot, owner, proofs = case.snapshot, record.owner or "", case.spec.proofs
     server = snapshot.specs.servers.get(owner)
     if Proof.NONE.value not in proofs or not snapshot.specs.timing.stall_tolerance or not server:
@@ -254,8 +262,11 @@ def _stuck(case: GroupCase, record: Ownership) -> Verdict | None:
 
 
 def _without_the_store(case: GroupCase, record: Ownership) -> Verdict:
-    """Report an owner that lives but has no session. If it never reported the group as started, it
-    may have lost the store first: then nobody runs the group, and only a fence can prove that."""
+    """Report an owner that is alive but has no session.
+
+    If it never reported the group as started, it may have lost the store first: then nobody runs
+    the group, and only a fence can prove that.
+    """
     status = case.snapshot.group_status.get((record.owner or "", case.name))
     text = f"{record.owner} sends heartbeats but has no session in the store"
     if status is not None and status.epoch == record.epoch and status.phase is Phase.ONLINE:
@@ -265,8 +276,11 @@ def _without_the_store(case: GroupCase, record: Ownership) -> Verdict:
 
 
 def _leave(case: GroupCase, record: Ownership) -> GroupPlan:
-    """Move the group off a drained server. If no other server can run it together with the groups
-    that must be with it, it stays, unless the server is shutting down."""
+    """Move the group off a drained server.
+
+    If no other server can run it together with its colocated groups, it stays, unless the server is
+    shutting down.
+    """
     snapshot, owner = case.snapshot, record.owner or ""
     ends = is_leaving(snapshot, owner)
     if not ends and departures.drain_expired(snapshot, owner):
@@ -310,15 +324,17 @@ def _taken_by_rivals(case: GroupCase) -> set[str | None]:
 
 
 def _awaited_by(case: GroupCase, owner: str) -> str | None:
-    """Return the leader of this group if it leaves their server, and this one stops meanwhile."""
+    """Return this group's leader if that leaves their server and this group stops meanwhile."""
     if case.places and departures.stops_early(case.snapshot, case.name, owner, case.places):
         return case.snapshot.specs.relations.leader[case.name]
     return None
 
 
 def _to_its_group(case: GroupCase, record: Ownership) -> GroupPlan | None:
-    """Move the group to a server that fits the groups that it must be with or apart from. While no
-    such server can have it, it stays where it is, and the reason is shown."""
+    """Move the group to a server that satisfies its colocation and anti-affinity rules.
+
+    While no such server can take it, it stays where it is, and the reason is shown.
+    """
     snapshot, owner = case.snapshot, record.owner or ""
     wrong = misplaced_beside(snapshot, case.name, case.places) if case.places else None
     if wrong is None:
@@ -336,9 +352,11 @@ def _to_its_group(case: GroupCase, record: Ownership) -> GroupPlan | None:
 
 
 def _may_run_all(case: GroupCase, record: Ownership) -> str | None:
-    """Return a server that joined after every other one had failed to start the whole group, while
-    the owner still runs a part of it. Without a failure of the present specs the whole group may
-    have run here, and only something new is missing: then nothing is moved."""
+    """Return a newly joined server that may be able to run all of a partly running group.
+
+    It must have joined after every other server failed to start the whole group. Without a failure
+    under the current specs only something new may be missing, and nothing is moved.
+    """
     if not case.failures:
         return None
     snapshot, owner = case.snapshot, record.owner or ""
@@ -355,8 +373,10 @@ def _may_run_all(case: GroupCase, record: Ownership) -> str | None:
 
 
 def _leads_home(case: GroupCase, owner: str, server: str) -> bool:
-    """Return whether a move goes to the first server, or back into its server group. One from a
-    spare to another would be an outage for nothing."""
+    """Return whether a move goes to the preferred server, or back into its server group.
+
+    A move from one spare to another would be a needless outage.
+    """
     first = case.snapshot.specs.servers_of(case.name)[0]
     home, here, there = (
         server_group_of(case.snapshot, case.spec, one) for one in (first, owner, server)
@@ -365,8 +385,11 @@ def _leads_home(case: GroupCase, owner: str, server: str) -> bool:
 
 
 def _is_updating(snapshot: Snapshot) -> bool:
-    """Return whether an update is open. A failback would then take a group to an updated server
-    without the update's checks, or back to one where it has just failed them."""
+    """Return whether an update is open.
+
+    A failback would then take a group to an updated server without the update's checks, or back to
+    one where it has just failed them.
+    """
     stored = snapshot.procedures.get(CLUSTER)
     return (
         stored is not None and stored.record.is_open and stored.record.kind is ProcedureKind.UPDATE

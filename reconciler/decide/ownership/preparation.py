@@ -1,7 +1,6 @@
-"""Predicts which groups will come to this server next, so that it can get ready.
+"""Predicts which groups will come to this server next, so that it can prepare them.
 
-A prediction is no right: nothing is activated for it. A wrong one costs a few milliseconds, here or
-at the start.
+A prediction grants nothing and activates nothing. A wrong one costs a few milliseconds.
 """
 
 from reconciler.decide.memo import memoized
@@ -15,8 +14,11 @@ MOST_CANDIDATES = 600
 
 
 def groups_to_prepare(snapshot: Snapshot) -> dict[str, str]:
-    """Map each group that this server will probably get next to the stage of its owner: `doubted`,
-    `fencing`, `releasing` or `released`. What fails at one stage may work at the next."""
+    """Map each group that this server will probably get next to the stage of its handover.
+
+    The stages are `doubted`, `fencing`, `releasing` and `released`. A preparation that fails at one
+    stage may work at the next.
+    """
     found, weighed = {}, 0
     # The target reads a request for a move when the coordinator does, so before the owner is told.
     moves = open_moves(snapshot)

@@ -2,8 +2,8 @@
 
 The answers are the ordinary operations: `start` means yes, `stop` means no.
 
-Invariant: the question comes after the proof, and never replaces it. It is asked once in an epoch.
-Its time stands in the ownership record, so that the next coordinator keeps the deadline.
+Invariant: the question comes after the proof, and never replaces it. It is asked once per epoch.
+Its time is stored in the ownership record, so that the next coordinator keeps the deadline.
 """
 
 from reconciler.decide.actions import Reason

@@ -1,4 +1,4 @@
-"""Tells which servers lack something to start a group.
+"""Tells which servers are missing a prerequisite of a group.
 
 They report it themselves (`ServerReadiness`). It changes the order of the candidates, and never
 excludes one: a report may be wrong, and a failed start harms less than none.
@@ -10,8 +10,10 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def lacking(snapshot: Snapshot, group: str) -> dict[str, Lack]:
-    """Map each listed server that lacks something to the first such thing. A server that has not
-    reported in its present boot counts as ready."""
+    """Map each listed server that is missing a prerequisite to the first one.
+
+    A server that has not reported in its current boot counts as ready.
+    """
     owned = snapshot.ownerships.get(group)
     stopped = owned.record.stopped_resources if owned is not None else ()
     found: dict[str, Lack] = {}

@@ -1,7 +1,7 @@
-"""Groups that belong together or apart: what that means for a server, and for a group that runs.
+"""Applies the colocation (`with`) and anti-affinity (`apart`) rules between groups.
 
-Relations choose places, nothing else: no proof and no permit asks for them. A group that runs is
-stopped for one only if a server that fits can have it.
+These rules affect placement only, never a proof or a permit. A running group is stopped for one
+only if a suitable server can take it.
 """
 
 from collections.abc import Iterable, Sequence
@@ -16,18 +16,17 @@ from reconciler.decide.snapshot import Snapshot
 
 @dataclass(slots=True)
 class Places:
-    """Where groups run after this decision, as far as it is made: it changes while they are planned
-    one after the other.
+    """The location of each group, updated as a decision plans one group after another.
 
-    A group that is proven stopped is nowhere until a server gets it. `leaving` are groups that are
-    about to move.
+    A group that is proven stopped has no location until a server gets it. `leaving` are groups that
+    are about to move.
     """
 
     on: dict[str, str] = field(default_factory=dict)
     leaving: set[str] = field(default_factory=set)
 
     def note(self, record: Ownership) -> None:
-        """Take over what was decided about a group."""
+        """Update the locations with the decision about one group."""
         self.leaving.discard(record.group)
         if record.owner is None:
             self.on.pop(record.group, None)
@@ -38,7 +37,7 @@ class Places:
 
 
 def places_of(snapshot: Snapshot) -> Places:
-    """Return where groups run by what is stored; nothing when no group cares for another one."""
+    """Return the stored locations of the groups; nothing if no group has a placement relation."""
     places = Places()
     if snapshot.specs.relations.is_empty:
         return places
@@ -49,9 +48,11 @@ def places_of(snapshot: Snapshot) -> Places:
 
 
 def planning_order(snapshot: Snapshot, groups: Iterable[str]) -> list[str]:
-    """Return the groups in the order in which they choose their servers: leaders before their
-    followers, groups that have an owner before the others, those that name no other group before
-    those that do, and then by name."""
+    """Return the groups in the order in which they are placed.
+
+    Leaders come before their followers, groups with an owner before the others, those that name no
+    other group before those that do, and then by name.
+    """
     relations, names = snapshot.specs.relations, sorted(groups)
     if relations.is_empty:
         return names
@@ -83,8 +84,10 @@ def ruled_out(snapshot: Snapshot, group: str, server: str, places: Places) -> st
 def left_behind(
     snapshot: Snapshot, group: str, server: str, places: Places, among: Sequence[str] = ()
 ) -> str | None:
-    """Explain which group must be with this one and could not follow it to the server. `among`
-    limits the followers that count."""
+    """Explain which colocated group could not follow this one to the server.
+
+    `among` limits the followers that count.
+    """
     relations = snapshot.specs.relations
     for other in among or relations.followers.get(group, ()):
         if not _is_wanted(snapshot, other):
@@ -111,11 +114,10 @@ def incompatible(snapshot: Snapshot, group: str) -> list[str]:
 
 
 def drawbacks(snapshot: Snapshot, group: str, server: str, places: Places) -> tuple[str, ...]:
-    """Return what speaks against this server, without ruling it out: followers that could not come
-    along, and preferences that it would not meet."""
+    """Return the soft objections to this server: blocked followers and unmet preferences."""
     relations = snapshot.specs.relations
     near = relations.near.get(group, ())
-    if group not in places.on:  # its followers would have to move; what runs need not mind
+    if group not in places.on:  # its followers would have to move; a running group ignores that
         near = (*near, *relations.followers.get(group, ()))
     away = (other for other in near if places.on.get(other, server) != server)
     beside = (
@@ -132,8 +134,11 @@ def drawbacks(snapshot: Snapshot, group: str, server: str, places: Places) -> tu
 
 
 def misplaced_beside(snapshot: Snapshot, group: str, places: Places) -> str | None:
-    """Explain why a group that runs is on the wrong server; None if it is not. It follows its
-    leader once that is online elsewhere, so that a failed move of the leader disturbs it not."""
+    """Explain why a running group violates a placement relation; None if it does not.
+
+    A follower moves only once its leader is online elsewhere, so that a failed move of the leader
+    does not disturb it.
+    """
     relations, owner = snapshot.specs.relations, places.on.get(group)
     if owner is None:
         return None

@@ -1,13 +1,12 @@
-"""When a group that failed is tried again, and which failures count.
+"""Decides when a failed group is retried, and which failures count.
 
-Nothing that can pass by itself is final: after every server failed, the group is tried again with
-pauses that grow from a second to five minutes, and without end.
+After it has failed on every server, the group is retried indefinitely, with a backoff from one
+second to five minutes.
 
 The loss of a server does not delay the next failover, unless there is evidence that the group
 causes it: consecutive owners were lost while they were starting the group.
 
-Invariants: a failure of other specs than the present ones counts for nothing, nor does one that is
-stamped with a time to come.
+Invariant: failures under earlier specs, or with a timestamp in the future, do not count.
 """
 
 from collections.abc import Sequence
@@ -20,7 +19,7 @@ from specs.group import FailoverSpec
 FIRST_PAUSE_S = 1.0
 LONGEST_PAUSE_S = 300.0
 STEADY_S = 60.0
-"""A run of this length was a good one: what failed before has nothing to do with what follows."""
+"""A run of this length counts as successful, and resets the backoff."""
 
 HOUR_S = 3600.0
 FATAL_STARTS_FOR_BACKOFF = 2
@@ -30,14 +29,12 @@ LOSSES_FOR_WARNING = 3
 
 
 def pause_after(tries: int) -> float:
-    """Return the pause after that many failures in a row: 1 s, 2 s, 4 s, and so on up to five
-    minutes."""
+    """Return the backoff after that many failures in a row: 1 s, 2 s, 4 s, up to five minutes."""
     return min(LONGEST_PAUSE_S, FIRST_PAUSE_S * 2.0 ** min(max(0, tries - 1), 16))
 
 
 def counted(failures: Sequence[Failure], digest: str, wall: float) -> tuple[Failure, ...]:
-    """Return the failures that still matter: those of the present specs, without a time in the
-    future."""
+    """Return the failures that count: those under the current specs and not dated in the future."""
     return tuple(
         failure
         for failure in failures
@@ -79,11 +76,11 @@ def repeated_losses(failures: Sequence[Failure], wall: float) -> int:
 
 
 def next_try(failures: Sequence[Failure], wall: float) -> float:
-    """Return the wall-clock time of the next try, by the failures since the last good run.
+    """Return the wall-clock time of the next retry, from the failures since the last good run.
 
-    The pause grows when a planned retry has failed, not with each server that the group fails on at
-    once: otherwise a short outage would cost more, the more servers there are. Lost servers are
-    counted apart: a plug pulled soon after an outage says nothing about what was missing before.
+    The backoff grows when a scheduled retry has failed, not with each server that the group fails
+    on at once: otherwise a short outage would last longer in a larger cluster. Lost servers are
+    counted separately, because a server loss says nothing about the earlier failures.
     """
     last = min(failures[-1].at_wall, wall) if failures else float("-inf")
     if failures and failures[-1].kind is FailureKind.LOST:
@@ -96,8 +93,8 @@ def next_try(failures: Sequence[Failure], wall: float) -> float:
             continue
         is_lost = failure.kind is FailureKind.LOST
         waited_s = failure.at_wall - before
-        # A run of several epochs, moved in between, was as good. While servers are lost the time
-        # that passes is that of their boots.
+        # A run across several epochs, with moves in between, also counts as successful. While
+        # servers are being lost, the elapsed time is only that of their boots.
         is_steady = waited_s - pause_s >= STEADY_S and not is_lost
         if is_steady or failure.ran_s >= STEADY_S:
             failed = 0
@@ -108,9 +105,10 @@ def next_try(failures: Sequence[Failure], wall: float) -> float:
 
 
 def resets_in_an_hour(snapshot: Snapshot, group: str, epoch: int) -> int:
-    """Count how often the group cost a server within the last hour because it could not be stopped.
+    """Count the server resets in the last hour that were caused by the group failing to stop.
 
-    Coordinators of older releases do not note that; their verdicts tell, until the specs change.
+    Coordinators of older releases do not record resets; their verdicts show them, until the specs
+    change.
     """
     verdict, owned = snapshot.verdicts.get(group), snapshot.ownerships.get(group)
     known = verdict.record.failures if verdict else ()

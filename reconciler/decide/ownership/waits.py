@@ -1,6 +1,6 @@
-"""What a group waits for before it starts or stops: other groups, each for a limited time.
+"""Makes a group wait for other groups before it starts or stops, each with a timeout.
 
-Invariant: a wait says since when it lasts and what follows. No permit depends on one.
+Invariant: a wait reports when it began and what happens next. No permit depends on one.
 """
 
 from collections.abc import Collection, Iterable
@@ -15,10 +15,13 @@ from specs.group import AfterSpec, StopAfterSpec
 
 @dataclass(frozen=True, slots=True)
 class Wait:
-    """`reasons` has a sentence for each group that is waited for, `first` is one of them.
-    `look_wall` is when the next time-out ends (0: all have). `goes_on_wall` is when the group goes
-    on without the others (0: it does not). `refused` means that a time-out is over, and the group
-    does not go on."""
+    """A group's wait for other groups.
+
+    `reasons` has a message for each awaited group, and `first` is one of these groups. `look_wall`
+    is when the next timeout expires (0: all have). `goes_on_wall` is when the group proceeds
+    without the others (0: it does not). `refused` means that a timeout has expired and the group
+    does not proceed.
+    """
 
     since_wall: float
     reasons: tuple[str, ...]
@@ -30,8 +33,7 @@ class Wait:
 
 @dataclass(frozen=True, slots=True)
 class _Words:
-    """What the other group has to do, and what this one does after the time-out: it goes on, or it
-    does not."""
+    """The wording of a wait: what the other group must do, and what follows the timeout."""
 
     wanted: str
     goes_on: str
@@ -52,8 +54,10 @@ _LEAVE = _Words("to stop", "leaves all the same", "goes on waiting")
 def wait_to_start(
     snapshot: Snapshot, group: str, since_wall: float, stopping: Collection[str] = ()
 ) -> Wait | None:
-    """Return what the group waits for before it starts; None if it may start. Groups that are
-    `stopping` do not count as online."""
+    """Return what the group waits for before it starts; None if it may start.
+
+    Groups that are `stopping` do not count as online.
+    """
     missing, entries = _missing(snapshot, group), snapshot.specs.groups[group].spec.after
     needed = (entry for entry in entries if entry in missing or entry.group in stopping)
     return _wait(snapshot, needed, since_wall, _START)
@@ -70,8 +74,7 @@ def _missing(snapshot: Snapshot, group: str) -> tuple[AfterSpec, ...]:
 
 
 def wait_to_stop(snapshot: Snapshot, group: str, since_wall: float) -> Wait | None:
-    """Return what the group waits for before an operator's request stops it; None if it may
-    stop."""
+    """Return what the group waits for before a requested stop; None if it may stop."""
     entries = snapshot.specs.groups[group].spec.stop_after
     running = [entry for entry in entries if runs(snapshot, entry.group)]
     return _wait(snapshot, running, since_wall, _STOP)
@@ -80,7 +83,7 @@ def wait_to_stop(snapshot: Snapshot, group: str, since_wall: float) -> Wait | No
 def wait_to_restart(
     snapshot: Snapshot, entries: Iterable[AfterSpec], since_wall: float
 ) -> Wait | None:
-    """Return the wait of a running group for those that it would need on another server."""
+    """Return a running group's wait for the groups that it needs to restart on another server."""
     return _wait(snapshot, entries, since_wall, _START)
 
 
@@ -107,7 +110,7 @@ def _wait(
     since_wall: float,
     words: _Words,
 ) -> Wait | None:
-    """Return the wait for these groups, without those whose time-out lets the group go on."""
+    """Return the wait for these groups, except those whose timeout lets the group proceed."""
     found = []
     for entry in entries:
         end, goes_on = since_wall + entry.timeout, entry.then in ("start", "stop")

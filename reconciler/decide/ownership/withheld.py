@@ -1,10 +1,11 @@
-"""Resources that must wait because another server may have half of them.
+"""Blocks resources that may be partly active on another server.
 
-A resource that never came up and cannot be stopped either does not hold its group back when that
-moves. It is left behind, and no other server starts it while the boot that may have half of it
-lives, unless somebody changed its spec.
+A resource that never started and cannot be stopped either does not keep its group from moving. It
+is left behind, and no other server starts it until the boot on which it may be active has ended, or
+its spec changes.
 
-Invariant: what is withheld also stands in `stopped_resources`, which agents of every version obey.
+Invariant: a withheld resource is also listed in `stopped_resources`, which agents of every version
+obey.
 """
 
 from reconciler.decide.records import Ownership, Withheld
@@ -13,8 +14,10 @@ from reconciler.decide.snapshot import Snapshot, resource_digest
 
 
 def withheld_for(snapshot: Snapshot, record: Ownership, owner: str) -> tuple[Withheld, ...]:
-    """Return the resources that this owner must not start, by the last release and the boots of the
-    other servers."""
+    """Return the resources that this owner must not start, as they may be active elsewhere.
+
+    That follows from the last release and the boots of the other servers.
+    """
     found = {each.resource: each for each in record.withheld}
     release = snapshot.releases.get(record.group)
     if release is not None and release.record.epoch == record.epoch:
@@ -38,7 +41,7 @@ def stopped_with(record: Ownership, withheld: tuple[Withheld, ...]) -> tuple[str
 
 
 def why_withheld(record: Ownership) -> tuple[str, ...]:
-    """Return one sentence for each withheld resource."""
+    """Return one message for each withheld resource."""
     return tuple(
         f"{each.resource} waits: it may be partly started on {each.server}, which cannot stop it; "
         f"correct its spec or restart {each.server}"

@@ -1,4 +1,4 @@
-"""Describes what an agent of other cluster suites says of itself: its parameters and its actions.
+"""Models the metadata of an OCF resource agent or fence agent: its parameters and actions.
 
 Servers report it, so these models are a part of records. `reconciler.agent_metadata` reads it from
 the XML that the agents print.
@@ -14,8 +14,11 @@ class _Part(BaseModel):
 
 
 class AgentParameter(_Part):
-    """One parameter. `kind` is the word of the metadata, such as "string", "integer" or "boolean";
-    `choices` are the values of a "select". `default` is None if the metadata name none."""
+    """One parameter.
+
+    `kind` is the word of the metadata, such as "string", "integer" or "boolean"; `choices` are the
+    values of a "select". `default` is None if the metadata name none.
+    """
 
     name: str
     kind: str = "string"
@@ -30,8 +33,10 @@ class AgentParameter(_Part):
 
 
 class AgentAction(_Part):
-    """One action, with the time-out and the interval that the agent's author advises; 0 if none is
-    named. Only `monitor` has different depths. `automatic` is for fence agents."""
+    """One action of an agent, with its recommended timeout and interval (0 if none is given).
+
+    Only `monitor` has different depths. `automatic` is for fence agents.
+    """
 
     name: str
     timeout_s: float = 0.0
@@ -41,7 +46,7 @@ class AgentAction(_Part):
 
 
 class AgentMetadata(_Part):
-    """Everything that the agent says of itself."""
+    """The complete metadata of a resource agent or fence agent."""
 
     name: str = ""
     summary: str = ""

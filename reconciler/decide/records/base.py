@@ -6,13 +6,17 @@ from pydantic import BaseModel, ConfigDict, Field
 
 SCHEMA = 1
 OLDEST_SCHEMA = max(1, SCHEMA - 1)
-"""Agents can also read this schema. They write none newer than the oldest agent in session can
-read."""
+"""Agents can also read this schema.
+
+They write none newer than the oldest agent in session can read.
+"""
 
 
 class Record(BaseModel):
-    """The base of all records. A record of a newer schema is refused, because its meaning is
-    unknown here."""
+    """The base of all records.
+
+    A record of a newer schema is refused, because its meaning is unknown here.
+    """
 
     model_config = ConfigDict(frozen=True, extra="ignore", defer_build=True)
 

@@ -1,9 +1,9 @@
-"""Codes for what rules must know of a text that people read.
+"""Defines the cause codes that rules compare instead of human-readable text.
 
-Rules compare codes only, so every sentence may be reworded. The first agents stored no codes, and
-compared how a few texts begin. Those beginnings stand in this module alone: records without a code
-are understood by them, and records with one still begin so, for an agent of the first release that
-reads them during a rolling upgrade.
+Rules compare codes only, so messages may be reworded. The first agents stored no codes, and
+compared the prefixes of a few texts. Those prefixes are defined only here: records without a code
+are interpreted by them, and records with one still begin with them, so that agents of the first
+release can read them during a rolling upgrade.
 """
 
 from collections.abc import Callable, Mapping
@@ -66,7 +66,7 @@ class Cause:
 
     @property
     def detail(self) -> str:
-        """Return the text without the beginning that its code adds."""
+        """Return the text without the prefix that belongs to its code."""
         return self.text.removeprefix(_FIRST_TEXTS.get(self.code, ""))
 
     def or_else(self, text: str) -> "Cause":
@@ -121,7 +121,7 @@ class RequestedRecord(Record):
 
 
 def name_of(requester: Requester, detail: str) -> str:
-    """Return how a record names who asked, if that was no person."""
+    """Return the value of `who` for a requester that is not an operator."""
     return _FIRST_REQUESTERS[requester] + detail
 
 

@@ -8,8 +8,11 @@ from reconciler.decide.records.base import Record
 
 
 class FenceReason(StrEnum):
-    """Why a server is fenced. Agents of every version compare these texts, so they are codes and
-    must not be reworded. `clusterctl.views.liveness` has the sentences for people."""
+    """Why a server is fenced.
+
+    Agents of every version compare these texts, so they are codes and must not be reworded.
+    `clusterctl.views.liveness` has the messages for people.
+    """
 
     SILENT = "silent and unanswered"
     DEAF = "heard, but it hears no majority, and has not answered"
@@ -115,10 +118,13 @@ class KnownDevice(BaseModel):
 
 
 class Identity(Record):
-    """run/identities/<server>: which machine this server is, as it reports itself (SMBIOS UUID, ""
-    without one), the `boots` that ran on it, and the fence devices that are known to be its own.
-    `virtual` means that a hypervisor can pause it together with its watchdog. It is None while
-    that is unknown: agents before 0.3.0 do not report it, and drop it when they write."""
+    """run/identities/<server>: the machine on which this server runs, as it reports itself.
+
+    It has the SMBIOS UUID ("" without one), the `boots` that ran on the machine, and the fence
+    devices known to belong to it. `virtual` means that a hypervisor can pause it together with its
+    watchdog. It is None while that is unknown: agents before 0.3.0 do not report it, and drop it
+    when they write.
+    """
 
     server: str
     uuid: str = ""
@@ -139,8 +145,7 @@ class DrillStep(StrEnum):
 
 
 class Drill(Record):
-    """run/drills/<server>: the last drill of its fencing, in which a drained server is really
-    switched off and on.
+    """run/drills/<server>: the last fence drill, which powers a drained server off and on.
 
     `boot_id` was running when the drill began, and must end. `passed` is None while the drill is
     running; `detail` tells what failed, or how it went. Of the fence that worked it keeps the

@@ -1,4 +1,4 @@
-"""Records groups: who may run one, who gave one up, and the coordinator's verdict."""
+"""Defines the records of groups: ownership, release, and the coordinator's verdict."""
 
 from collections.abc import Mapping
 from enum import StrEnum
@@ -16,7 +16,7 @@ class Wanted(StrEnum):
 
 
 class Proof(StrEnum):
-    """Why no other server can run the group any more (docs/internals/safety-argument.md)."""
+    """The kind of proof that the previous owner has stopped (docs/internals/safety-argument.md)."""
 
     NEVER_OWNED = "never-owned"
     RELEASED = "released"
@@ -35,8 +35,10 @@ class Candidate(Record):
 
 
 class Withheld(Record):
-    """A resource that may be partly active on `server` since that boot, so that no other server
-    starts it. `spec` is the digest of the spec for which that holds."""
+    """A resource that may be partly active on `server` in that boot, so no other may start it.
+
+    `spec` is the digest of the spec for which that holds.
+    """
 
     resource: str
     spec: str
@@ -109,10 +111,11 @@ class Release(CausedRecord):
 
 
 class MirrorRecord(Record):
-    """run/mirrors/<resource>: the servers that have all acknowledged data of a mirrored disk, and
-    the id of that data's generation. No other server may serve it.
+    """run/mirrors/<resource>: the servers that have all acknowledged data of a mirrored disk.
 
-    The group's owner writes it, compared with its ownership. The coordinator writes it when an
+    It also names that data's generation. No other server may become primary.
+
+    The group's owner writes it, conditional on its ownership. The coordinator writes it when an
     operator discards the data of the servers in `given_up`, which stay in the record until both
     sides are current.
 
@@ -136,8 +139,11 @@ class MirrorRecord(Record):
 
 
 class Phase(StrEnum):
-    """The state of a group as shown to people. RECOVERING is never stored: it means that the owner
-    is in doubt, and the cluster is about to find out or to fence it."""
+    """The state of a group as shown to people.
+
+    RECOVERING is never stored: it means that the owner is in doubt, and the cluster is about to
+    find out or to fence it.
+    """
 
     ONLINE = "online"
     OFFLINE = "offline"
@@ -181,8 +187,11 @@ class Verdict(Record):
 
 
 class FailureKind(StrEnum):
-    """How an epoch ended. FAILED: its owner gave it up. STUCK: its owner could not stop it. LOST:
-    its owner was fenced or restarted soon after it got the group."""
+    """How an epoch ended.
+
+    FAILED: its owner gave it up. STUCK: its owner could not stop it. LOST: its owner was fenced or
+    restarted soon after it got the group.
+    """
 
     FAILED = "failed"
     STUCK = "stuck"
@@ -190,10 +199,13 @@ class FailureKind(StrEnum):
 
 
 class Failure(Record):
-    """One failed run of a group on a server. It counts towards the failover limit for a while.
-    `spec` is the digest of the specs that failed, `ran_s` the time from the grant to the failure.
-    `everywhere` means that no other server could have run it either. `while_starting` says
-    whether a lost server was still starting the group; None means unknown."""
+    """One failed run of a group on a server.
+
+    It counts towards the failover limit for a while. `spec` is the digest of the specs that failed,
+    `ran_s` the time from the grant to the failure. `everywhere` means that no other server could
+    have run it either. `while_starting` says whether a lost server was still starting the group;
+    None means unknown.
+    """
 
     server: str
     epoch: int

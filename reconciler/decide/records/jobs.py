@@ -6,7 +6,10 @@ from reconciler.decide.records.base import Record
 
 
 class RunOutcome(StrEnum):
-    """INTERRUPTED means that nobody saw the end: the group was stopped, or its server was lost."""
+    """The outcome of a job's run.
+
+    INTERRUPTED means that its end was not observed: the group was stopped, or its server was lost.
+    """
 
     RUNNING = "running"
     SUCCEEDED = "succeeded"
@@ -15,8 +18,11 @@ class RunOutcome(StrEnum):
 
 
 class JobRun(Record):
-    """One run, for the tick at `tick_wall`. `pid` is set once the program was executed, and
-    `log_from` is where its output begins in the log of the resource."""
+    """One run, for the tick at `tick_wall`.
+
+    `pid` is set once the program was executed, and `log_from` is where its output begins in the log
+    of the resource.
+    """
 
     tick_wall: float
     server: str

@@ -1,4 +1,4 @@
-"""Records requests for what only a server itself has, and its answers: logs, usage, decisions."""
+"""Defines the requests for a server's local logs, usage and decisions, and their responses."""
 
 from typing import Annotated
 

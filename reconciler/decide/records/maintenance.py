@@ -1,6 +1,6 @@
-"""Records maintenance: pauses, groups that are to go back, and the one procedure in progress.
+"""Defines the maintenance records: pauses, move-backs, and the one procedure in progress.
 
-Agents of the first release know none of these areas, and pass over them.
+Agents of the first release ignore these keys.
 """
 
 from enum import StrEnum
@@ -12,7 +12,7 @@ from reconciler.decide.records.servers import Cordon
 from reconciler.decide.wall_time import date_and_time
 
 FEATURE = "maintenance"
-"""Stands in the session of an agent that obeys these records."""
+"""Listed in the session of an agent that obeys these records."""
 
 CLUSTER = "cluster"
 """The target of a pause of everything, and the name under which the procedure is stored."""
@@ -43,7 +43,7 @@ def pause_name(target: str) -> str:
 
 
 def pause_words(pause: Pause) -> str:
-    """Return a sentence such as `group/web is paused until 2026-03-01 16:40:05 UTC (by ann)`."""
+    """Return a message such as `group/web is paused until 2026-03-01 16:40:05 UTC (by ann)`."""
     subject = "the cluster" if pause.target == CLUSTER else pause.target
     until = f" until {date_and_time(pause.until_wall)}" if pause.until_wall else ""
     why = f": {pause.why}" if pause.why else ""
@@ -84,7 +84,10 @@ class ProcedureKind(StrEnum):
 
 
 class ProcedureState(StrEnum):
-    """HALTED waits for a person. CANCELLING is set by one, and the coordinator then tidies up."""
+    """The state of a procedure.
+
+    HALTED waits for an operator. An operator sets CANCELLING, and the coordinator then cleans up.
+    """
 
     RUNNING = "running"
     HALTED = "halted"

@@ -1,5 +1,6 @@
-"""Records what servers report about their side of a mirrored disk. This is status, which proves
-nothing.
+"""Records what servers report about their side of a mirrored disk.
+
+This is status, which proves nothing.
 
 Written by `loops.mirror_reporter`; read by the coordinator, `clusterctl mirror` and monitors. Sizes
 are in bytes, rates in bytes a second, and `*_wall` is in wall-clock seconds.
@@ -44,8 +45,10 @@ class MirrorCheck(Record):
 
 
 class MirrorResult(Record):
-    """The result of an operator's request on this side. `generation` is that of the data here, for
-    a promotion."""
+    """The result of an operator's request on this side.
+
+    `generation` is that of the data here, for a promotion.
+    """
 
     operation: str
     ok: bool
@@ -56,13 +59,12 @@ class MirrorResult(Record):
 class MirrorStatus(Record):
     """status/<server>/mirrors/<resource>: one side, as its engine reports it.
 
-    `serving` is True on the side that serves the disk, at `epoch`; `stage` (alone, joining, both)
-    and `verdict` (the outcome of the last meeting) belong to that side. `consistent` is False on
-    the unfinished target of a copy. `unfit` tells why this side could not serve, although the
-    cluster's record may name it; "" if nothing here speaks against it. `to_copy` is what the other
-    side lacks, or what has yet to arrive here; `rate` and `seconds_left` are known while copying.
-    `as_of_wall` is the time up to which this side has all data; None means now. `engine` is False
-    while none is running.
+    `serving` is True on the primary, at `epoch`; `stage` (alone, joining, both) and `verdict` (the
+    outcome of the last meeting) belong to that side. `consistent` is False on the unfinished target
+    of a copy. `unfit` tells why this side could not serve, although the cluster's record may name
+    it; "" if nothing here speaks against it. `to_copy` is what the other side lacks, or what has
+    yet to arrive here; `rate` and `seconds_left` are known while copying. `as_of_wall` is the time
+    up to which this side has all data; None means now. `engine` is False while none is running.
 
     `generation` is that of the data here, and `ancestors` are the older ones that it came from.
     `served` means that this side served last, and is not known to have stopped in order.

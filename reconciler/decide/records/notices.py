@@ -1,4 +1,4 @@
-"""Records how far each Notifier has come, and the failures that outside monitors posted."""
+"""Defines the records of each Notifier's progress, and of failures posted by external monitors."""
 
 from pydantic import BaseModel, Field
 
@@ -6,7 +6,7 @@ from reconciler.decide.records.base import Record
 
 
 class DeferredMail(BaseModel, frozen=True, defer_build=True):
-    """A notice that the mail server wants to be given again for the recipients `to`."""
+    """A notification that the mail server deferred for the recipients `to`."""
 
     id: str
     title: str
@@ -19,11 +19,12 @@ class DeferredMail(BaseModel, frozen=True, defer_build=True):
 class Delivery(Record):
     """run/notices/<notifier>: all that another server needs to continue sending.
 
-    Events up to the store's revision `through` are dealt with. `sender` sends the next notice, at
-    the earliest `pause_s` after this record was written. `busy_wall` runs ahead of the clock by one
-    `groupInterval` for each recent notice. `told` maps the fingerprint of each event that was sent
-    to its time. `failures` counts the failed tries in a row, and `waiting` the events behind them.
-    `deferred` are mails that reached only some of their recipients, oldest first.
+    Events up to the store's revision `through` are dealt with. `sender` sends the next
+    notification, at the earliest `pause_s` after this record was written. `busy_wall` runs ahead of
+    the clock by one `groupInterval` for each recent notification. `told` maps the fingerprint of
+    each event that was sent to its time. `failures` counts the failed tries in a row, and `waiting`
+    the events behind them. `deferred` are mails that reached only some of their recipients, oldest
+    first.
     """
 
     through: int = 0

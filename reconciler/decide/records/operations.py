@@ -1,4 +1,4 @@
-"""Records what operators ask for once."""
+"""Defines the record of an operation, which is a one-time request of an operator."""
 
 from enum import StrEnum
 

@@ -7,11 +7,14 @@ from pydantic import BaseModel, Field
 from reconciler.decide.records.base import Record
 
 FEATURE = "port-tests"
-"""Stands in the session of an agent that answers."""
+"""Listed in the session of an agent that supports port tests."""
 
 
 class PortState(StrEnum):
-    """CLOSED: the server itself says that nothing listens, so the way to it is free."""
+    """The result of a port test.
+
+    CLOSED means that the server refused the connection, so no firewall blocks the port.
+    """
 
     OPEN = "open"
     CLOSED = "closed"

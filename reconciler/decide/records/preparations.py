@@ -3,7 +3,7 @@
 from reconciler.decide.records.base import Record
 
 FEATURE = "preparations"
-"""In the session of an agent that writes this record."""
+"""Listed in the session of an agent that writes this record."""
 
 
 class Prepared(Record):

@@ -1,6 +1,7 @@
-"""Records what a server lacks to start the resources that it may have to start one day.
+"""Defines the records of prerequisites that a server is missing for the resources it may run.
 
-A lack is a reason to prefer another server. It never proves anything, and it excludes nobody.
+A missing prerequisite makes placement prefer another server. It is no proof, and excludes no
+server.
 """
 
 from collections.abc import Iterator
@@ -15,7 +16,7 @@ from reconciler.decide.records.port_tests import PortTest
 
 
 class LackCode(StrEnum):
-    """The kinds of things that a server can lack. `clusterctl.views.readiness` has the sentences.
+    """The kinds of missing prerequisites. `clusterctl.views.readiness` has the messages.
 
     INTERPRETER runs a script. FILE_SYSTEM is a kind that the kernel does not have. SUBNET is an
     address whose network the server is not in. PORT is one that another program uses. REFUSED is a
@@ -42,7 +43,7 @@ class LackCode(StrEnum):
 
 
 class Lack(BaseModel):
-    """One thing that is missing. `code` is a `LackCode`, or one of a newer version."""
+    """One missing prerequisite. `code` is a `LackCode`, or one of a newer version."""
 
     model_config = ConfigDict(frozen=True, extra="ignore")
 
@@ -94,7 +95,7 @@ class Findings(BaseModel):
 
 
 class ServerReadiness(Record):
-    """status/<server>/readiness: what a server found out without starting anything.
+    """status/<server>/readiness: the results of a server's checks, made without starting anything.
 
     `checked` maps each resource that was checked to its group, in the specs of `revision`. `lacks`
     and `facts` are by resource. Facts, such as the version of a program, should be equal on all
@@ -123,7 +124,7 @@ class ServerReadiness(Record):
 
 
 class Inquiry(Record):
-    """run/inquiries/<id>: asks every server what it lacks for resources that are not applied yet.
+    """run/inquiries/<id>: asks every server to check resources that are not applied yet.
 
     `resources` are by name, as JSON. The key ends with the lease of the command that asks. `agents`
     are resource agents whose metadata it wants to know, with all descriptions if `texts` is set;

@@ -8,11 +8,11 @@ class Session(Record):
     """run/sessions/<server>: proves that this agent is alive. Bound to its lease.
 
     `incarnation` changes with every session, `boot_id` with every power-on. `watchdog_s` is the
-    time-out W of the hardware watchdog, which stays armed until the end of this boot (0: none).
-    `dead_man_s` is the longest deadline D that the pulse enforces or is about to enforce (0: an
-    agent that does not report it). The record is written again, with the same incarnation, before
-    either becomes longer. `reads_schema` is the newest schema of records that this agent can read;
-    this record itself always has the oldest one.
+    timeout W of the hardware watchdog, which stays armed until the end of this boot (0: none).
+    `dead_man_s` is the longest deadline D that the heartbeat daemon enforces or is about to enforce
+    (0: an agent that does not report it). The record is written again, with the same incarnation,
+    before either becomes longer. `reads_schema` is the newest schema of records that this agent can
+    read; this record itself always has the oldest one.
     """
 
     server: str
@@ -25,14 +25,14 @@ class Session(Record):
     watchdog_s: float = 0.0
     dead_man_s: float = 0.0
     reads_schema: int = 1
-    features: tuple[str, ...] = ()  # what this agent obeys, and older ones pass over
+    features: tuple[str, ...] = ()  # supported features, which older agents ignore
     vocabulary: str = ""  # the id of its `PublishedVocabulary`; agents before 0.3.0 have none
 
 
 class StoreLife(Record):
     """run/store: which etcd cluster these records belong to, and how often it was restored.
 
-    A `store_id` that differs from the present one means that a backup was restored and nobody has
+    A `store_id` that differs from the current one means that a backup was restored and nobody has
     run `store restored` yet. The first 16 bits of every epoch are the `generation`. `doubted` are
     servers that may still run something from before.
     """
@@ -52,7 +52,7 @@ class Coordinator(Record):
 
 
 class Cordon(RequestedRecord):
-    """run/cordons/<server>: the server takes no groups, and gives away those that it has.
+    """run/cordons/<server>: the server accepts no groups, and evacuates those that it has.
 
     With a `boot_id` this is only for that boot, which is being shut down; otherwise it lasts until
     `undrain`. `last_boot` means that an operator drained the server, and this boot of it is being
@@ -74,17 +74,16 @@ class Cordon(RequestedRecord):
 
     @property
     def ending_boot(self) -> str:
-        """Return the boot that is being shut down in order; "" if there is none."""
+        """Return the boot that is being shut down gracefully; "" if there is none."""
         return self.boot_id or self.last_boot
 
 
 class Hold(Record):
-    """run/holds/<server>: the agent of this boot may be stopped until then; see
-    `servers.agent_hold`.
+    """run/holds/<server>: lets this boot's agent be down for a time; see `servers.agent_hold`.
 
     `id` is the operation that asked for it, `for_s` how long it may last in total. `in_force` means
-    that the server's pulse has extended its deadline, `released` that somebody ended the hold
-    early.
+    that the server's heartbeat daemon has extended its deadline, `released` that somebody ended the
+    hold early.
     """
 
     server: str
@@ -102,8 +101,8 @@ class Promise(Record):
     """run/promises/<server>: this boot fences itself when it is cut off; see `servers.promises`.
 
     `dead_man_s` and `watchdog_s` are its longest D and W. `servers` is a digest of the servers
-    among which it counts a majority. `hardware` means that its watchdog runs on while it stands
-    still.
+    among which it counts a majority. `hardware` means that its watchdog runs on while it is
+    stalled.
     """
 
     server: str
@@ -115,9 +114,11 @@ class Promise(Record):
 
 
 class Challenge(Record):
-    """run/challenges/<server>: asks the server to answer through the store if it is alive (nonce).
-    `deaf` means that the server is heard, and is asked because it reported that it hears no
-    majority."""
+    """run/challenges/<server>: asks the server to prove that it is alive by storing the nonce.
+
+    `deaf` means that its heartbeats arrive, and it is asked because it reported that it hears no
+    majority.
+    """
 
     server: str
     challenger: str

@@ -1,5 +1,7 @@
-"""Records what servers report about themselves, and events. They are shown to people, and never
-prove anything."""
+"""Records what servers report about themselves, and events.
+
+They are shown to people, and never prove anything.
+"""
 
 from enum import StrEnum
 from typing import Any
@@ -25,8 +27,7 @@ class ResourceStatus(Record):
 
 
 class Retry(Record):
-    """A resource that cannot start while the rest of its group runs: why it failed `tries` times,
-    and when it is tried again."""
+    """A resource that cannot start while the rest of its group runs, and when it is retried."""
 
     resource: str
     reason: str
@@ -35,8 +36,11 @@ class Retry(Record):
 
 
 class FailoverReport(Record):
-    """How a group came to its owner after a fault. `seconds` counts from the last heartbeat of a
-    previous owner that was lost until the group was online."""
+    """How a group came to its owner after a fault.
+
+    `seconds` counts from the last heartbeat of a previous owner that was lost until the group was
+    online.
+    """
 
     previous_owner: str
     epoch: int
@@ -106,14 +110,13 @@ class ServerStatus(Record):
 
 
 class ServerFacts(Record):
-    """status/<server>/facts: what a server measured on itself, for `clusterctl doctor` and the
-    checks of `apply`.
+    """status/<server>/facts: a server's own measurements, for `doctor` and the checks of `apply`.
 
     `fsync_ms` and `store_ms` are the slowest of a few tries. `boot_s` is the time from power-on to
     the agent's first start. `interfaces` maps a network to the interface with this server's
     address. `clock_offsets` tells by how many seconds another server's clock is ahead.
     `certificates` maps a certificate's name to its expiry time. `watchdog_least_s` is the shortest
-    time-out that its watchdog supports, 0 if that is not known. `nvme_host` is its NVMe host id, by
+    timeout that its watchdog supports, 0 if that is not known. `nvme_host` is its NVMe host id, by
     which a namespace tells writers apart. `hypervisor` is the vendor of a virtual machine.
     """
 
@@ -144,8 +147,11 @@ class FinalActionTaken(Record):
 
 
 class MonitorState(StrEnum):
-    """The state of a monitor on one server. OFFLINE: it does not probe now, because its target is
-    not online here. PARKED: its recovery has done everything it may, and the probe still fails."""
+    """The state of a monitor on one server.
+
+    OFFLINE: it does not probe now, because its target is not online here. PARKED: its recovery has
+    done everything it may, and the probe still fails.
+    """
 
     HEALTHY = "healthy"
     SUSPECT = "suspect"
@@ -156,8 +162,7 @@ class MonitorState(StrEnum):
 
 
 class MonitorStatus(Record):
-    """status/<server>/monitors/<monitor>: the state, and the counters of the recovery on this
-    server.
+    """status/<server>/monitors/<monitor>: a monitor's state and recovery counters on one server.
 
     `failures` and `healthy` count probes in a row. `spec` is a digest of the monitor's spec: the
     counters belong to it, and start from zero with another one. `waiting` tells why the next step

@@ -1,5 +1,6 @@
-"""Records what a server reports about its disks, for the checks of `clusterctl apply`. A part of
-`ServerFacts`.
+"""Records what a server reports about its disks, for the checks of `clusterctl apply`.
+
+A part of `ServerFacts`.
 
 Sizes are in bytes. The data are up to five minutes old, so a device that is missing here may exist.
 """
@@ -12,8 +13,11 @@ class _Fact(BaseModel):
 
 
 class Device(_Fact):
-    """One block device with all its names, the kernel's first. `use` tells what uses it besides the
-    cluster, `holds` what is on it, such as "ext4"; "" if nothing is known."""
+    """One block device with all its names, the kernel's first.
+
+    `use` tells what uses it besides the cluster, `holds` what is on it, such as "ext4"; "" if
+    nothing is known.
+    """
 
     names: tuple[str, ...]
     size: int = 0

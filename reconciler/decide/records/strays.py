@@ -6,9 +6,12 @@ from reconciler.decide.records.base import Record
 
 
 class FoundStray(Record):
-    """One stray instance. Unless it is `certain`, it is not stopped, but one that is `likely`
-    holds up a start. One that is `named` surely runs on that server, as a unit, container, domain
-    or DRBD device of the resource. `error` tells why it could not be stopped."""
+    """One stray instance.
+
+    Unless it is `certain`, it is not stopped, but one that is `likely` holds up a start. One that
+    is `named` surely runs on that server, as a unit, container, domain or DRBD device of the
+    resource. `error` tells why it could not be stopped.
+    """
 
     group: str
     detail: str

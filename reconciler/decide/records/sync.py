@@ -38,7 +38,7 @@ class Difference(BaseModel, frozen=True, defer_build=True):
 
 
 class Baseline(BaseModel, frozen=True, defer_build=True):
-    """The last moment at which the cluster had what the files said. `digest` is of the files."""
+    """The last time at which the cluster matched the files. `digest` is that of the files."""
 
     revision: int
     origin: str
@@ -81,7 +81,7 @@ class SyncStatus(Record, defer_build=True):
 
 
 class Exemption(BaseModel, frozen=True, defer_build=True):
-    """A time in which the files are not applied: to one object (an override), or at all.
+    """A period in which the files are not applied, either to one object (an override) or at all.
 
     `inventoried` means that the object came from the files, so it goes if they no longer have it.
     """
@@ -96,7 +96,7 @@ class Exemption(BaseModel, frozen=True, defer_build=True):
 
 
 class SyncControl(Record, defer_build=True):
-    """run/sync/control: what people ask of the syncer.
+    """run/sync/control: the operators' requests to the syncer.
 
     `overrides` are keyed by "Kind/name". One that has ended stays until the files were applied
     again. `confirmed` is the `question` to which `confirmed_by` said yes.

@@ -1,5 +1,6 @@
-"""Maps each area of the store to its kind of record. A new kind is declared here, in `keys`, and in
-`Snapshot`.
+"""Maps each area of the store to its kind of record.
+
+A new kind is declared here, in `keys`, and in `Snapshot`.
 
 The agents' copy of the store, the reader of `clusterctl` and the tests use these tables.
 """

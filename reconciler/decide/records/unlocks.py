@@ -1,4 +1,4 @@
-"""Records that a person has a shared disk unlocked (`clusterctl volume unlock`)."""
+"""Defines the record of a shared disk that an operator unlocked (`clusterctl volume unlock`)."""
 
 from reconciler.decide.records import Record
 

@@ -1,11 +1,11 @@
-"""`agent hold`: an agent may be away for longer than the dead-man deadline, for maintenance.
+"""`agent hold`: lets an agent be down for longer than the dead-man deadline, for maintenance.
 
-Order: the hold is recorded, then the server's own agent lets its pulse stretch the deadline, then
-the record says so (`in_force`); only that ends the operation.
+Order: the hold is recorded, then the server's own agent has its heartbeat daemon extend the
+deadline, then the record says so (`in_force`); only that ends the operation.
 
-Invariants: a hold proves nothing and delays no fence. It stretches the deadline of what runs under
-`onStoreLoss: keep` only: nobody takes such a group over because time has passed. A server with a
-group under `stop` is not held. A hold is bounded, and the pulse ends it by its own clock.
+Invariants: a hold proves nothing and delays no fence. It extends the deadline only for groups under
+`onStoreLoss: keep`, which are never taken over on a timeout. A server with a group under `stop` is
+not held. A hold is bounded, and the heartbeat daemon ends it by its own clock.
 """
 
 from reconciler.decide.actions import Advice, Effect, Reason, StretchDeadline, Write
@@ -23,11 +23,11 @@ from reconciler.decide.snapshot import Snapshot, Stored
 from reconciler.decide.wall_time import clock_time
 
 LONGEST_S = 4 * 3600.0
-"""The same bound is in the pulse (`reconciler.pulse.deadman`)."""
+"""The maximum length of a hold. `reconciler.pulse.deadman` enforces the same limit."""
 
 
 def hold_of(snapshot: Snapshot, server: str) -> Hold | None:
-    """Return the hold that lets this server's agent be away now or soon."""
+    """Return the current or pending hold that lets this server's agent be down."""
     stored = snapshot.holds.get(server)
     if stored is None:
         return None
@@ -49,7 +49,7 @@ def _other_boot(snapshot: Snapshot, hold: Hold) -> bool:
 def hold_step(
     snapshot: Snapshot, keys: Keys, operation: Operation
 ) -> tuple[tuple[bool, str | Advice] | None, Write | None]:
-    """Return ((ok, sentence) once the operation has ended, the record to write now)."""
+    """Return ((ok, message) once the operation has ended, the record to write now)."""
     server = operation.target.removeprefix("server/")
     if server not in snapshot.specs.servers:
         return (False, f"there is no server {server}"), None
@@ -125,8 +125,10 @@ def _released(keys: Keys, server: str, stored: Stored[Hold]) -> Write:
 
 
 def end_of_holds(snapshot: Snapshot, keys: Keys) -> list[Write]:
-    """Delete holds of boots that are over and of servers that are gone. A server ends its own hold
-    once its pulse has the short deadline again."""
+    """Delete the holds of ended boots and of removed servers.
+
+    A server deletes its own hold once its heartbeat daemon has the normal deadline again.
+    """
     return [
         Write(
             keys.hold(name),
@@ -143,12 +145,12 @@ def end_of_holds(snapshot: Snapshot, keys: Keys) -> list[Write]:
 
 
 def plan_own_hold(snapshot: Snapshot, keys: Keys) -> tuple[tuple[Write, ...], tuple[Effect, ...]]:
-    """Return what this server stores about its hold, and what its pulse must do."""
+    """Return this server's write about its own hold, and the order for its heartbeat daemon."""
     stored, pulse = snapshot.holds.get(snapshot.me), snapshot.peers
     if unreadable(snapshot, keys.hold(snapshot.me)) is not None or not pulse.pulse_alive:
         return (), ()
     if stored is None or stored.record.boot_id != snapshot.boot_id:
-        # Never recorded, or of another boot: the deadline is the short one.
+        # The hold was never recorded, or is for another boot, so the normal deadline applies.
         stretched = bool(pulse.stretch) and snapshot.now < pulse.stretched_until
         return (), ((StretchDeadline(pulse.stretch, 0.0),) if stretched else ())
     record = stored.record

@@ -1,4 +1,4 @@
-"""Servers that take no groups: drained by an operator, or being shut down in order.
+"""Handles cordoned servers, which are drained by an operator or shutting down gracefully.
 
 A cordon is kept in the store, not in specs, and ends by `undrain`, with the boot that it is for, or
 at its time (`maintenance.way_back`).
@@ -34,8 +34,10 @@ def _is_over(snapshot: Snapshot, cordon: Cordon) -> bool:
 
 
 def is_leaving(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the server is shutting down in order. Its silence is then no reason to fence
-    it, as long as it owns nothing."""
+    """Return whether the server is shutting down gracefully.
+
+    Its silence is then no reason to fence it, as long as it owns nothing.
+    """
     cordon = cordon_of(snapshot, server)
     if cordon is None or not cordon.ending_boot:
         return False
@@ -70,7 +72,7 @@ def takes_back(snapshot: Snapshot, server: str, group: str) -> bool:
 
 
 def _has_last_copy(snapshot: Snapshot, server: str, name: str) -> bool:
-    """Return whether the server has the data of this mirror, and none that takes groups has."""
+    """Return whether the server has this mirror's data, and no available server has it."""
     spec, copies = snapshot.specs.resources[name].spec, snapshot.mirrors.get(name)
     if copies is None or spec.side_of("", ()) is None:
         return False
@@ -129,8 +131,11 @@ def plan_cordon(snapshot: Snapshot, keys: Keys, operation: Operation) -> Write |
 
 
 def _joined(there: Cordon, new: Cordon) -> Cordon:
-    """Combine two cordons: a drained server stays drained when it reboots, and its reboot is no
-    crash. Of two drains the later one says when and how they end."""
+    """Merge two cordons, so that a drained server stays drained when it reboots.
+
+    Its reboot still does not count as a crash. Of two drains, the later one says when and how they
+    end.
+    """
     if not there.boot_id and not new.boot_id:
         end = {"until_wall": new.until_wall, "move_back": new.move_back, "procedure": ""}
         return there.model_copy(update=end)
@@ -142,7 +147,7 @@ def _joined(there: Cordon, new: Cordon) -> Cordon:
 
 
 def drain_result(snapshot: Snapshot, server: str) -> tuple[bool, str] | None:
-    """Return (ok, sentence) once nothing is left to wait for."""
+    """Return the drain's result as (ok, message), once nothing is left to wait for."""
     left = groups_on(snapshot, server)
     session = session_of(snapshot, server)
     if not left:
@@ -161,7 +166,7 @@ def drain_result(snapshot: Snapshot, server: str) -> tuple[bool, str] | None:
 
 
 def end_of_cordons(snapshot: Snapshot, keys: Keys) -> list[Write]:
-    """Delete cordons of boots that are over and of servers that are gone."""
+    """Delete the cordons of ended boots and of removed servers."""
     return [
         Write(keys.cordon(name), None, stored.mod_revision)
         for name, stored in sorted(snapshot.cordons.items())
@@ -170,8 +175,10 @@ def end_of_cordons(snapshot: Snapshot, keys: Keys) -> list[Write]:
 
 
 def plan_undrain(snapshot: Snapshot, keys: Keys, operation: Operation) -> tuple[Write | None, str]:
-    """Return the write that ends a drain, and the sentence for it. If groups are to go back, the
-    time of the drain is set to be over, which takes them back."""
+    """Return the write that ends a drain, and its message.
+
+    If groups are to move back, the drain is marked as expired, which triggers the move-back.
+    """
     server = operation.target.removeprefix("server/")
     stored = snapshot.cordons.get(server)
     if stored is None:

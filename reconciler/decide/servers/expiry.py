@@ -1,15 +1,15 @@
-"""Proof `expired`: the time has passed by which a server must have stopped a group by itself.
+"""The proof `expired`: the deadline has passed by which the owner must have stopped a group.
 
 It rests on the owner's own clockwork, and needs that its session is gone without a successor. There
 are two ways, and docs/internals/safety-argument.md has the argument:
 
 * the group was granted under `onStoreLoss: stop` to a boot with an armed watchdog, and the owner
-  holds no group that it keeps. Its pulse stopped the group D after its last proof, or the watchdog
-  reset the machine W later;
+  holds no group that it keeps. Its heartbeat daemon stopped the group D after its last proof, or
+  the watchdog reset the machine W later;
 * the owner has promised to fence itself (`promises`), and no majority has acknowledged it either.
 
 Invariant: the deadlines are those of the grant, held in the ownership record. An owner starts
-nothing of such a group before its pulse holds a deadline that is not longer.
+nothing of such a group before its heartbeat daemon holds a deadline that is not longer.
 """
 
 from collections.abc import Iterator
@@ -33,8 +33,10 @@ STOP = "stop"
 
 
 def terms(policy: str, session: Session) -> dict[str, float]:
-    """Return the deadlines of a grant to the server with this session, as fields of `Ownership`.
-    Zeros mean that this grant never expires."""
+    """Return the deadlines for a grant to this session's server, as fields of `Ownership`.
+
+    Zeros mean that the grant never expires.
+    """
     if policy != STOP or session.watchdog_s <= 0 or session.dead_man_s <= 0:
         return {"dead_man_s": 0.0, "watchdog_s": 0.0}
     return {"dead_man_s": session.dead_man_s, "watchdog_s": session.watchdog_s}
@@ -52,9 +54,10 @@ def granted_terms(
 
 
 def grown_terms(record: Ownership, session: Session) -> dict[str, float] | None:
-    """Return what the record must say before its owner may take a longer deadline; None when it
-    says so already. A record's deadlines never get shorter, because the owner may not have heard of
-    it yet."""
+    """Return the deadlines to store before the owner may extend its own; None if they are stored.
+
+    A record's deadlines never get shorter, because the owner may not have seen the change yet.
+    """
     new = terms(record.on_store_loss, session)
     if wait_s(record) is None or not new["watchdog_s"]:
         return None
@@ -64,8 +67,10 @@ def grown_terms(record: Ownership, session: Session) -> dict[str, float] | None:
 
 
 def broken_terms(snapshot: Snapshot, record: Ownership) -> str | None:
-    """Explain why this server must not start a group that others may take over by time alone.
-    Return None when its pulse and watchdog hold what was promised."""
+    """Explain why this server must not start a group that others may take over on a timeout.
+
+    Return None if its heartbeat daemon and watchdog enforce the promised deadlines.
+    """
     pulse = snapshot.peers
     if wait_s(record) is None:
         return None
@@ -77,8 +82,7 @@ def broken_terms(snapshot: Snapshot, record: Ownership) -> str | None:
 
 
 def must_hold(snapshot: Snapshot) -> bool:
-    """Return whether this server runs, or may start, something that others take over by
-    time alone."""
+    """Return whether this server runs, or may start, a group that others take over on a timeout."""
     may_start = session_proven(snapshot) and not _only_lacks_the_store(snapshot)
     for name in own_groups(snapshot):
         local = snapshot.local_groups.get(name)
@@ -90,7 +94,7 @@ def must_hold(snapshot: Snapshot) -> bool:
 
 
 def _only_lacks_the_store(snapshot: Snapshot) -> bool:
-    """Return whether this server is spared the reset once it has stopped such groups.
+    """Return whether this server avoids the watchdog reset once its expiring groups have stopped.
 
     Nothing starts after the dead-man time. A server that is cut off is not spared: if its renewals
     arrive and the answers do not, only the reset ends the session that others wait for.
@@ -100,8 +104,10 @@ def _only_lacks_the_store(snapshot: Snapshot) -> bool:
 
 
 def longest_deadlines(snapshot: Snapshot) -> tuple[float, float] | None:
-    """Return the longest (D, W) that this server's pulse and watchdog may hold, because groups were
-    granted under them. None means no limit."""
+    """Return the maximum dead-man and watchdog timeouts that this server's grants allow.
+
+    None means no limit.
+    """
     bound = [
         stored.record
         for stored in snapshot.ownerships.values()
@@ -116,29 +122,36 @@ def longest_deadlines(snapshot: Snapshot) -> tuple[float, float] | None:
 
 
 def wait_s(record: Ownership) -> float | None:
-    """Return how many seconds after the end of the session nothing of the group can run on its
-    owner any more. The owner's clock may be slow and ours fast. None means that this is never
-    certain."""
+    """Return the seconds from the end of the owner's session until the group has surely stopped.
+
+    That allows for the owner's clock being slow and ours fast. None means that it is never certain.
+    """
     if record.on_store_loss != STOP or record.watchdog_s <= 0 or record.dead_man_s <= 0:
         return None
     return self_end_s(record)
 
 
 def self_end_s(terms: Ownership | Promise) -> float:
-    """Return how long a server with these deadlines needs to end itself, on our clock."""
+    """Return how long a server with these deadlines needs to fence itself, on our clock."""
     longest = (terms.dead_man_s + terms.watchdog_s) * (1 + CLOCK_DRIFT) + RESET_S
     return longest / (1 - CLOCK_DRIFT)
 
 
 def expires_at(snapshot: Snapshot, record: Ownership) -> float | None:
-    """Return when this ownership ends by time alone, on our monotonic clock. None means never, or
-    not while things stay as they are. The end of a session that still lives is estimated."""
+    """Return when this ownership ends by time alone, on our monotonic clock.
+
+    None means never, or not while things stay as they are. The end of a session that still lives is
+    estimated.
+    """
     return min((at for at, _ in _deadlines(snapshot, record)), default=None)
 
 
 def is_expired(snapshot: Snapshot, record: Ownership) -> bool:
-    """Return whether the proof holds now. Our view of the store must be younger than half a
-    session's life, or a session could have come and gone unseen."""
+    """Return whether the proof holds now.
+
+    Our view of the store must be younger than half a session's life, or a session could have come
+    and gone unseen.
+    """
     if record.owner in snapshot.sessions:
         return False
     # Older agents know no tolerance, and have the shorter session.
@@ -168,7 +181,7 @@ def _deadlines(snapshot: Snapshot, record: Ownership) -> Iterator[tuple[float, f
 
 
 def _may_resume(snapshot: Snapshot, record: Ownership) -> bool:
-    """Return whether the owner may be a paused virtual machine that nothing would hold back."""
+    """Return whether the owner may be a paused virtual machine that could resume unchecked."""
     owner, specs = record.owner or "", snapshot.specs
     identity = snapshot.identities.get(owner)
     is_virtual = (

@@ -1,6 +1,6 @@
-"""Keeps a fence that somebody asks for and a planned reboot from costing the quorum together.
+"""Keeps a requested fence and a planned reboot from together breaking the etcd quorum.
 
-The member of a server that is about to go down still answers. Whichever is asked for second gives
+The member of a server that is about to go down still answers. Whichever is requested second gives
 way. The fence of a failed server does not: the failover must use the quorum while it lasts.
 """
 
@@ -19,7 +19,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def reboot_in_the_way(snapshot: Snapshot, victim: str) -> Advice | None:
-    """Explain why the store needs the victim while another server goes down; None if not."""
+    """Explain why the quorum needs the victim while another server goes down; None if not."""
     answering = {one.server for one in snapshot.store_members if one.answered_at is not None}
     going = sorted(name for name in answering - {victim} if _goes_down(snapshot, name))
     staying = answering - {victim, *going}

@@ -1,6 +1,6 @@
 """Tells which servers are unhealthy, from the status of their `server-health` monitors.
 
-Nothing else is stored, so nothing has to be cleared when a server is well again.
+Nothing else is stored, so nothing has to be cleared when a server is healthy again.
 """
 
 from reconciler.decide.records import MonitorState, MonitorStatus
@@ -19,7 +19,7 @@ def illness_of(snapshot: Snapshot, server: str) -> str | None:
 
 
 def is_known_well(snapshot: Snapshot, server: str) -> bool:
-    """Return whether each health monitor of the server has looked, and found nothing."""
+    """Return whether every health monitor of the server has run and passed."""
     return all(
         status is not None and status.state is MonitorState.HEALTHY and not status.parked
         for status in _reports(snapshot, server)

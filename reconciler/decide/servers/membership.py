@@ -1,7 +1,7 @@
-"""Who is here, who is suspected, and who decides.
+"""Determines which servers are present or suspected, and which one is the coordinator.
 
-Invariants: nobody is called silent by a server that was slow itself; nobody is called silent while
-any reachable server still hears it; a server named in the fence slot decides nothing.
+Invariants: a server that was slow itself declares no other server silent; no server is declared
+silent while any reachable server still hears it; a server that is being fenced decides nothing.
 """
 
 from collections import defaultdict
@@ -21,7 +21,7 @@ from reconciler.decide.records import (
 )
 from reconciler.decide.snapshot import Snapshot, Stored
 
-# A slot is over for everybody else only after this much longer than for its executor.
+# For other servers, the fence slot expires this much later than for its executor.
 SLOT_EXPIRY_FACTOR = 1.25
 CLAIM_WITHIN_S = 10.0
 
@@ -47,8 +47,10 @@ class Role(StrEnum):
 
 
 def unreadable(snapshot: Snapshot, *keys: str) -> str | None:
-    """Return a sentence when one of these keys holds a record that this version cannot read. Its
-    content is then unknown, which is neither the old content nor none."""
+    """Return a message if one of these keys holds a record that this version cannot read.
+
+    Such a record must be treated as unknown, not as unchanged or absent.
+    """
     for key in keys:
         if key in snapshot.unreadable:
             return f"this version cannot read the record {key}"
@@ -62,14 +64,18 @@ def proven_off(snapshot: Snapshot, server: str, boot_id: str) -> bool:
 
 
 def any_boot(number: int) -> str:
-    """Return an id that stands for every boot that a server had before the restore. A fence that
-    covers it ended all of them."""
+    """Return an id that stands for every boot that a server had before the restore.
+
+    A fence that covers it ended all of them.
+    """
     return f"before-generation-{number}"
 
 
 def boots_of(snapshot: Snapshot, server: str) -> tuple[str, ...]:
-    """Return the boots that the store still depends on, sorted: owners of groups, the session, and
-    what ran before a restore. A fence of the server must cover them."""
+    """Return the server's boots that a fence must cover, sorted.
+
+    These are the boots that own groups, the session's boot, and whatever ran before a restore.
+    """
     boots = {
         stored.record.boot_id
         for stored in owned_by(snapshot).get(server, {}).values()
@@ -103,14 +109,16 @@ def session_of(snapshot: Snapshot, server: str) -> Stored[Session] | None:
 
 
 def common_schema(snapshot: Snapshot) -> int:
-    """Return the newest schema that every agent in session reads. Records are written in
-    this one."""
+    """Return the newest schema that every agent in session reads.
+
+    Records are written in this one.
+    """
     read = [stored.record.reads_schema for stored in snapshot.sessions.values()]
     return max(OLDEST_SCHEMA, min([SCHEMA, *read]))
 
 
 def can_judge(snapshot: Snapshot) -> bool:
-    """Return whether this server was fast enough itself to call others silent."""
+    """Return whether this server has run promptly enough to declare other servers silent."""
     peers = snapshot.peers
     late_s = peers.late_ms / 1000
     return (
@@ -132,8 +140,10 @@ def reachable_peers(snapshot: Snapshot) -> dict[str, PeerView]:
 
 @memoized
 def agreed_silent(snapshot: Snapshot, server: str) -> bool:
-    """Return whether this server and all that it reaches have missed K heartbeats of the other one
-    on every path."""
+    """Return whether this server and all reachable peers agree that the other one is silent.
+
+    Each must have missed K heartbeats from it on every path.
+    """
     peer = snapshot.peers.peers.get(server)
     if peer is None or not peer.silent or not can_judge(snapshot):
         return False
@@ -189,8 +199,11 @@ def slot_open(snapshot: Snapshot) -> bool:
 
 
 def slot_end(slot: Stored[FenceIntent]) -> float:
-    """Return when the slot is free for everybody but its executor. Before the executor has claimed
-    the intent it can send nothing, so it has little time to claim it."""
+    """Return when the fence slot becomes free for all servers except its executor.
+
+    An executor can send nothing before it has claimed the intent, so the timeout for the claim is
+    short.
+    """
     intent = slot.record
     claimed = intent.counts_from is not None
     valid_for_s = intent.valid_for_s if claimed else min(intent.valid_for_s, CLAIM_WITHIN_S)
@@ -198,8 +211,7 @@ def slot_end(slot: Stored[FenceIntent]) -> float:
 
 
 def _executor_is_over(snapshot: Snapshot, slot: Stored[FenceIntent]) -> bool:
-    """Return whether the incarnation that the intent names can send no command any more: its
-    machine has started again, or its session is gone."""
+    """Return whether the intent's executor has rebooted or lost its session, and so cannot act."""
     intent, session = slot.record, snapshot.sessions.get(slot.record.executor)
     boot = intent.executor_boot
     if session is not None and boot and session.record.boot_id != boot:
@@ -220,9 +232,11 @@ def named_in_slot(snapshot: Snapshot, server: str) -> bool:
 
 
 def role(snapshot: Snapshot) -> Role:
-    """Return this server's role. COORDINATOR decides. VACANT may take the empty place with its
-    first decision. DEPUTY stands in for a coordinator that it suspects: it may challenge it, and
-    depose it if it does not answer."""
+    """Return this server's role.
+
+    COORDINATOR decides. VACANT may take the empty place with its first decision. DEPUTY stands in
+    for a coordinator that it suspects: it may challenge it, and depose it if it does not answer.
+    """
     own = snapshot.own_session
     if own is None or not session_proven(snapshot) or named_in_slot(snapshot, snapshot.me):
         return Role.NONE
@@ -250,8 +264,7 @@ def _first_online(snapshot: Snapshot, other_than: str) -> str | None:
 
 
 def is_deaf(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the server's own heartbeats say that it hears no majority: its packets arrive,
-    but none reach it."""
+    """Return whether the server's heartbeats arrive but report that it hears no majority."""
     peer = snapshot.peers.peers.get(server)
     return peer is not None and hears_too_few(peer, snapshot.specs.servers)
 
@@ -280,8 +293,10 @@ def own_groups(snapshot: Snapshot) -> set[str]:
 
 
 def hears_majority(snapshot: Snapshot, within_s: float = 0.0) -> bool:
-    """Return whether this server and those it hears are more than half of the cluster. `within_s`
-    also counts servers heard that recently, for decisions that one late heartbeat must not change.
+    """Return whether this server and those it hears are more than half of the cluster.
+
+    `within_s` also counts servers heard that recently, for decisions that one late heartbeat must
+    not change.
     """
     heard = {
         name

@@ -1,4 +1,4 @@
-"""What `heartbeatNeighbours` means for fence devices. For heartbeats see `pulse.neighbours`."""
+"""Applies `heartbeatNeighbours` to fence devices. For heartbeats see `pulse.neighbours`."""
 
 from collections.abc import Collection
 
@@ -6,11 +6,11 @@ from reconciler.decide.snapshot import Specs
 from reconciler.pulse.ring import nearest
 
 ALARM_INTERVALS = 6
-"""How many heartbeats later than its neighbours another server may call a server silent."""
+"""How many heartbeat intervals after its neighbours other servers may declare a server silent."""
 
 
 def near(specs: Specs, server: str, others: Collection[str]) -> list[str]:
-    """Return those of the others that test and use the server's fence devices, in their order.
+    """Return the other servers that test and use this server's fence devices, in order.
 
     A BMC takes only a few sessions, and a dead one must not be tried by hundreds of servers before
     the next level is.

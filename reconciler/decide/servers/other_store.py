@@ -1,8 +1,8 @@
-"""Another store answers at a member's address: `store recover` may have replaced this one there.
+"""Detects that a different etcd cluster answers at a member's address, as after `store recover`.
 
-A server that was given up gets no heartbeats once it was removed or the keys were rotated, so this
-is all that it can learn. It is no proof, because the other server may just have been reinstalled:
-what runs goes on, but nothing is granted and nobody is fenced unasked.
+An abandoned server gets no heartbeats once it was removed or the keys were rotated, so this is all
+that it can learn. It is no proof, because the other server may just have been reinstalled: running
+groups continue, but nothing is granted and no server is fenced automatically.
 """
 
 from reconciler.decide.actions import AskMembers, Effect
@@ -13,7 +13,7 @@ from reconciler.decide.servers.store_leader import members_known
 from reconciler.decide.snapshot import Snapshot
 
 LOOK_FOR_S = 3.0
-"""How long a cold start looks for another store at least. A first connection may be slow."""
+"""The minimum time that a cold start checks for another store. A first connection may be slow."""
 
 
 @memoized
@@ -30,15 +30,21 @@ def maybe_replaced(snapshot: Snapshot) -> str | None:
 
 
 def follow_up(snapshot: Snapshot) -> tuple[Effect, ...]:
-    """Keep asking after a finding. Only an answer ends it, and a server that does not coordinate
-    would otherwise ask again only when the repaired member has crashed."""
+    """Keep polling the members after another store was found.
+
+    Only an answer clears the finding, and a server that is not the coordinator would otherwise poll
+    again only when the repaired member has crashed.
+    """
     found = any(member.foreign_since is not None for member in snapshot.store_members)
     return (AskMembers(),) if found and not members_known(snapshot) else ()
 
 
 def is_bypassed(snapshot: Snapshot, after: float = float("-inf")) -> bool:
-    """Return whether an operator has lifted the barrier during this session. That must outlast one
-    decision, because a missing owner is challenged and fenced before its groups can start."""
+    """Return whether an operator has lifted the barrier during this session.
+
+    That must outlast one decision, because a missing owner is challenged and fenced before its
+    groups can start.
+    """
     own = snapshot.own_session
     return own is not None and any(
         stored.record.kind is OperationKind.BYPASS_BARRIER

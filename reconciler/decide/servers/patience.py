@@ -1,4 +1,4 @@
-"""How long a server may be silent before that alone counts against it.
+"""Computes how long a server may be silent before it is fenced for that alone.
 
 Invariant: silence within `stallTolerance` powers nobody off. Only evidence ends the wait: the
 server's own fence device reads *off*. A new boot needs no fence, because it releases its groups.
@@ -10,11 +10,14 @@ from reconciler.decide.snapshot import Snapshot
 CHALLENGE_RENEW_S = 5.0
 SUSPECT_MISSES = 2
 IDLE_SHARE = 0.75
-"""A server that owns nothing gets this part of its session. Without one it would not be fenced."""
+"""The share of the session's lifetime for which a server that owns nothing may be silent.
+
+It must be below 1, because such a server is not fenced once its session has expired.
+"""
 
 
 def silent_since(snapshot: Snapshot, server: str) -> float:
-    """Return the last moment at which the server may have shown life, as far as is known here."""
+    """Return the latest time at which the server may have been alive, as far as is known here."""
     peer = snapshot.peers.peers.get(server)
     heard_at = peer.heard_at if peer and peer.heard_at is not None else float("-inf")
     # A server that is no neighbour, or was never heard, has no useful time of its last heartbeat.
@@ -23,20 +26,21 @@ def silent_since(snapshot: Snapshot, server: str) -> float:
 
 
 def tolerated_until(snapshot: Snapshot, server: str, since: float, *, idle: bool = False) -> float:
-    """Return until when a fault of the server that began at `since` may be a passing one."""
+    """Return until when a fault of the server that began at `since` is treated as transient."""
     timing = snapshot.specs.timing
     if not timing.stall_tolerance:
         return float("-inf")
     answer = snapshot.answers.get(server)
     if answer is not None and answer.seen_at > since:
-        # It lived on without heartbeats, perhaps until it was asked again.
+        # It answered without sending heartbeats, so it may have been alive until the next
+        # challenge.
         since = answer.seen_at + CHALLENGE_RENEW_S
     since = max(since, _could_answer_since(snapshot))
     return since + max(timing.stall_tolerance, IDLE_SHARE * timing.session_ttl if idle else 0.0)
 
 
 def _could_answer_since(snapshot: Snapshot) -> float:
-    """Return since when the store is back, if this server hears no majority.
+    """Return when the store became reachable again, if this server hears no majority.
 
     One switch may have carried all heartbeats and the store. The store comes back on another
     network, later for some servers than for others, and until then nobody could show life.
@@ -53,7 +57,7 @@ def reads_off(snapshot: Snapshot, server: str) -> bool:
 
 
 def lost_at(snapshot: Snapshot, server: str) -> float:
-    """Return from when a silent server is no longer expected back at any moment."""
+    """Return the time from which a silent server counts as lost, not just stalled."""
     tolerance = snapshot.specs.timing.stall_tolerance
     if not tolerance or named_in_slot(snapshot, server) or fence_is_current(snapshot, server):
         return float("-inf")

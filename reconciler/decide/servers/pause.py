@@ -1,8 +1,8 @@
-"""Tells what is paused. Every rule that would act on its own asks here first.
+"""Tells what is paused (in maintenance mode). Every automatic action checks here first.
 
-Invariant: a pause only withholds actions. It gives no permit, is no proof, and changes no deadline:
-dead-man, watchdog and freeze work as ever. So a server that does not know of a pause, or of its
-end, cannot become a second owner by that.
+Invariant: a pause only suspends actions. It gives no permit, is no proof, and changes no deadline:
+dead-man, watchdog and freeze work as usual. So a server that misses a pause, or its end, cannot
+become a second owner.
 """
 
 from reconciler.decide.keys import Keys
@@ -12,8 +12,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def pause_of(snapshot: Snapshot, target: str = CLUSTER) -> Pause | None:
-    """Return the pause of the cluster, or else that of this target. One that cannot be read
-    counts."""
+    """Return the cluster's pause, or else this target's. An unreadable record counts as a pause."""
     if not snapshot.pauses and not snapshot.unreadable:
         return None
     keys = Keys(snapshot.specs.cluster.metadata.name)
@@ -30,22 +29,22 @@ def pause_of_group(snapshot: Snapshot, group: str) -> Pause | None:
 
 
 def _target_of(snapshot: Snapshot, group: str) -> str:
-    """Return the target that pauses a group. The following side of a hybrid disk is paused with the
-    group that it follows."""
+    """Return the pause target of a group. A hybrid disk's secondary is paused with its primary."""
     pairing = snapshot.specs.pairings.get(group)
     return f"group/{pairing.partner if pairing is not None and pairing.follows else group}"
 
 
 def pause_on(snapshot: Snapshot, server: str) -> Pause | None:
-    """Return a pause that the end of this server would break: that of the cluster, or of a group
-    there."""
+    """Return a pause that stopping this server would violate: the cluster's, or a group's there."""
     found = (pause_of_group(snapshot, group) for group in groups_on(snapshot, server))
     return pause_of(snapshot) or next(filter(None, found), None)
 
 
 def is_spared(snapshot: Snapshot, server: str) -> bool:
-    """Return whether only an operator may have this server fenced. A pause of some of its groups
-    must not keep the others from a failover."""
+    """Return whether only an operator may have this server fenced.
+
+    A pause of some of its groups must not keep the others from a failover.
+    """
     if pause_of(snapshot) is not None:
         return True
     groups = groups_on(snapshot, server) if snapshot.pauses else []
@@ -53,7 +52,6 @@ def is_spared(snapshot: Snapshot, server: str) -> bool:
 
 
 def still_unpaused(snapshot: Snapshot, keys: Keys, *groups: str) -> tuple[tuple[str, int], ...]:
-    """Return what a write depends on that must not be stored once the cluster, or one of these
-    groups, is paused."""
+    """Return the conditions that make a write fail once the cluster or these groups are paused."""
     targets = (CLUSTER, *(_target_of(snapshot, group) for group in groups))
     return tuple((keys.pause(pause_name(target)), 0) for target in targets)

@@ -1,8 +1,8 @@
-"""Self-fencing: a server's promise to be stopped or reset when it is cut off
-(docs/internals/safety-argument.md).
+"""Self-fencing: a server's promise to stop its groups or reset itself when it is cut off.
 
-Invariant: while a promise of this boot is stored or on its way, whatever runs here runs under a
-pulse that keeps it, with deadlines no longer than the promised ones. `expiry` makes a proof of it.
+Invariant: while a promise of this boot is stored or being written, the heartbeat daemon enforces it
+for everything that runs here, with deadlines no longer than the promised ones. `expiry` turns it
+into a proof; see docs/internals/safety-argument.md.
 """
 
 import hashlib
@@ -20,7 +20,7 @@ FEATURE = "self_fencing"
 
 @memoized
 def servers_digest(snapshot: Snapshot) -> str:
-    """Return a digest of the servers among which this server's pulse counts majorities."""
+    """Return a digest of the servers among which the heartbeat daemon counts a majority."""
     names = " ".join(sorted({snapshot.me, *snapshot.peers.peers}))
     return hashlib.sha256(names.encode()).hexdigest()[:16]
 
@@ -31,7 +31,7 @@ def promise_of(snapshot: Snapshot, server: str, boot_id: str) -> Promise | None:
 
 
 def _is_wanted(snapshot: Snapshot) -> bool:
-    """Return whether a group could use a promise of this server, and the pulse could keep it."""
+    """Return whether a group needs this server to fence itself, and the heartbeat daemon can."""
     pulse, needed = snapshot.peers, snapshot.specs.promises_needed
     if pulse.self_fencing is None or not pulse.watchdog_s:
         return False
@@ -58,8 +58,10 @@ def _is_bound(snapshot: Snapshot) -> bool:
 
 
 def needs_self_fencing(snapshot: Snapshot) -> bool:
-    """Return whether something runs here, or may start, that the promise covers. A server that has
-    stopped everything in time is spared the reset."""
+    """Return whether something runs here, or may start, that the promise covers.
+
+    A server that has stopped everything in time is spared the reset.
+    """
     if not _is_bound(snapshot):
         return False
     local, owned = snapshot.local_groups, own_groups(snapshot)
@@ -70,7 +72,7 @@ def needs_self_fencing(snapshot: Snapshot) -> bool:
 
 
 def broken_promise(snapshot: Snapshot) -> str | None:
-    """Explain why this server must not start anything yet; None if its pulse keeps the promise."""
+    """Explain why nothing may start yet; None once the heartbeat daemon enforces the promise."""
     if not _is_bound(snapshot):
         return None
     pulse, promise = snapshot.peers, promise_of(snapshot, snapshot.me, snapshot.boot_id)
@@ -88,7 +90,8 @@ def own_promise(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
     if not pulse.pulse_alive or not session_proven(snapshot) or unreadable(snapshot, key):
         return ()
     session = snapshot.sessions[me]
-    # The session names longer deadlines before the pulse takes them, so a late write fails.
+    # The session records longer deadlines before the heartbeat daemon uses them, so a late write
+    # fails.
     depends = ((keys.session(me), session.mod_revision),)
     if pulse.watchdog_s and snapshot.hardware_watchdog is None:
         return ()  # a new agent has not looked at the device yet
@@ -113,7 +116,7 @@ def own_promise(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
 
 
 def for_an_older_coordinator(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
-    """Delete what a coordinator that knows no promises leaves: its successor would rely on it."""
+    """Delete promises under an older coordinator, because its successor would rely on them."""
     holder = snapshot.coordinator
     session = snapshot.sessions.get(holder.record.server) if holder else None
     if session is None or FEATURE in session.record.features or not session_proven(snapshot):

@@ -1,6 +1,6 @@
-"""Why an owner cannot run its group any more.
+"""Finds the proof that an owner can no longer run its group.
 
-Invariant: silence, time without a watchdog, and a failed fence are none.
+Invariant: silence, a timeout without a watchdog, and a failed fence are not proofs.
 """
 
 from reconciler.decide.records import (
@@ -36,6 +36,8 @@ def proof_of_stop(snapshot: Snapshot, record: Ownership) -> Proof | None:
 
 
 def is_accepted(spec: GroupSpec, proof: Proof) -> bool:
-    """Return whether the group accepts what `proof_of_stop` found. That returns `expired` only for
-    groups that accept it, which need not list it."""
+    """Return whether the group accepts the proof from `proof_of_stop`.
+
+    That function returns `expired` only for groups that accept it, even if they do not list it.
+    """
     return proof is Proof.EXPIRED or proof.value in spec.proofs

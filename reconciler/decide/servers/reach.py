@@ -54,7 +54,7 @@ def _reports(snapshot: Snapshot) -> dict[str, LinkReport]:
 
 @memoized
 def losses(snapshot: Snapshot) -> dict[str, LinkReport]:
-    """Return the current reports with a loss. Without any, no server is cut off."""
+    """Return the current link reports that show a loss. Without any, no server is cut off."""
     return {server: report for server, report in _reports(snapshot).items() if report.has_loss}
 
 

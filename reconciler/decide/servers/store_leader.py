@@ -1,7 +1,7 @@
-"""Keeps the store's leader off servers that own groups, where there is a choice.
+"""Keeps the etcd leader off servers that own groups, where there is a choice.
 
-When an owner dies and its member led the store, an election is added to the outage (measured here:
-about half a second); a planned hand-over is a gap of milliseconds while nothing is wrong.
+If a failed owner was also the etcd leader, an election adds about half a second to the outage. A
+planned transfer takes milliseconds.
 """
 
 from collections.abc import Collection
@@ -26,8 +26,7 @@ def members_known(snapshot: Snapshot, within_s: float = LOOK_EVERY_S) -> bool:
 
 
 def better_leader(snapshot: Snapshot) -> str | None:
-    """Return the server whose member should lead instead, or None while the present one is fine or
-    something is uncertain.
+    """Return the server whose etcd member should become leader; None if no change is due.
 
     Nothing moves while any server is in doubt, a fence is open, or ownership has just changed.
     """

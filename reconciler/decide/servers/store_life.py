@@ -1,8 +1,9 @@
-"""Is this the store that this server knows, and what follows when it was restored from a backup?
+"""Checks the identity of the store, and handles a store that was restored from a backup.
 
-A restored store names owners of long ago. Invariants: nobody acts on it before a person said `store
-restored`; after that nothing is granted until each server is proven to run nothing of before (its
-own session of the new generation, or a fence); epochs of the new generation are above all others.
+A restored store names outdated owners. Invariants: no server acts on it before an operator has run
+`store restored`; after that nothing is granted until each server is proven to run nothing from
+before (by a session of the new generation, or a fence); epochs of the new generation are above all
+others.
 """
 
 from reconciler.decide.actions import Reason, Write
@@ -23,8 +24,7 @@ def generation(snapshot: Snapshot) -> int:
 
 
 def first_epoch(snapshot: Snapshot) -> int:
-    """Return the last epoch from before the restore: none up to it is granted or activated any
-    more."""
+    """Return the last epoch from before the restore. Only later ones are granted or activated."""
     return generation(snapshot) << COUNTER_BITS
 
 
@@ -41,7 +41,7 @@ def doubt(snapshot: Snapshot) -> str | None:
     if life is not None and life.store_id != here:
         return f"{RESTORED}, and nobody has confirmed that yet: {NEXT}"
     if life is not None and (newer := _has_newer_store(snapshot, life.generation)):
-        # The members that were given up for lost have found each other again.
+        # The members that were abandoned as lost have formed a quorum again.
         return f"{newer} uses a store that has replaced this one: {JOIN}"
     if known is None or (life is not None and life.generation > known.generation):
         return None
@@ -62,8 +62,10 @@ def _has_newer_store(snapshot: Snapshot, number: int) -> str | None:
 
 
 def is_replaced(snapshot: Snapshot) -> bool:
-    """Return whether a server was heard in a generation above all that this one knows. A person
-    has then said `store restored`, and all groups are placed anew without this server."""
+    """Return whether a heartbeat announced a newer store generation than this server knows.
+
+    An operator has then run `store restored`, and all groups are placed again without this server.
+    """
     known = snapshot.known_store.generation if snapshot.known_store else 0
     return _has_newer_store(snapshot, max(known, generation(snapshot))) is not None
 
@@ -84,8 +86,7 @@ def in_doubt(snapshot: Snapshot, server: str) -> bool:
 
 
 def waiting(snapshot: Snapshot) -> tuple[str, str] | None:
-    """Return (why nothing can be granted yet after a restore, next command), or None when every
-    server is proven."""
+    """Return (reason, next command) while a restore blocks all grants; otherwise None."""
     life = snapshot.store_life
     if life is None or not life.record.doubted:
         return None
@@ -95,8 +96,11 @@ def waiting(snapshot: Snapshot) -> tuple[str, str] | None:
 
 
 def plan_store(snapshot: Snapshot, keys: Keys) -> Write | None:
-    """Return the coordinator's change of the store's own record. It is made once, and servers that
-    surely run nothing from before the restore leave its list."""
+    """Return the coordinator's write to the record that identifies the store.
+
+    The record is created once. Servers that surely run nothing from before the restore are removed
+    from its list.
+    """
     life = snapshot.store_life
     if life is None:
         if not snapshot.store_id:
@@ -125,8 +129,7 @@ def plan_store(snapshot: Snapshot, keys: Keys) -> Write | None:
 
 
 def forget_owner(snapshot: Snapshot, keys: Keys, name: str) -> Write | None:
-    """Clear the owner of a record from before the restore, once every server is proven to run
-    nothing of it."""
+    """Clear the owner of a record from before the restore, once no server can still run it."""
     stored, floor = snapshot.ownerships.get(name), first_epoch(snapshot)
     if stored is None or stored.record.epoch >= floor or snapshot.store_life is None:
         return None
