@@ -6,8 +6,7 @@ from dataclasses import dataclass, field
 
 @dataclass(frozen=True, slots=True)
 class PathView:
-    """One heartbeat path (the name of a network): when it was last heard, and how many heartbeats
-    are missing now."""
+    """One heartbeat path: when it was last heard, and how many heartbeats are missing now."""
 
     heard_at: float | None
     missed: int

@@ -52,8 +52,10 @@ class Processes(Protocol):
     """
 
     async def running(self, command: Sequence[str]) -> tuple[FoundProcess, ...]:
-        """Return the processes with exactly these arguments, except those that the cluster started
-        and those in containers."""
+        """Return the processes with exactly these arguments.
+
+        Those that the cluster started and those in containers are left out.
+        """
         ...
 
     async def end(self, found: Sequence[FoundProcess], signal: int, grace_s: float) -> bool:

@@ -86,8 +86,7 @@ def is_overdue(snapshot: Snapshot) -> bool:
 
 
 def may_activate(snapshot: Snapshot, group: str, epoch: int) -> str | None:
-    """Explain why this server must not start resources of the group at this epoch now; None if it
-    may."""
+    """Explain why this server must not start the group at this epoch; None if it may."""
     if not session_proven(snapshot):
         return "the store has not confirmed this server's session"
     if is_overdue(snapshot):

@@ -264,8 +264,7 @@ def _obstacle(
     planned: Owners,
     faulty: str | None,
 ) -> str | None:
-    """Explain why the group cannot be placed on a server that is present and has its data; None if
-    it can."""
+    """Explain why a present server that has the data cannot take the group; None if it can."""
     spec = snapshot.specs.groups[group].spec
     if spec.exclusion == "require":
         for name in planned.exclusive_beside(group, server):

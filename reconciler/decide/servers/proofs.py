@@ -17,8 +17,7 @@ from specs.group import GroupSpec
 
 
 def proof_of_stop(snapshot: Snapshot, record: Ownership) -> Proof | None:
-    """Return the proof that the owner of this record cannot run the group any more, or None while
-    it may."""
+    """Return the proof that this record's owner has stopped the group; None if there is none."""
     if record.owner is None:
         return record.proof
     release = snapshot.releases.get(record.group)
