@@ -1,7 +1,7 @@
 """The catalogue of event names: fields, severity, meaning, and what to do. Plain data, no I/O.
 
 The journal takes severities from here; `python -m reconciler.events` writes
-docs/reference/events.md. A test holds catalogue, sources and page together.
+docs/reference/events.md. A test checks that the catalogue, the sources and the page agree.
 """
 
 from collections.abc import Mapping
@@ -17,12 +17,12 @@ CATALOGUE: Mapping[str, EventType] = {
 
 
 def severity_of(name: str) -> Severity:
-    """WARNING for a name that is not in the catalogue: a newer agent may have sent it."""
+    """Return the event's severity. An unknown name, maybe from a newer agent, is a WARNING."""
     entry = CATALOGUE.get(name)
     return entry.severity if entry else Severity.WARNING
 
 
 def is_retried(name: str) -> bool:
-    """A loop tells this one again with each try."""
+    """Return whether each retry emits this event again."""
     entry = CATALOGUE.get(name)
     return entry is not None and entry.retried

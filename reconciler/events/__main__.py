@@ -18,21 +18,21 @@ _INTRO = f"""\
 
 Written by `{COMMAND}`; a test keeps it up to date.
 
-`clusterctl events` shows them in order of time; `-f` goes on. Each server also keeps its own in
+`clusterctl events` lists them by time; `-f` follows new ones. Each server also keeps its own in
 `events.jsonl` in its state directory, which needs no store. Each event has an `id` that sorts by
 time, a `name`, the `server` that reports it, a time (`at_wall`, seconds since 1970) and the fields
 below.
 
-Severity: **info** is as it should be, **warning** wants a look today, **error** says that something
-does not run or could not be protected.
+Severity: **info** is normal operation, **warning** needs attention soon, and **error** means that
+something is not running or not protected.
 
-What a loop tries again and again is told at once, and then at most every 30 s (marked "retried"
-below); `repeated` says how many were left out since.
+Events marked "retried" are reported at once, and then at most every 30 s. Their field `repeated`
+counts the occurrences that were suppressed in between.
 """
 
 
 def page() -> str:
-    """docs/reference/events.md."""
+    """Return the text of docs/reference/events.md."""
     parts = [_INTRO]
     for title, entries in SECTIONS.items():
         parts.append(

@@ -1,12 +1,12 @@
-"""One entry of the catalogue of events, and how bad it is. Used by `catalogue` only."""
+"""Defines an entry of the event catalogue, and its severity. Used by `catalogue` only."""
 
 from dataclasses import dataclass
 from enum import StrEnum
 
 
 class Severity(StrEnum):
-    """INFO: as it should be. WARNING: look at it today. ERROR: something does not run, or could
-    not be protected."""
+    """INFO is normal operation. WARNING needs attention soon. ERROR means that something is not
+    running or not protected."""
 
     INFO = "info"
     WARNING = "warning"
@@ -15,8 +15,8 @@ class Severity(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class EventType:
-    """One name. `fields` are those that it may carry; `advice` is empty when nothing is to do.
-    `retried` marks what a loop would tell again with each try: told once in a while only."""
+    """One kind of event. `fields` are those that it may carry. `advice` is empty if no action is
+    needed. `retried` marks an event that each retry emits again, so it is rate-limited."""
 
     name: str
     severity: Severity

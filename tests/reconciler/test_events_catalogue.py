@@ -131,6 +131,7 @@ def test_whatever_is_not_as_it_should_be_says_what_to_do() -> None:
 def test_sentences_end_and_fit_into_a_table() -> None:
     for entry in CATALOGUE.values():
         assert entry.meaning.endswith("."), entry.name
+        assert not entry.advice or re.fullmatch(r"[A-Z]\S* \S+ .+\.", entry.advice), entry.name
         assert "|" not in entry.meaning + entry.advice, entry.name
 
 

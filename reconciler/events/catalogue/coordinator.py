@@ -1,16 +1,16 @@
-"""Events: coordinator and operations. A new one is one entry here."""
+"""Events: coordinator and operations."""
 
 from reconciler.events.entry import EventType, error, info, warning
 
 EVENTS: tuple[EventType, ...] = (
-    info("coordinator_taken", "server", "This server decides for the cluster from now on."),
+    info("coordinator_taken", "server", "This server is now the coordinator of the cluster."),
     warning(
         "coordinator_deposed",
         "server",
-        "A silent coordinator lost its place, so that another server decides.",
-        "Nothing; see `fence_requested`.",
+        "The coordinator stopped responding and was removed, so that another server can take over.",
+        "No action is needed. Check whether `fence_requested` follows.",
     ),
-    info("operation_started", "operation kind target who", "An operation has begun."),
+    info("operation_started", "operation kind target who", "An operation has started."),
     info(
         "operation_waits",
         "operation kind target reason who",
@@ -21,12 +21,12 @@ EVENTS: tuple[EventType, ...] = (
         "operation_failed",
         "operation kind target result who",
         "An operation was refused, or failed.",
-        "Read the result.",
+        "Read `result` for the cause.",
     ),
     error(
         "effect_failed",
         "effect error",
-        "Something that was to be done ended with a fault of the program.",
-        "Report it with the agent's log.",
+        "An action failed because of an internal error.",
+        "Report it as a bug and attach the agent's log.",
     ),
 )

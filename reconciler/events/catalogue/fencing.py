@@ -1,4 +1,4 @@
-"""Events: fencing. A new one is one entry here."""
+"""Events: fencing."""
 
 from reconciler.events.entry import EventType, error, info, warning
 
@@ -6,13 +6,13 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "fence_requested",
         "server executor level attempt why",
-        "A server is to be powered off; the slot for one fence at a time is taken.",
-        "Nothing; look whether `fence_confirmed` follows.",
+        "A server is about to be powered off. Only one fence runs at a time.",
+        "No action is needed. Check that `fence_confirmed` follows.",
     ),
     info(
         "fence_executed",
         "server outcome detail duration_ms",
-        "The executor's own result, before it is stored.",
+        "The executing server has finished a fence attempt. The result is not stored yet.",
     ),
     warning(
         "fence_confirmed",
@@ -23,76 +23,79 @@ EVENTS: tuple[EventType, ...] = (
     error(
         "fence_failed",
         "server executor outcome detail attempt duration_ms",
-        "The power-off is not proven; nothing is taken over. It is tried again, by other "
-        "servers and levels first.",
-        "Read the detail. If the server is surely off: `clusterctl fence confirm SERVER`.",
+        "The power-off was not confirmed, so no group fails over. The fence is retried, first "
+        "from other servers and with other levels.",
+        "Read `detail`. If you are certain that the server is off, run `clusterctl fence confirm "
+        "SERVER`.",
     ),
     warning(
         "fence_abandoned",
         "server executor attempt",
-        "The executor of a fence did not report a result in time; another attempt follows.",
-        "Nothing, if the executor died, too.",
+        "The executing server did not report a result in time. Another attempt follows.",
+        "No action is needed if the executing server has also failed.",
     ),
     warning(
         "fence_confirmed_by_person",
         "server who",
-        "A person confirmed that the server is off; its groups may move.",
-        "Nothing, if it was you.",
+        "An operator confirmed that the server is off; its groups may move.",
+        "No action is needed if you confirmed it.",
     ),
     warning(
         "fence_prepare_failed",
         "server error",
-        "The session to the fence device could not be opened early; only time is lost.",
-        "Read the error; `clusterctl fence test SERVER` shows whether the device works.",
+        "The session to the fence device could not be opened in advance, so a fence may take "
+        "longer.",
+        "Read the error, and run `clusterctl fence test SERVER` to check the device.",
         retried=True,
     ),
     info(
         "fence_called_off",
         "server reason",
-        "The server is well again, or nobody asks for its fence any more; nothing was sent.",
+        "The fence was cancelled before any command was sent, because the server is healthy again "
+        "or the request was withdrawn.",
     ),
     info(
         "fence_drill_begun",
         "server who",
-        "A drained server is switched off and on again, to see whether its fencing works.",
+        "A drained server is being powered off and on again to test its fencing.",
     ),
     info(
         "fence_drill_passed",
         "server detail",
-        "Its fence device switched the server off, proved it, and the server is back.",
+        "The fence device powered the server off and confirmed it, and the server has rejoined.",
     ),
     error(
         "fence_drill_failed",
         "server step detail",
-        "The chain of a fence does not work for this server; `step` tells where it broke.",
-        "Mend what the detail names, then `clusterctl fence drill SERVER` again.",
+        "Fencing does not work for this server. `step` names the step that failed.",
+        "Fix the problem in `detail`, then run `clusterctl fence drill SERVER` again.",
     ),
     info(
         "fence_device_known",
         "server level device",
-        "The fence device is known to belong to this server: it reports the machine's GUID, and "
-        "reported power on while the machine ran. So its report of *off* is a proof even before "
-        "any command.",
+        "The fence device is verified to belong to this server: it reports the machine's GUID, "
+        "and reported power on while the machine was running. Its report of *off* now counts as "
+        "proof even before any command.",
     ),
     warning(
         "fence_device_unknown",
         "server level device",
         "The fence device is no longer known to belong to this server: it reports another GUID or "
         "none, or reported power off while the server ran.",
-        "Look at clusterctl fence status, and at the device's address in the Server.",
+        "Run `clusterctl fence status`, and check the device's address in the Server spec.",
     ),
-    info("fence_test_passed", "server level detail", "The fence device answers as it should."),
+    info("fence_test_passed", "server level detail", "The fence device responds correctly."),
     error(
         "fence_test_failed",
         "server level detail",
         "The fence device could not be used from this server: a fence would fail now.",
-        "Read the detail and repair it before the device is needed.",
+        "Read `detail`, and fix the problem before the device is needed.",
     ),
     info(
         "store_leader_moved",
         "to",
-        "The store's lead was handed to a server without groups: no owner's crash costs an "
-        "election.",
+        "The store's leadership was transferred to a server without groups, so that an owner's "
+        "crash needs no election.",
     ),
     info(
         "store_leader_replaced",
@@ -107,27 +110,29 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "store_leader_kept",
         "to error",
-        "The store's lead could not be handed over; a crash of its server costs an election.",
-        "Look at `clusterctl status`: does every member of the store answer? Newer etcd denies it "
-        "to agents, once; there `clusterctl-enrolment` hands the lead over within a minute.",
+        "The store's leadership could not be transferred, so a crash of the leader's server needs "
+        "an election.",
+        "Check in `clusterctl status` that every member of the store responds. Newer etcd "
+        "versions deny the transfer to agents; `clusterctl-enrolment` then makes it within a "
+        "minute.",
     ),
     info(
         "server_powered_on",
         "server",
-        "A fenced server is switched on again, once (`afterFence: on`).",
+        "A fenced server is being powered on again, once (`afterFence: on`).",
     ),
     warning(
         "server_power_on_failed",
         "server level error",
-        "The fence device did not switch the fenced server on; it is tried again a few times.",
-        "Look at `clusterctl fence test`.",
+        "The fence device did not power the fenced server on. The command is retried a few times.",
+        "Run `clusterctl fence test` to check the device.",
     ),
     warning(
         "server_stays_off",
         "server tries",
-        "A fenced server could not be switched on again (`afterFence: on`); it is not tried any "
-        "more.",
-        "Look at `clusterctl fence test`, then `clusterctl fence on SERVER`, or switch it on by "
+        "A fenced server could not be powered on again (`afterFence: on`). There are no more "
+        "retries.",
+        "Run `clusterctl fence test` and then `clusterctl fence on SERVER`, or power it on by "
         "hand.",
     ),
 )

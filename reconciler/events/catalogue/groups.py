@@ -1,4 +1,4 @@
-"""Events: groups. A new one is one entry here."""
+"""Events: groups."""
 
 from reconciler.events.entry import EventType, error, info, warning
 
@@ -8,12 +8,13 @@ EVENTS: tuple[EventType, ...] = (
     info(
         "group_granted",
         "group server epoch previous_owner proof reason candidates",
-        "The coordinator gave the group to a server, at a new epoch.",
+        "The coordinator assigned the group to a server, with a new epoch.",
     ),
     info(
         "group_terms_grew",
         "group dead_man_s watchdog_s",
-        "The owner may take longer deadlines; a takeover by time alone waits longer from now on.",
+        "The owner may now use longer dead-man and watchdog timeouts, so a takeover with the "
+        "proof `expired` waits longer.",
     ),
     info(
         "group_online",
@@ -29,12 +30,12 @@ EVENTS: tuple[EventType, ...] = (
     info(
         "group_release_requested",
         "group server epoch reason",
-        "The owner was asked to stop the group and to give it up (a move, stop or failback).",
+        "The owner was asked to stop and release the group, for a move, stop or failback.",
     ),
     info(
         "group_stopped",
         "group epoch reason duration_ms",
-        "Every resource of the group was seen stopped on this server.",
+        "All resources of the group have stopped on this server.",
     ),
     error(
         "address_cut_off",
@@ -57,57 +58,63 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "group_frozen",
         "group",
-        "This server and a majority do not hear each other, and the store does not confirm that "
-        "the group is still here: its programs stand still, its addresses are taken off.",
-        "Nothing, if `group_thawed` follows. Else repair the networks or the store.",
+        "This server has lost contact with the majority, and the store does not confirm that it "
+        "still owns the group. The group's processes are frozen and its addresses are removed.",
+        "No action is needed if `group_thawed` follows. Otherwise repair the networks or the "
+        "store.",
     ),
     info(
         "group_thawed",
         "group",
-        "The store confirmed that the group is still this server's: all of it goes on as it was.",
+        "The store confirmed that this server still owns the group, so the group has resumed.",
     ),
     warning(
         "frozen_group_ended",
         "group",
-        "What stood still was killed: the group belongs to another server by now, or this one was "
-        "alone for too long.",
+        "The frozen processes were killed, because another server now owns the group or this "
+        "server was isolated for too long.",
         _READ_STATUS,
     ),
     info(
         "group_released",
         "group epoch reason",
-        "The owner gave up this epoch for good; another server may have the group.",
+        "The owner has released the group, so another server may run it.",
     ),
     error(
         "failover_asked",
         "group server reason question",
-        "The group runs nowhere, and waits for an answer before it fails over to this server.",
-        "Yes: `clusterctl start group/NAME`. No: `clusterctl stop group/NAME`.",
+        "The group is not running, and waits for an operator to approve its failover to this "
+        "server.",
+        "Run `clusterctl start group/NAME` to approve, or `clusterctl stop group/NAME` to decline.",
     ),
     warning(
         "group_parked",
         "group epoch reason",
-        "Nobody owns the group now, and it will not start by itself.",
-        "If nobody asked for it: `clusterctl describe group/NAME`, then `clusterctl clear` or "
-        "`start`.",
+        "The group has no owner, and will not start automatically.",
+        "If this is unexpected, run `clusterctl describe group/NAME`, then `clusterctl clear` or "
+        "`clusterctl start`.",
     ),
     info(
         "group_stop_requested",
         "group",
-        "The group has no spec any more, so its owner was asked to stop it.",
+        "The group was deleted from the specs, so its owner was asked to stop it.",
     ),
-    info("group_removed", "group", "A group without a spec was given up by its owner."),
+    info(
+        "group_removed",
+        "group",
+        "A group that was deleted from the specs has been released by its owner.",
+    ),
     info(
         "group_judged",
         "group phase reasons",
-        "The coordinator changed its verdict on a group that is not simply running.",
+        "The coordinator has updated the phase of a group, or the reasons for it.",
         _READ_STATUS,
     ),
     error(
         "group_failed",
         "group epoch reason",
         "A resource could not be started, or died too often; the group leaves this server.",
-        "Read the reason, then `clusterctl describe group/NAME`.",
+        "Read the reason, then run `clusterctl describe group/NAME`.",
     ),
     error(
         "group_stop_failed",
@@ -118,7 +125,7 @@ EVENTS: tuple[EventType, ...] = (
     info(
         "activation_waits",
         "group epoch reason",
-        "A start was held back because this server may not start the group right now.",
+        "A start is delayed, because this server is not permitted to start the group right now.",
         retried=True,
     ),
 )

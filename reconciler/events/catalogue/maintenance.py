@@ -1,4 +1,4 @@
-"""Events: maintenance and jobs. A new one is one entry here."""
+"""Events: maintenance and jobs."""
 
 from reconciler.events.entry import EventType, error, info, warning
 
@@ -6,51 +6,54 @@ EVENTS: tuple[EventType, ...] = (
     info(
         "pause_began",
         "target until who why",
-        "The cluster takes no action of its own on the target until then.",
+        "Automatic actions on the target are suspended until the given time.",
     ),
-    info("pause_ended", "target who", "Somebody ended a pause."),
+    info("pause_ended", "target who", "An operator ended a pause."),
     warning(
         "pause_expired",
         "target who",
-        "The time of a pause is over, and the cluster acts again.",
-        "If the work goes on: `clusterctl pause`.",
+        "A pause has expired, and automatic actions have resumed.",
+        "If the maintenance is not finished, run `clusterctl pause` again.",
     ),
     info(
         "drain_ended",
         "server groups",
-        "A drained server takes groups again. The named ones go back to it.",
+        "A drained server accepts groups again. The listed groups move back to it.",
     ),
     warning(
         "way_back_given_up",
         "group server reason",
-        "A group could not go back to its server within an hour, and stays where it is.",
-        "Mend the reason, then `clusterctl move`.",
+        "A group could not move back to its server within an hour, and stays where it is.",
+        "Fix the cause, then run `clusterctl move`.",
     ),
     info(
         "procedure_advanced",
         "kind step server who",
-        "An update, a reboot or a shutdown takes its next step.",
+        "An update, reboot or shutdown has advanced to its next step.",
     ),
     error(
         "procedure_halted",
         "kind server reason",
-        "An update, a reboot or a shutdown does not go on.",
-        "Mend the reason; `clusterctl status` names the next command.",
+        "An update, reboot or shutdown has stopped before it was complete.",
+        "Fix the cause. `clusterctl status` shows the next command.",
     ),
-    info("procedure_ended", "kind result", "An update, a reboot or a shutdown is over."),
-    info("server_shuts_down", "reboot who", "This server shuts down, as an operator asked."),
-    info("job_started", "group resource tick", "A job runs for this tick of its schedule."),
-    info("job_succeeded", "group resource duration_ms", "A run of a job ended well."),
+    info("procedure_ended", "kind result", "An update, reboot or shutdown has ended."),
+    info(
+        "server_shuts_down", "reboot who", "This server is shutting down at an operator's request."
+    ),
+    info("job_started", "group resource tick", "A scheduled run of a job has started."),
+    info("job_succeeded", "group resource duration_ms", "A run of a job has succeeded."),
     warning(
         "job_failed",
         "group resource reason output",
-        "A run of a job failed or was interrupted. It is not repeated before the next tick.",
-        "Read its output: `clusterctl describe`.",
+        "A run of a job failed or was interrupted. It is not repeated before its next scheduled "
+        "time.",
+        "Run `clusterctl describe` to see its output.",
     ),
     warning(
         "job_missed",
         "group resource ticks",
-        "Ticks of a job were skipped: it was stopped, paused, or still busy with an earlier run.",
-        "If they should be made up for, raise `catchUp`.",
+        "Scheduled runs of a job were skipped, because it was stopped, paused, or still running.",
+        "To have missed runs made up, increase `catchUp`.",
     ),
 )

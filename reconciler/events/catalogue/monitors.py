@@ -1,4 +1,4 @@
-"""Events: monitors. A new one is one entry here."""
+"""Events: monitors."""
 
 from reconciler.events.entry import EventType, error, info, warning
 
@@ -6,69 +6,69 @@ EVENTS: tuple[EventType, ...] = (
     info(
         "monitor_suspected",
         "monitor target reason",
-        "A probe failed; `retry` says how many may fail before it is a fault.",
+        "A probe failed. `retry` sets how many probes may fail before the monitor is faulty.",
     ),
     warning(
         "monitor_faulted",
         "monitor target reason",
-        "Too many probes in a row failed; what follows is in the monitor's `recovery`.",
+        "Too many consecutive probes failed, so the monitor's `recovery` applies.",
         "Read the reason. `clusterctl describe monitor/NAME` shows the last output.",
     ),
     info("monitor_recovered", "monitor target reason", "The probe is healthy again."),
     warning(
         "monitor_warned",
         "monitor target reason",
-        "A probe is healthy, and yet somebody should look; nothing is recovered for it.",
-        "Read the reason.",
+        "A probe succeeded with a warning. No recovery is started.",
+        "Read the reason, and fix the cause before the probe fails.",
     ),
-    info("monitor_warning_ended", "monitor target reason", "What it warned of is over."),
+    info("monitor_warning_ended", "monitor target reason", "The monitor's warning has cleared."),
     warning(
         "monitor_delayed",
         "monitor target duration_ms timeout_ms",
-        "A probe was healthy, but took a large part of its time-out (`delayWarning`).",
-        "Find out what is slow before the probe runs out of time.",
+        "A probe succeeded, but used a large part of its timeout (`delayWarning`).",
+        "Find out what is slow before the probe times out.",
         retried=True,
     ),
     warning(
         "monitor_probe_unknown",
         "monitor target reason",
-        "The probe could not be made. It counts neither as healthy nor as a failure.",
-        "Read the reason: the monitor does not watch anything until this is repaired.",
+        "The probe could not be run. This counts as neither success nor failure.",
+        "Fix the cause given in the reason. Until then, the monitor detects nothing.",
         retried=True,
     ),
     warning(
         "recovery_started",
         "monitor target step groups scripts restarts failovers reason",
-        "A faulty monitor takes its next step; the counts include it.",
+        "A faulty monitor has started its next recovery step. The counters include this step.",
         "Find out why the service failed.",
     ),
     info(
         "recovery_script_ended",
         "monitor target reason",
-        "The script of a recovery ended by itself; the next probe tells whether it helped.",
+        "The recovery script has finished. The next probe shows whether it helped.",
     ),
     warning(
         "recovery_script_failed",
         "monitor target reason",
-        "The script of a recovery failed, took too long, or had to make room for an operator.",
-        "Read the reason. The monitor goes on with its next step.",
+        "The recovery script failed, timed out, or was preempted by an operator.",
+        "Read the reason. The monitor continues with its next recovery step.",
     ),
     warning(
         "recovery_waits",
         "monitor target reason",
-        "The next step of a faulty monitor cannot be taken now.",
-        "Read the reason. It is taken as soon as that is over, if the probe fails still.",
+        "The next recovery step of a faulty monitor is blocked.",
+        "Read the reason. The step runs as soon as it is unblocked, if the probe still fails.",
     ),
     error(
         "monitor_parked",
         "monitor target action",
-        "All steps of the recovery were taken; the monitor goes on probing, nothing more.",
-        "Repair the service. Healthy probes (`resetAfter`) make the monitor act again.",
+        "All recovery steps are used up. The monitor keeps probing, but takes no more action.",
+        "Repair the service. After `resetAfter` healthy probes, recovery is enabled again.",
     ),
     error(
         "monitor_broke",
         "monitor error",
-        "A monitor ended with a fault of the program; it starts again after a minute.",
-        "Report it with the agent's log.",
+        "A monitor stopped because of an internal error. It restarts after a minute.",
+        "Report it as a bug and attach the agent's log.",
     ),
 )

@@ -7,19 +7,20 @@ EVENTS: tuple[EventType, ...] = (
         "route_not_withdrawn",
         "resource reason",
         "A routed address is gone from this server, but its daemon did not confirm the withdrawal.",
-        "Look at the routing daemon: routers may send clients here until its session ends.",
+        "Check the routing daemon: routers may send clients here until its session ends.",
     ),
     warning(
         "name_not_updated",
         "resource reason",
-        "The records of a name are not as they should be.",
-        "Read the reason. While the resource runs, the update is tried again.",
+        "The DNS records of a name could not be updated.",
+        "Read the reason. The update is retried while the resource runs.",
     ),
-    info("name_corrected", "resource reason", "The records of a name were put right."),
+    info("name_corrected", "resource reason", "The DNS records of a name were corrected."),
     warning(
         "mount_detached",
         "resource reason",
-        "A remote file system could not be unmounted in order, and was forced off or detached.",
+        "A remote file system could not be unmounted cleanly, and was unmounted by force or "
+        "detached.",
         "Check the files that were written last: their writes may be lost, or arrive late.",
     ),
     warning(
@@ -34,13 +35,15 @@ EVENTS: tuple[EventType, ...] = (
         "The file system of a spool refuses `chattr +S`, so a crash may lose the newest jobs.",
         "Install e2fsprogs, or mount the disk with the option `sync`.",
     ),
-    info("config_published", "resource version changes", "Changed files are in the store."),
-    info("config_restored", "resource version changes", "Files were made those of a version."),
+    info("config_published", "resource version changes", "Changed files were saved in the store."),
+    info(
+        "config_restored", "resource version changes", "Files were restored from a stored version."
+    ),
     warning(
         "config_replaced",
         "resource directory",
-        "A restore replaced or removed files whose content no version has.",
-        "Their copies are in the directory on this server. Copy back what is needed.",
+        "A restore replaced or removed files whose content is in no stored version.",
+        "Copy back what you need from `directory` on this server.",
     ),
     warning(
         "config_kept",

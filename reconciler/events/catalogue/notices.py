@@ -1,15 +1,15 @@
-"""Events: notices, listeners, and what is posted from outside. A new one is one entry here."""
+"""Events: notifications, listeners, and posts from external systems."""
 
 from reconciler.events.entry import EventType, error, info, warning
 
 _POSTED = "message who monitor target server"
-_ASK_THEM = "Look at the system that posted it."
+_CHECK_SENDER = "Check the system that posted it."
 
 EVENTS: tuple[EventType, ...] = (
-    info("message_posted", _POSTED, "Somebody outside posted a message."),
-    warning("warning_posted", _POSTED, "Somebody outside posted a warning.", _ASK_THEM),
-    error("failure_posted", _POSTED, "Somebody outside posted a failure.", _ASK_THEM),
-    info("failure_cleared", _POSTED, "A posted failure was taken back."),
+    info("message_posted", _POSTED, "An external system posted a message."),
+    warning("warning_posted", _POSTED, "An external system posted a warning.", _CHECK_SENDER),
+    error("failure_posted", _POSTED, "An external system posted a failure.", _CHECK_SENDER),
+    info("failure_cleared", _POSTED, "A posted failure was cleared."),
     warning(
         "post_refused",
         "listener client",
@@ -20,34 +20,38 @@ EVENTS: tuple[EventType, ...] = (
     error(
         "notifier_failed",
         "notifier reason",
-        "A notice could not be sent. It is kept, and the servers try it in turn.",
-        "Run `clusterctl notify test`: it shows what each server is told.",
+        "A notification could not be sent. It stays queued, and the servers retry it in turn.",
+        "Run `clusterctl notify test` to see the response that each server gets.",
     ),
-    info("notifier_recovered", "notifier", "Notices are sent again."),
+    info("notifier_recovered", "notifier", "Notifications are being sent again."),
     warning(
         "recipient_refused",
         "notifier reason",
-        "The mail server took a notice for some of its recipients only.",
+        "The mail server accepted a notification for only some of its recipients.",
         "Correct the address in the Notifier.",
         retried=True,
     ),
     info(
         "notify_requested",
         "notifiers servers action revision who",
-        "Somebody asked servers to test notifiers, or to switch a lamp off.",
+        "An operator asked servers to test notifiers, or to switch a lamp off.",
     ),
-    info("notify_answered", "request notifier ok detail duration_ms", "The result on this server."),
+    info(
+        "notify_answered",
+        "request notifier ok detail duration_ms",
+        "This server has finished a notifier test or switched a lamp off.",
+    ),
     error(
         "listener_failed",
         "listener reason",
         "This server cannot open the port of a Listener; it keeps trying.",
         "Free the port, or correct the certificate. Load balancers get no answer until then.",
     ),
-    info("listener_opened", "listener url", "This server answers on the port of a Listener."),
+    info("listener_opened", "listener url", "This server is listening on the port of a Listener."),
     warning(
         "sidecar_ended",
         "process reason",
-        "The process for HTTP or for notices ended or hung; the agent starts it again.",
+        "The HTTP or notification process exited or hung. The agent restarts it.",
         "If this repeats, look for its error in the agent's log.",
         retried=True,
     ),

@@ -1,4 +1,4 @@
-"""Events: servers as others hear them. A new one is one entry here."""
+"""Events: heartbeats and challenges."""
 
 from reconciler.events.entry import EventType, error, info, warning
 
@@ -9,12 +9,13 @@ EVENTS: tuple[EventType, ...] = (
         "server_suspected",
         "server",
         "At least two heartbeats are missing on every path.",
-        "Often a pause or a loaded machine; frequent ones call for slower timings.",
+        "If this is frequent, check the server's load or use longer timeouts.",
     ),
     error(
         "server_silent",
         "server",
-        "The promised number of heartbeats is missing on every path, as seen from here.",
+        "This server has missed the configured number of heartbeats from another server, on every "
+        "path.",
         _READ_STATUS,
     ),
     info("server_heard", "server", "The server's heartbeats arrive again."),
@@ -29,14 +30,14 @@ EVENTS: tuple[EventType, ...] = (
         "server_challenged",
         "server",
         "A suspected server was asked to answer through the store.",
-        "Nothing yet: a living server answers within the challenge timeout.",
+        "No action is needed yet: a running server answers within the challenge timeout.",
     ),
     info("challenge_answered", "nonce", "This server was asked whether it is alive, and answered."),
     warning(
         "challenge_answer_failed",
         "error",
-        "This server could not write its answer to a challenge; it tries again.",
-        "If it does not succeed in time, this server may be fenced. Look at etcd.",
+        "This server could not write its answer to a challenge, and retries.",
+        "Check etcd. If the answer is not written in time, this server may be fenced.",
         retried=True,
     ),
     error(

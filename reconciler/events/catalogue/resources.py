@@ -1,4 +1,4 @@
-"""Events: resources. A new one is one entry here."""
+"""Events: resources."""
 
 from reconciler.events.entry import EventType, error, info, warning
 
@@ -6,28 +6,28 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "script_failed",
         "group resource script reason",
-        "A script failed whose success nothing depends on: a resident script's stop script, or "
-        "one that runs on standby servers.",
+        "A non-critical script failed: the stop script of a resident script, or a script that "
+        "runs on standby servers.",
         "Read the reason and the script's log in `scripts/` in the run directory.",
     ),
-    info("resource_started", "group resource epoch duration_ms", "The start was successful."),
+    info("resource_started", "group resource epoch duration_ms", "The resource has started."),
     info(
         "resource_reloaded",
         "group resource",
-        "It follows its changed spec without having been stopped.",
+        "The resource has applied its changed spec without a restart.",
     ),
     info(
         "resource_migrated",
         "group resource epoch server duration_ms",
-        "It was copied to the other server while it ran; it goes on there.",
+        "The resource was live-migrated to the other server.",
     ),
     warning(
         "resource_not_migrated",
         "resource server reason",
-        "It could not be copied to the other server while it ran, so it is stopped and started.",
+        "The live migration failed, so the resource is stopped and started instead.",
         "Read the reason. The other server needs the same program, and must be reachable.",
     ),
-    info("resource_stopped", "group resource epoch duration_ms", "It was seen stopped."),
+    info("resource_stopped", "group resource epoch duration_ms", "The resource has stopped."),
     warning(
         "resource_killed",
         "group resource reason",
@@ -37,27 +37,27 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "resource_start_failed",
         "group resource epoch reason output",
-        "One try to start it failed; `activationRetries` says how many more follow.",
+        "An attempt to start the resource failed. `activationRetries` sets the number of retries.",
         "Read the reason. The output of an application is in its run directory.",
     ),
     error(
         "resource_stop_failed",
         "group resource epoch reason output",
-        "One try to stop it failed; `deactivationRetries` says how many more follow.",
-        "Read the reason; a resource that never stops makes its server reset itself.",
+        "An attempt to stop the resource failed. `deactivationRetries` sets the number of retries.",
+        "Read the reason. If the resource cannot be stopped, its server resets itself.",
     ),
     warning(
         "resource_drifted",
         "group resource epoch found expected reason policy",
-        "The resource is not as it should be: it died, or somebody changed it by hand.",
-        "With policy `correct` it is restarted in place as long as `restarts` allows; with "
-        "`report` it is left as it is. Find out who did it.",
+        "The resource differs from its spec: it died, or somebody changed it by hand.",
+        "Find out what changed it. With the policy `correct`, it is restarted in place as often "
+        "as `restarts` allows; with `report`, it is left unchanged.",
     ),
     info(
         "resource_drift_ended",
         "group resource epoch found repaired duration_ms",
-        "It is as it should be again: repaired here, or put right by somebody else. The duration "
-        "counts from the moment when it was found.",
+        "The resource matches its spec again, after an automatic or manual repair. The duration "
+        "counts from the detection of the drift.",
     ),
     info(
         "resources_stopped",
@@ -73,14 +73,14 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "resource_upkeep_failed",
         "resource reason",
-        "The periodic work for a running resource ended with a fault of the program.",
-        "Report it with the agent's log. The resource itself runs on.",
+        "The periodic task of a running resource stopped because of an internal error.",
+        "Report it as a bug and attach the agent's log. The resource keeps running.",
     ),
     warning(
         "announcement_failed",
         "resource reason",
         "A floating address could not be announced; clients may stay with the old server.",
-        "Look at the interface on its owner. It is tried again.",
+        "Check the interface on the group's owner. The announcement is retried.",
         retried=True,
     ),
     warning(
@@ -111,29 +111,32 @@ EVENTS: tuple[EventType, ...] = (
         "stray_check_skipped",
         "group servers",
         "The group starts although these servers could not tell whether it runs there.",
-        "Check on each of them that nothing of the group runs.",
+        "Check that no resource of the group runs on any of them.",
     ),
     warning(
         "stray_machine_ended",
         "resource domain state",
-        "A domain of libvirt was ended on a server that does not own its group: it ran beside the "
-        "owner's, or an unfinished move had left it paused.",
+        "A libvirt domain was stopped on a server that does not own its group: it was a second "
+        "instance, or an unfinished move had left it paused.",
         "If it was running, find out who started it, and check the file systems of the guest.",
     ),
     warning(
         "stray_service_stopped",
         "resource unit owner",
         "The service ran here although its group runs on another server, so it was stopped.",
-        "Find out who started it. If it was the boot: `systemctl disable UNIT` on this server.",
+        "Find out who started it. If it starts at boot, run `systemctl disable UNIT` on this "
+        "server.",
     ),
     warning(
         "resource_not_ready",
         "group resource lacks",
-        "This server lacks something to start the resource, and reported it before anybody needed "
-        "it. Its group prefers other servers.",
+        "A prerequisite of the resource is missing on this server, so its group prefers other "
+        "servers.",
         "Install what is missing, or leave the server out of the group's `servers`.",
     ),
-    info("resource_ready", "group resource", "This server lacks nothing any more to start it."),
+    info(
+        "resource_ready", "group resource", "This server now has all prerequisites of the resource."
+    ),
     warning(
         "database_files_outside",
         "group resource paths",
@@ -147,14 +150,16 @@ EVENTS: tuple[EventType, ...] = (
         "database_files_unknown",
         "group resource reason",
         "The agent could not check that the files of a database are on the disks of its group.",
-        "Nothing, if it is over soon: it is tried again, and the last result counts meanwhile.",
+        "No action is needed unless this persists. The check is retried, and the last result "
+        "applies meanwhile.",
         retried=True,
     ),
     warning(
         "readiness_unknown",
         "resource reason",
-        "It could not be found out whether this server could start the resource.",
-        "Nothing, if it is over soon: it is tried again, and the last result counts meanwhile.",
+        "The agent could not check whether this server can start the resource.",
+        "No action is needed unless this persists. The check is retried, and the last result "
+        "applies meanwhile.",
         retried=True,
     ),
     info(
@@ -162,14 +167,16 @@ EVENTS: tuple[EventType, ...] = (
         "resource what percent",
         "A disk is being read to check that it is blank, before it is formatted or a mirror grows.",
     ),
-    info("disk_formatted", "resource kind", "A file system was made, as consented to, once."),
+    info(
+        "disk_formatted", "resource kind", "A file system was created with the operator's consent."
+    ),
     warning(
         "volume_unlocked",
         "resource device who ttl_s why",
-        "A person got a shared disk whose group is stopped, for a while.",
-        "Nothing, if it was you. It is locked again by itself.",
+        "An operator has temporarily unlocked a shared disk whose group is stopped.",
+        "No action is needed if you unlocked it. It is locked again automatically.",
     ),
-    info("volume_locked", "resource device who reason", "The person gave the disk back."),
+    info("volume_locked", "resource device who reason", "The shared disk is locked again."),
     warning(
         "disk_holders_ended",
         "resource processes",
@@ -179,13 +186,13 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "disk_not_released",
         "resource reason",
-        "A shared disk was unmounted here, but its reservation could not be given up.",
-        "Nothing, if its next owner has it: it shuts this server out. Otherwise look at the disk.",
+        "A shared disk was unmounted here, but its reservation could not be released.",
+        "Check the disk, unless its next owner has already taken over the reservation.",
     ),
     error(
         "reservation_in_doubt",
         "resource reason",
-        "The disk does not keep other servers out any more, or can't be asked.",
+        "The disk's reservation no longer excludes other servers, or cannot be read.",
         "Read the reason. A lost reservation makes the resource fail and start again.",
     ),
 )

@@ -1,10 +1,10 @@
-"""Events: this server. A new one is one entry here."""
+"""Events: this server."""
 
 from reconciler.events.entry import EventType, error, info, warning
 
 EVENTS: tuple[EventType, ...] = (
-    info("agent_started", "version pid boot", "The agent runs."),
-    info("agent_stopped", "", "The agent was asked to end. What it started runs on."),
+    info("agent_started", "version pid boot", "The agent has started."),
+    info("agent_stopped", "", "The agent was stopped. Its resources keep running."),
     info("extension_loaded", "type package", "The agent has loaded a type from another package."),
     error(
         "extension_failed",
@@ -15,15 +15,20 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "real_time_refused",
         "reason",
-        "The agent got no real-time priority; under load it is slower.",
-        "Allow it (CAP_SYS_NICE), or use the timing profile `no-realtime`.",
+        "The agent could not get real-time priority, so it reacts more slowly under load.",
+        "Grant it CAP_SYS_NICE, or use the timing profile `no-realtime`.",
     ),
     info(
         "server_held",
         "server until who why",
-        "Its agent may be away until then: its pulse waits that long before it ends what runs.",
+        "The server's agent may be stopped until the given time. Until then, the heartbeat daemon "
+        "stops no resources.",
     ),
-    info("server_hold_ended", "server reason", "The pulse has its short deadline again."),
+    info(
+        "server_hold_ended",
+        "server reason",
+        "The heartbeat daemon uses its normal dead-man timeout again.",
+    ),
     error(
         "system_disk_unwritable",
         "reason",
@@ -35,58 +40,60 @@ EVENTS: tuple[EventType, ...] = (
         "certificate_expires",
         "certificate days",
         "A certificate of this server expires within 30 days. It is reported once a day.",
-        "`clusterctl cert status` shows how to renew it.",
+        "Run `clusterctl cert status` to see how to renew it.",
     ),
-    info("pulse_started", "pid", "The agent started the process that sends heartbeats."),
-    info("pulse_heard", "", "The pulse reports again."),
+    info("pulse_started", "pid", "The agent has started the heartbeat daemon."),
+    info("pulse_heard", "", "The heartbeat daemon is responding."),
     error(
         "pulse_lost",
         "",
-        "The pulse does not report. Nothing is started here until it does.",
-        "It is started again by itself. If not, read the agent's log.",
+        "The heartbeat daemon is not responding. Nothing is started on this server until it does.",
+        "Read the agent's log if the daemon is not restarted automatically.",
     ),
     warning(
         "pulse_unreachable",
         "reason",
-        "No connection to the pulse.",
-        "See `pulse_lost`.",
+        "The agent cannot connect to the heartbeat daemon.",
+        "Read the agent's log if `pulse_lost` follows.",
         retried=True,
     ),
     error(
         "pulse_hung",
         "pid killed",
-        "The pulse stood still for too long and was killed; a new one is started.",
-        "Look for heavy load, or a machine that was paused.",
+        "The heartbeat daemon stalled for too long and was killed. A new one is started.",
+        "Check whether the machine was overloaded or paused.",
     ),
     error(
         "pulse_refused",
         "what reason",
-        "The pulse rejected a message of the agent.",
-        "Report it with the agent's log.",
+        "The heartbeat daemon rejected a message from the agent.",
+        "Report it as a bug and attach the agent's log.",
     ),
     warning(
         "pulse_paused",
         "late_ms",
-        "The pulse, and probably the whole machine, stood still for a while.",
-        "Frequent ones call for slower timings or a less loaded machine.",
+        "The heartbeat daemon, and probably the whole machine, has stalled.",
+        "If this is frequent, reduce the machine's load or use longer timeouts.",
     ),
     warning(
         "pulse_warned",
         "warning",
-        "The pulse runs, but did not get everything that it asked for.",
-        "Read it.",
+        "The heartbeat daemon is running, but could not apply all of its settings.",
+        "Read `warning` to see which setting failed.",
     ),
     error(
         "dead_man_fired",
         "outcomes",
-        "This server was unproven for too long: isolated, or without the store and groups with "
-        "`onStoreLoss: stop`. The pulse ended what it must not run.",
-        "Repair the networks or the store; the server comes back by itself.",
+        "The dead-man timer expired: this server was isolated for too long, or lost the store "
+        "while running groups with `onStoreLoss: stop`. The heartbeat daemon has stopped the "
+        "affected groups.",
+        "Repair the networks or the store. The server rejoins automatically.",
     ),
     info(
         "watchdog_armed",
         "timeout_s",
-        "The hardware watchdog resets this machine when the pulse does not feed it for so long.",
+        "The hardware watchdog is armed. It resets this machine if the heartbeat daemon does not "
+        "feed it within the timeout.",
     ),
     info(
         "self_fencing_promised",
@@ -96,74 +103,83 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "watchdog_slow",
         "asked_s shortest_s",
-        "The hardware watchdog takes no time-out as short as its spec says. It runs with the "
-        "shortest one, and everybody reckons with that.",
-        "Write `shortest_s` as `watchdog.timeout` of the Server; `apply` says what else must fit.",
+        "The hardware watchdog does not support the timeout in the spec. Its shortest timeout is "
+        "used instead, and all servers take that into account.",
+        "Set the Server's `watchdog.timeout` to `shortest_s`. `apply` shows which other timings "
+        "must change.",
     ),
     error(
         "watchdog_failed",
         "error",
-        "The hardware watchdog of this server's spec is not fed: it cannot be opened, or refuses.",
-        "Is the device there and free (`wdctl`)? Nothing else may use it, systemd included.",
+        "The hardware watchdog in this server's spec is not being fed: it cannot be opened, or "
+        "rejects requests.",
+        "Check with `wdctl` that the device exists. No other program may use it, including "
+        "systemd.",
         retried=True,
     ),
     error(
         "machine_action_taken",
         "action reason",
-        "A final action of a monitor or a group on this server begins.",
-        "Repair what failed; after some of them in a while `clusterctl clear server/NAME`.",
+        "This server is starting the final action of a monitor or group.",
+        "Repair what failed. If `rebootLimit` is reached, run `clusterctl clear server/NAME`.",
     ),
     warning(
         "machine_action_suppressed",
         "action reason",
-        "A final action on this server is due and not taken.",
-        "Read the reason; what failed runs badly, or not at all, until a person acts.",
+        "A final action on this server is due, but was suppressed.",
+        "Read the reason, and repair what failed: it is not recovered automatically.",
         retried=True,
     ),
     warning(
         "power_cycle_failed",
         "error",
-        "This server could not switch itself off and on by its own fence device.",
-        "It resets itself instead. `clusterctl fence test SERVER`.",
+        "This server could not power-cycle itself through its fence device, so it resets itself "
+        "instead.",
+        "Run `clusterctl fence test SERVER` to check the device.",
     ),
     error(
         "machine_reset",
         "reason",
-        "This machine resets itself: it could not stop what it must not run, or the final "
-        "action of a monitor says so.",
-        "After the restart read the events before this one.",
+        "This machine is resetting itself, because it could not stop a resource that must not run "
+        "here, or as the final action of a monitor.",
+        "After the restart, read the preceding events.",
     ),
     error(
         "machine_reset_refused",
         "reason error",
-        "This machine must reset itself and cannot. What could not be stopped may still run.",
-        "Switch the machine off by hand, then `clusterctl fence confirm SERVER`.",
+        "This machine must reset itself, but cannot. Resources that could not be stopped may "
+        "still be running.",
+        "Power the machine off by hand, then run `clusterctl fence confirm SERVER`.",
     ),
     error(
         "remembered_unreadable",
         "group resource error",
-        "What ran here before the agent's restart is not understood any more. It is stopped by "
-        "its name, and started anew if its group belongs here.",
-        "Nothing, after a change of version; else report it with the agent's log.",
+        "The restarted agent cannot read the saved spec of a running resource. The resource is "
+        "stopped by name, and started again if its group belongs here.",
+        "This can follow a change of version or extensions. Otherwise, report it as a bug and "
+        "attach the agent's log.",
     ),
     warning(
         "kill_list_failed",
         "error",
-        "The pulse could not be told what to end in an emergency; it keeps the last list.",
-        "Read the error; it is tried again.",
+        "The list of processes to kill in an emergency could not be updated. The heartbeat daemon "
+        "keeps the previous list.",
+        "Read the error. The update is retried.",
         retried=True,
     ),
     error(
         "pulse_not_configured",
         "error",
-        "The cluster key cannot be read; the pulse goes on with what it has, if anything.",
+        "The cluster key cannot be read. The heartbeat daemon keeps its previous configuration, "
+        "if it has one.",
         "Restore /etc/clusterctl/cluster.key from another server and restart the agent.",
     ),
     warning(
         "facts_not_published",
         "error",
-        "This server could not measure itself, or not publish it: `clusterctl doctor` is blind.",
-        "Is the state directory writable, and has the store a majority?",
+        "This server could not collect or publish its system facts, so `clusterctl doctor` cannot "
+        "check it.",
+        "Check that the state directory is writable and that the store has a quorum.",
         retried=True,
     ),
 )

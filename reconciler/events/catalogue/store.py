@@ -1,77 +1,90 @@
-"""Events: store and sessions. A new one is one entry here."""
+"""Events: store and sessions."""
 
 from reconciler.events.entry import EventType, error, info, warning
 
-_STORE_AWAY = "Once is no harm. If it goes on, look at etcd on the servers: is there a majority?"
+_CHECK_STORE = "If this persists, check that etcd is running on a majority of the servers."
 
 EVENTS: tuple[EventType, ...] = (
-    info("session_created", "incarnation boot_id", "This agent has a session in the store."),
+    info(
+        "session_created", "incarnation boot_id", "This agent has created its session in the store."
+    ),
     error(
         "session_lost",
         "reason",
-        "This agent's session has ended. What runs goes on; nothing new is started.",
-        "It is created again by itself. If not, look at etcd.",
+        "This agent's session has ended. Running groups continue, but nothing new is started.",
+        "Check etcd if the session is not re-created automatically.",
     ),
     warning(
         "session_renewal_failed",
         "error",
-        "The session could not be created or renewed; it is tried again.",
-        _STORE_AWAY,
+        "The session could not be created or renewed. The agent retries.",
+        _CHECK_STORE,
         retried=True,
     ),
-    warning("store_watch_stale", "reason", "The store is silent.", _STORE_AWAY, retried=True),
-    warning("store_read_failed", "error", "A read of the store failed.", _STORE_AWAY, retried=True),
+    warning(
+        "store_watch_stale",
+        "reason",
+        "The agent receives no updates from the store.",
+        _CHECK_STORE,
+        retried=True,
+    ),
+    warning(
+        "store_read_failed", "error", "A read from the store failed.", _CHECK_STORE, retried=True
+    ),
     warning(
         "store_write_failed",
         "error",
-        "A write did not happen; it is decided anew.",
-        _STORE_AWAY,
+        "A write to the store failed. The agent makes the decision again.",
+        _CHECK_STORE,
         retried=True,
     ),
     warning(
         "store_write_unknown",
         "error",
-        "A write had no answer. The store is read again before anything else is decided.",
-        _STORE_AWAY,
+        "The store did not confirm a write. The agent reads the store again before its next "
+        "decision.",
+        _CHECK_STORE,
         retried=True,
     ),
     warning(
         "status_write_failed",
         "error",
         "This server's status was not stored.",
-        _STORE_AWAY,
+        _CHECK_STORE,
         retried=True,
     ),
     error(
         "record_unreadable",
         "key error",
-        "A record in the store could not be understood; it is not taken for absent.",
-        "Look whether all servers run versions that understand each other.",
+        "A record in the store could not be parsed. It is treated as unknown, not as absent.",
+        "Check that all servers run compatible versions.",
     ),
     warning(
         "session_not_ended",
         "error",
-        "The session could not be ended at this server's shutdown; it runs out by itself.",
-        "Nothing.",
+        "The session could not be closed at this server's shutdown. It will expire.",
+        "No action is needed.",
     ),
     error(
         "store_doubted",
         "reason",
-        "This server does not act on the store: what runs goes on, nothing is started.",
-        "If the store was restored from a backup: `clusterctl store restored`.",
+        "This server does not trust the store's content. Running groups continue, but nothing is "
+        "started.",
+        "If the store was restored from a backup, run `clusterctl store restored`.",
     ),
     warning(
         "store_replaced",
         "",
-        "The endpoints lead to another store than before; the agent restarts with it.",
-        "If the store was restored from a backup: `clusterctl store restored`.",
+        "The endpoints now lead to a different store, so the agent restarts.",
+        "If the store was restored from a backup, run `clusterctl store restored`.",
     ),
-    info("store_accepted", "generation", "This server works with a restored store."),
+    info("store_accepted", "generation", "This server has accepted a restored store."),
     error(
         "store_not_remembered",
         "error",
-        "The store's identity could not be saved on disk; until it is, there is no session.",
-        "Look at the disk of `/var/lib/clusterctl`.",
+        "The store's identity could not be saved on disk. Until it is saved, the agent has no "
+        "session.",
+        "Check the disk that holds `/var/lib/clusterctl`.",
         retried=True,
     ),
     info(
@@ -82,17 +95,17 @@ EVENTS: tuple[EventType, ...] = (
     warning(
         "owner_forgotten",
         "group server",
-        "The restored store named an owner from before the restore; the group is placed anew.",
-        "Nothing.",
+        "The restored store named an owner from before the restore, so the group is placed again.",
+        "No action is needed.",
     ),
-    info("specs_read", "revision", "This server works with a new revision of the specs."),
+    info("specs_read", "revision", "This server has loaded a new revision of the specs."),
     warning(
-        "specs_read_failed", "error", "The specs could not be read.", _STORE_AWAY, retried=True
+        "specs_read_failed", "error", "The specs could not be read.", _CHECK_STORE, retried=True
     ),
     error(
         "specs_refused",
         "error",
-        "The newest specs are not valid for this agent; the last ones stay in force.",
-        "`clusterctl rollback`, or bring this agent to the version that wrote them.",
+        "This agent cannot load the newest specs. It keeps the previous ones, if it has any.",
+        "Install the version or extension that the specs need, or run `clusterctl rollback`.",
     ),
 )

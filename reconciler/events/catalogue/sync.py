@@ -1,13 +1,16 @@
-"""Events: following a folder or a branch. A new one is one entry here."""
+"""Events: synchronisation with a folder or a git branch."""
 
 from reconciler.events.entry import EventType, info, warning
 
 EVENTS: tuple[EventType, ...] = (
-    info("sync_applied", "origin revision commit who", "The followed files were applied."),
+    info(
+        "sync_applied", "origin revision commit who", "The files of the sync source were applied."
+    ),
     warning(
         "sync_stalled",
         "origin state reason",
-        "The followed files cannot be read, are refused, or need a yes. The specs stay.",
-        "`clusterctl sync status` says what to do.",
+        "The files of the sync source are unreadable, were refused, or need confirmation. The "
+        "specs are unchanged.",
+        "Run `clusterctl sync status` to see what to do.",
     ),
 )

@@ -75,7 +75,7 @@ PAGES = {
     "/monitor/web-answers": "12 ms",
     "/mirror/db-data": "has all data",
     "/events": "n2 is proven off",
-    f"/event/{CRASH[0].id}": "frequent ones call for slower timings",
+    f"/event/{CRASH[0].id}": "load or use longer timeouts",
     f"/failover/{GRANT.id}": "It took 1 s from",
     "/operations": "clear group/web",
     f"/operation/{OPERATION.id}": "Requested by",
