@@ -1,5 +1,5 @@
-"""The small tools of another cluster manager that resource agents call, such as `crm_attribute`.
+"""Emulates the cluster manager tools that OCF agents call, such as `crm_attribute`.
 
-They exist only on the PATH of agents. `client.py` passes a call to this server's agent of the
-cluster, where `commands.py` answers it. Standard library only.
+They exist only on the PATH of OCF agents. `client.py` passes a call to this server's cluster agent,
+where `commands.py` handles it. Standard library only.
 """

@@ -1,6 +1,6 @@
 """Passes one call of a tool to this server's agent: `client.py SOCKET TOOL [ARGUMENT]...`.
 
-Runs as a program of its own and imports nothing of ours, so that it starts fast.
+It runs as a standalone program and imports nothing of ours, so that it starts fast.
 """
 
 import json

@@ -1,6 +1,7 @@
-"""Answers calls of the tools: which attribute is read or changed, and what is printed. No I/O.
+"""Handles tool calls: decides which attribute is read or changed, and what is printed. No I/O.
 
-Only what agents use is there. Everything else is refused with a sentence that says so.
+Only the options that OCF agents use are implemented. Everything else is refused with an
+explanation.
 """
 
 import getopt
@@ -13,7 +14,7 @@ USAGE = 64
 UNIMPLEMENTED = 3
 
 CLUSTER = ".cluster"
-"""The place of attributes that belong to no server. No server can have this name."""
+"""The key for cluster-wide attributes. No server can have this name."""
 
 _SAY = {
     "cibadmin": "there is no CIB; use clusterctl get -o json",
@@ -83,7 +84,7 @@ TOOLS = (*_OPTIONS, *_SAY)
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """One call by an agent. `resource` is the one that the agent works for."""
+    """One tool call by an OCF agent. `resource` is the resource that the agent manages."""
 
     tool: str
     arguments: Sequence[str]
@@ -92,8 +93,11 @@ class Call:
 
 @dataclass(frozen=True, slots=True)
 class ClusterView:
-    """What the answers depend on. `attributes` are by server, or `CLUSTER`, and name; `owners` are
-    the servers on which resources run."""
+    """The cluster state that tool calls depend on.
+
+    `attributes` are keyed by server (or `CLUSTER`) and name. `owners` are the servers on which
+    resources run.
+    """
 
     me: str
     servers: Sequence[str]
@@ -105,8 +109,7 @@ class ClusterView:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """An attribute to write, or to remove if `value` is None. One that is `kept` outlives the boot
-    of its server."""
+    """An attribute to write, or to remove if `value` is None. If `kept`, it survives a reboot."""
 
     where: str
     name: str
@@ -116,7 +119,7 @@ class Change:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """What the tool prints and how it ends, after `change` was stored."""
+    """The tool's output and exit code, to be returned after `change` was stored."""
 
     code: int = 0
     output: str = ""
@@ -155,7 +158,7 @@ def _crm_attribute(call: Call, options: Mapping[str, str], view: ClusterView) ->
     if "z" in options:
         name = f"utilization/{name}"
     where = options.get("N", view.me)
-    # A lifetime without a server means this one; nothing at all means the whole cluster.
+    # A lifetime without a server means this server; with neither, the attribute is cluster-wide.
     of_server = {"N", "l", "z"} & set(options) or options.get("t") in ("nodes", "status")
     kept = options.get("l", "forever") == "forever"
     scope = "status" if not kept else "nodes"

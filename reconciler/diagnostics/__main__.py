@@ -1,5 +1,8 @@
-"""Answers one request: a `LogQuery` as a line on standard input, `LogBatch`es as lines on standard
-output. It ends when its input is closed."""
+"""Serves one request for diagnostic data.
+
+It reads a `LogQuery` as a line on standard input, writes `LogBatch`es as lines on standard output,
+and exits when its input is closed.
+"""
 
 import json
 import select
@@ -15,7 +18,7 @@ from reconciler.diagnostics.log_file import Line, LogFile
 from reconciler.diagnostics.usage import Meter
 from reconciler.runner.record import LOG
 
-LOOK_EVERY_S = 0.4
+POLL_INTERVAL_S = 0.4
 MEASURE_EVERY_S = 2.0
 BATCH_BYTES = 512 * 1024
 BYTES_A_SECOND = 8 * 1024
@@ -39,7 +42,7 @@ def _files(query: dict[str, Any]) -> Iterator[LogFile]:
 
 
 def newest_that_fit(lines: list[Line], room: float) -> tuple[list[Line], float]:
-    """Return the end of `lines` that fits into so many bytes, and the room that is left."""
+    """Return the last of `lines` that fit into the byte limit, and the bytes that remain."""
     first = len(lines)
     while first and (size := len(json.dumps(lines[first - 1])) + 2) <= room:
         first, room = first - 1, room - size
@@ -63,14 +66,14 @@ def _logs(query: dict[str, Any]) -> Iterator[dict[str, Any]]:
             if sent or notes != told:
                 is_read = not any(source.has_failed for source in sources)
                 yield {"lines": sent, "note": "; ".join(notes), "is_read": is_read}
-            if not query["follow"] or not _waited(LOOK_EVERY_S):
+            if not query["follow"] or not _waited(POLL_INTERVAL_S):
                 return
-            room, told = min(BATCH_BYTES, room + BYTES_A_SECOND * LOOK_EVERY_S), notes
+            room, told = min(BATCH_BYTES, room + BYTES_A_SECOND * POLL_INTERVAL_S), notes
             lines = sorted((line for s in sources for line in s.news()), key=lambda line: line[0])
 
 
 def _usage(query: dict[str, Any]) -> Iterator[dict[str, Any]]:
-    meter, wait_s = Meter(Path(query["run_directory"]), query["units"]), LOOK_EVERY_S
+    meter, wait_s = Meter(Path(query["run_directory"]), query["units"]), POLL_INTERVAL_S
     while _waited(wait_s):
         yield {"usage": meter.measure()}
         if not query["follow"]:

@@ -8,7 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
-MOST_OF_A_KIND = 1000
+MAX_PER_KIND = 1000
 _PROGRAM_S = 3.0
 _UNITS = ("etc", "run", "usr/local/lib", "usr/lib", "lib")
 _FENCE_AGENTS = ("usr/sbin", "etc/clusterctl/fence-agents")
@@ -28,7 +28,7 @@ def read(root: Path = Path("/")) -> dict[str, dict[str, str]]:
         "user": dict.fromkeys(_users(root), ""),
     }
     return {
-        kind: {one: values[one] for one in sorted(values)[:MOST_OF_A_KIND] if one.isprintable()}
+        kind: {one: values[one] for one in sorted(values)[:MAX_PER_KIND] if one.isprintable()}
         for kind, values in found.items()
     }
 
@@ -59,7 +59,7 @@ def _disks(root: Path) -> Iterator[tuple[str, str]]:
 
 
 def _json_of(*command: str) -> Any:
-    """Return what a program prints; None if it fails."""
+    """Run a program and return its parsed JSON output, or None if it fails."""
     try:
         return json.loads(subprocess.check_output(command, timeout=_PROGRAM_S))
     except (OSError, ValueError, subprocess.SubprocessError):

@@ -1,4 +1,4 @@
-"""Keeps the last decisions of this server, one file each: a summary, then all of it."""
+"""Stores this server's recent decisions, one file each: a summary, then the full decision."""
 
 import base64
 import json
@@ -24,7 +24,7 @@ def write(state_directory: Path, name: str, wall: float, summary: str, whole: st
 
 
 def read(state_directory: Path, name: str) -> list[Line]:
-    """Return (time, name, summary) of each decision; with a `name`, that one whole but packed."""
+    """Return (time, name, summary) of each decision, or with `name` that full decision, packed."""
     found = []
     for path in sorted((state_directory / _FOLDER).glob(name or "[0-9]*")):
         with suppress(OSError, ValueError), path.open() as file:  # a power loss may empty one
@@ -34,7 +34,7 @@ def read(state_directory: Path, name: str) -> list[Line]:
 
 
 def unpack(packed: str) -> str:
-    """Raise `ValueError` if it is damaged."""
+    """Unpack a stored decision. Raises `ValueError` if it is damaged."""
     try:
         return zlib.decompress(base64.b64decode(packed)).decode()
     except zlib.error as error:

@@ -1,4 +1,4 @@
-"""Reads what units of systemd wrote, and what systemd says of them."""
+"""Reads the journal entries of systemd units, including systemd's own messages about them."""
 
 import fcntl
 import json
@@ -17,7 +17,7 @@ _PIPE_BYTES = 2**20
 
 
 class Journal:
-    """The journal of `units`, which are mapped to the source that their lines get.
+    """The journal of some units. `units` maps each unit to the source label of its lines.
 
     It is used like a `LogFile`, and has no lines on a server without systemd.
     """

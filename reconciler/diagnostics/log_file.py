@@ -12,17 +12,17 @@ from typing import BinaryIO
 from reconciler.runner.output import STAMP, stamps_path
 
 Line = tuple[float, str, str]
-"""Time, source and text."""
+"""One log line: time, source and text."""
 
-LONGEST_LINE = 4000
-MOST_BYTES = 4 * 2**20
-"""Of a larger file, only the end is read."""
+MAX_LINE = 4000
+MAX_BYTES = 4 * 2**20
+"""Only this many bytes are read from the end of a file."""
 
 _OWN_TIME = re.compile(rb'"(?:timestamp|ts)": ?"([^"]+)"')  # the agent's and etcd's JSON lines
 
 
 class LogFile:
-    """One log, which need not exist yet. `problem` says what the last call could not read."""
+    """One log, which need not exist yet. `problem` describes a read error of the last call."""
 
     def __init__(self, path: Path, source: str) -> None:
         self._path, self._source = path, source
@@ -31,7 +31,7 @@ class LogFile:
         self.problem, self.has_failed = "", False
 
     def tail(self, count: int, since: float, until: float) -> list[Line]:
-        """Return the last lines within these times. `news` goes on behind them."""
+        """Return the last lines within the time range. `news` continues after them."""
         found = [line for line in self._unread(patient=False) if since <= line[0] <= until]
         if len(found) >= count:
             self.problem = ""
@@ -62,18 +62,18 @@ class LogFile:
             self.problem = f"lines of {self._source} are left out: too much output"
 
     def _lines(self, path: Path, file: BinaryIO, at: int, patient: bool) -> tuple[list[Line], int]:
-        """Return the lines from this offset on, and the offset behind them."""
+        """Return the lines from this offset on, and the offset after them."""
         facts = os.fstat(file.fileno())
         if at == facts.st_size:
             return [], at
         at = at if at < facts.st_size else 0  # somebody has emptied it
-        if facts.st_size - at > MOST_BYTES:
+        if facts.st_size - at > MAX_BYTES:
             self.problem = f"only the end of {path} was read"
-            at = file.seek(facts.st_size - MOST_BYTES) + len(file.readline(LONGEST_LINE))
+            at = file.seek(facts.st_size - MAX_BYTES) + len(file.readline(MAX_LINE))
         file.seek(at)
-        *texts, rest = file.read(MOST_BYTES).split(b"\n")
+        *texts, rest = file.read(MAX_BYTES).split(b"\n")
         end = file.tell()
-        # A line without its end gets one more look to become whole.
+        # An incomplete last line gets one more poll to be completed.
         if rest and patient and path == self._path and self._open_end != end - len(rest):
             self._open_end = end = end - len(rest)
         elif rest:
@@ -89,7 +89,7 @@ class LogFile:
 
 
 def shortened(text: str) -> str:
-    return text.rstrip("\r") if len(text) <= LONGEST_LINE else f"{text[:LONGEST_LINE]} [cut]"
+    return text.rstrip("\r") if len(text) <= MAX_LINE else f"{text[:MAX_LINE]} [cut]"
 
 
 def _identity(path: Path, file: BinaryIO) -> tuple[int, bytes]:

@@ -21,7 +21,7 @@ class _Process(NamedTuple):
 
 
 class Meter:
-    """Each measurement covers the time since the one before. `units` are mapped to resources."""
+    """Measures usage since the previous measurement. `units` maps units to their resources."""
 
     def __init__(self, run_directory: Path, units: Mapping[str, str]) -> None:
         self._runners, self._units = run_directory / "runners", units

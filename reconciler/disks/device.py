@@ -100,7 +100,7 @@ def uses(node: str) -> Iterator[str]:
 
 
 def content(node: str) -> tuple[str, int | None]:
-    """Return (why the content is no file system of its own, mounts since its last full check).
+    """Return why the content is not a plain file system, and the mounts since its last full check.
 
     This reads the device.
     """

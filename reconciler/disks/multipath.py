@@ -3,8 +3,8 @@
 multipathd then registers a repaired path before it uses the path again. The unit refuses writes
 over an unregistered path, which a file system takes for a dead disk.
 
-multipathd does this only while the key is still registered, so no server that was shut out can
-return this way. Without the daemon, or without `reservation_key file` in /etc/multipath.conf,
+multipathd does this only while the key is still registered, so a preempted server cannot regain
+access this way. Without the daemon, or without `reservation_key file` in /etc/multipath.conf,
 nothing happens.
 """
 

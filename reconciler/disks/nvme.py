@@ -163,7 +163,7 @@ def drop(unit: Namespace, key: int) -> None:
 
 
 def why_not_held(unit: Namespace, key: int) -> str:
-    """Answer like `reservation.why_not_held`. This only reads."""
+    """Return why `key` is not held, like `reservation.why_not_held`. This only reads."""
     found = report(unit)
     if key not in found.keys or found.holder != (key, WRITE_EXCLUSIVE_REGISTRANTS):
         newer = newer_epochs(found.keys, key)
@@ -177,7 +177,7 @@ def why_not_held(unit: Namespace, key: int) -> str:
 
 
 def hold(unit: Namespace, key: int) -> str:
-    """Shut old keys out once more like `reservation.hold`. This never registers."""
+    """Preempt old keys again, like `reservation.hold`. This never registers a key."""
     reason = why_not_held(unit, key)
     if not reason:
         for other in older(report(unit).keys, key):

@@ -39,7 +39,7 @@ class StillHeld(Exception):
 
 
 class Release:
-    """One attempt. `ended` names the processes that got a signal."""
+    """One attempt to free a file system. `ended` names the processes that were signalled."""
 
     def __init__(self, grace_s: float) -> None:
         self._grace_s = grace_s

@@ -50,7 +50,7 @@ def epoch_in(key: int) -> int:
 
 
 def take(paths: Sequence[Path], key: int) -> None:
-    """Make `key` the only one that may write, through all paths. May be called again at any time.
+    """Make `key` the only one that may write, through all paths. This is idempotent.
 
     Raises `Refused` if a newer key or a foreign one is registered, and `scsi.ScsiError` if the unit
     does not obey. In both cases `key` is no longer registered, unless the unit cannot be reached.
@@ -94,10 +94,10 @@ def why_not_held(paths: Sequence[Path], key: int) -> str:
 
 
 def hold(paths: Sequence[Path], key: int) -> str:
-    """Shut old keys out once more, and answer like `why_not_held`.
+    """Preempt old keys again, and return the same as `why_not_held`.
 
     An old key can come back from a server that was suspended in the middle of a start. This never
-    registers: a server that was shut out must not let itself in again.
+    registers a key, because a preempted server must not restore its own access.
     """
     reason = why_not_held(paths, key)
     if not reason:
@@ -112,7 +112,7 @@ def is_newer(other: int, key: int) -> bool | None:
 
 
 def older(keys: Sequence[int], key: int) -> list[int]:
-    """Return the older keys of this resource, which may be shut out."""
+    """Return the older keys of this resource, which may be preempted."""
     return sorted(other for other in set(keys) - {key} if is_newer(other, key) is False)
 
 
@@ -149,7 +149,7 @@ def _register(path: Path, key: int) -> None:
 def _become_holder(path: Path, key: int) -> None:
     """Take the reservation.
 
-    If another server changes it after we looked, the unit refuses the command.
+    If another server has changed it since we read it, the unit refuses the command.
     """
     holder = scsi.read_holder(path)
     if holder is None:

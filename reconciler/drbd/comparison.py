@@ -1,7 +1,7 @@
-"""A comparison of both sides by DRBD (`drbdadm verify`): how far it is, and what came of it.
+"""Tracks the progress and result of a DRBD online verification (`drbdadm verify`).
 
-DRBD only counts what differs; that its run got to the end follows from both sides having been
-current all the time. Pure; called by `adapters.linux.drbd` and `drbd_requests`.
+DRBD only counts differing blocks. A verification is known to have completed if both sides were
+current throughout. Pure; called by `adapters.linux.drbd` and `drbd_requests`.
 """
 
 from collections.abc import Mapping
@@ -11,7 +11,7 @@ from typing import Any
 from reconciler.drbd.state import Generations, State
 
 PART = 4096
-"""What a bit of DRBD's bitmap stands for, in bytes."""
+"""Number of bytes that one bit of DRBD's bitmap covers."""
 _UNDER_WAY = ("VerifyS", "VerifyT")
 
 
@@ -40,7 +40,7 @@ class Comparison:
 
 
 def noted(fields: Mapping[str, Any] | None) -> Comparison | None:
-    """What `to_json` gave."""
+    """Restore a comparison from the output of `to_json`."""
     return Comparison(**fields) if fields else None
 
 
@@ -49,7 +49,7 @@ def under_way(state: State) -> bool:
 
 
 def why_not(state: State) -> str:
-    """Why a comparison cannot begin; "" if it can."""
+    """Return why a comparison cannot start, or "" if it can."""
     if not state.serves:
         return "this side does not serve: ask the other one"
     if not state.both_current:
@@ -60,8 +60,11 @@ def why_not(state: State) -> str:
 def looked_at(
     known: Comparison, state: State, ids: Generations, percent: float | None
 ) -> Comparison:
-    """How it is now. A side that was lost meanwhile left another generation behind, whatever came
-    after it: DRBD begins one when it goes on alone."""
+    """Return the comparison, updated from DRBD's current state.
+
+    A changed generation reveals that the peer was lost meanwhile, even if it is back: DRBD starts a
+    new one whenever it continues alone.
+    """
     if known.ended:
         return known
     if not state.serves:

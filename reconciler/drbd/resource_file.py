@@ -1,25 +1,29 @@
-"""The file that tells DRBD about one mirror, below /etc/drbd.d. Called by `adapters.linux.drbd`."""
+"""Generates the resource file of one mirror in /etc/drbd.d. Called by `adapters.linux.drbd`."""
 
 import math
 import re
 from dataclasses import dataclass
 
 FENCED = 4
-"""What a fence-peer handler says when the other side cannot become current by itself."""
+"""Exit code of a fence-peer handler which means that the peer cannot become current by itself."""
 _UNLIMITED = "700M"
 _WORD = re.compile(r'^[^"\\\n;{}]+$')
 
 
 class Unfit(ValueError):
-    """A name cannot be written into the file; one sentence."""
+    """A name cannot be written into the resource file. The message is one sentence."""
 
 
 @dataclass(frozen=True, slots=True)
 class Wanted:
-    """`local` is this machine's own host name, which DRBD looks for; `peer` any other word.
-    `first` decides the numbers of version 9: it must be the same side on both. `size` bytes,
-    `limit` bytes a second (0: none), `timeout_s` for a silent peer. `alone` is the file that says
-    that the record names this side alone, `split` the one that a split brain leaves."""
+    """The desired configuration of one DRBD resource.
+
+    `local` is this machine's host name, which DRBD looks for; `peer` is any other word. `first`
+    determines the node IDs of version 9, and must be true on exactly one side. `size` is in bytes,
+    `limit` in bytes per second (0: none), and `timeout_s` is the peer timeout. `alone` is the
+    marker file which says that the record names only this side; `split` is the one that a split
+    brain creates.
+    """
 
     name: str
     local: str
@@ -41,15 +45,16 @@ class Wanted:
 
 
 def device_of(port: int) -> str:
-    """A port belongs to one mirror, so its number may name the device, too."""
+    """Return the DRBD device for a mirror. It is numbered after the port, which is unique."""
     return f"/dev/drbd{port}"
 
 
 def render(wanted: Wanted) -> str:
-    """Raises `Unfit`.
+    """Return the text of the resource file. Raises `Unfit`.
 
-    I/O freezes when the other side is lost, and goes on only when the handler, or the agent, says
-    that the record names this side alone. A split brain is never solved by itself."""
+    I/O freezes when the peer is lost, and resumes only when the handler or the agent confirms that
+    the record names only this side. A split brain is never resolved automatically.
+    """
     for text in (wanted.name, wanted.local, wanted.peer, wanted.disk, wanted.metadata):
         if not _WORD.match(text):
             raise Unfit(f"{text!r} cannot be written into a file of DRBD")
@@ -74,7 +79,7 @@ resource "{wanted.name}" {{{_options(wanted)}
 
 
 def _options(wanted: Wanted) -> str:
-    """Version 9 would promote a side as soon as somebody opens its device."""
+    """Return the options. Version 9 would otherwise promote a side when its device is opened."""
     return "\n  options {\n    auto-promote no;\n  }" if wanted.version >= (9, 0) else ""
 
 
@@ -130,5 +135,5 @@ def _side(wanted: Wanted, host: str, address: str, number: int) -> str:
 
 
 def metadata_bytes(size: int) -> int:
-    """Enough for either version: superblock, activity log, one bit for each 4 KiB."""
+    """Return a metadata size for either version: superblock, activity log, one bit per 4 KiB."""
     return (1 << 20) + size // (1 << 14) // 4096 * 4096

@@ -1,8 +1,8 @@
-"""DRBD's states in the words of our mirrors, and what a serving side must ask before it goes on.
+"""Translates DRBD's states to ours, and decides when a primary must update the mirror's record.
 
-The record `run/mirrors/<resource>` decides here as it does for our own engine. DRBD is told to
-freeze its I/O whenever it loses the other side (`fencing resource-and-stonith`); a file says that
-the record names this side alone, and only with that file is it let go on. Pure; called by
+The record `run/mirrors/<resource>` is authoritative, as it is for the built-in engine. DRBD is
+configured to freeze I/O whenever it loses its peer (`fencing resource-and-stonith`). It may resume
+only if a marker file says that the record names only this side. Pure; called by
 `adapters.linux.drbd`.
 """
 
@@ -20,8 +20,11 @@ _FOLLOWING = ("Consistent", "UpToDate")
 
 @dataclass(frozen=True, slots=True)
 class Ask:
-    """May this side acknowledge `alone`, or are `both` current? `hold`: nothing may be acknowledged
-    until that is answered, and DRBD does not see to it by itself."""
+    """A request to record that this side is current `alone`, or that `both` sides are.
+
+    `hold` means that the agent must suspend writes until the request is answered, because DRBD does
+    not do so itself.
+    """
 
     kind: Literal["alone", "both"]
     generation: str
@@ -31,13 +34,16 @@ class Ask:
 def header_of(
     name: str, state: State, ids: Generations, *, begun: str, isolated_until: float | None
 ) -> Header:
-    """`isolated_until` is a wall-clock second, None on a side that is no snapshot. `begun` is an id
-    that this side gave itself for its first start, before anything was written.
+    """Return DRBD's state as a header of the built-in engine.
 
-    Older ids count as pending: the record may name the generation that a newer one came from, and
-    data that came from it has everything of it. That a side is *in* the record is what keeps a
-    stale one out. DRBD marks what a lost server may not have flushed by itself, so no side that
-    followed loses the order of writes."""
+    `isolated_until` is a wall-clock second, or None if this side is not a snapshot. `begun` is an
+    ID that this side generated for its first start, before anything was written.
+
+    Older IDs count as pending: the record may name the ancestor of a newer generation, which
+    contains all of its data. A stale side is rejected because the record does not list it. DRBD
+    itself marks what a lost server may not have flushed, so a secondary never loses the order of
+    writes.
+    """
     fresh = ids.never_written or (bool(begun) and ids.current == begun)
     older = tuple(one for one in (ids.base, *ids.history) if one)
     return Header(
@@ -59,10 +65,13 @@ def header_of(
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """What is known of the record, durable as long as DRBD runs. `alone`: it names only this side,
-    and DRBD knows that. `told` is the generation that was asked for last. `both`: it named both
-    after that. `held`: writes were stopped for a question, and nobody let them go on yet.
-    `repairs`: both sides are there, but were found to differ; they are to meet anew."""
+    """What this side knows about the record. It is kept for as long as DRBD runs.
+
+    `alone`: the record names only this side, and DRBD knows that. `told` is the generation of the
+    last request. `both`: the record named both sides after that. `held`: writes were suspended for
+    a request and have not been resumed. `repairs`: both sides are connected but were found to
+    differ, so they must reconnect.
+    """
 
     alone: bool
     told: str = ""
@@ -72,7 +81,7 @@ class Known:
 
 
 def question(state: State, ids: Generations, known: Known) -> Ask | None:
-    """What a side must ask now."""
+    """Return the change of the record that this side must request now, if any."""
     if not state.serves:
         return None
     if known.alone:
@@ -83,27 +92,30 @@ def question(state: State, ids: Generations, known: Known) -> Ask | None:
     if "fencing" in state.suspended:
         return Ask("alone", ids.current)
     if not state.both_current:
-        # such as a peer that is there but lost its disk: DRBD would go on
+        # For example, the peer is connected but has lost its disk. DRBD would continue.
         return Ask("alone", ids.current, hold=True)
     if known.repairs:
         return Ask("alone", ids.current, hold=True)
-    # An agent ended on the way to naming both: begin again where nothing is in doubt.
+    # An agent exited while recording both sides, so restart from a known state.
     return None if known.both else Ask("alone", ids.current)
 
 
 def may_name_both(state: State, ids: Generations, asked: Ask) -> bool:
-    """Looked at again after the mark went: from then on DRBD freezes with the loss of the peer. One
-    that was lost before that may have been written past."""
+    """Return whether the record may name both sides. Call it after removing the marker file.
+
+    From then on DRBD freezes when it loses the peer. A peer that was lost earlier may have missed
+    writes.
+    """
     return state.serves and state.both_current and ids.current == asked.generation
 
 
 def stands_still(state: State, *, held: bool) -> bool:
-    """Whether writes wait for us. What a person suspended is not ours to resume."""
+    """Return whether writes are suspended for us. We never resume what an operator suspended."""
     return "fencing" in state.suspended or (held and "user" in state.suspended)
 
 
 def over(state: State, refusal: str) -> str:
-    """Why a serving side has ended; "" when it has not."""
+    """Return why the primary has ended, or "" if it has not."""
     if not state.serves:
         return ""
     if refusal:
@@ -121,7 +133,7 @@ def details(
     limit: int,
     comparison: Comparison | None = None,
 ) -> Mapping[str, Any]:
-    """For people, in the words of our own engine (`reconciler.mirror.commands.full_status`)."""
+    """Return the status for display, in the format of `reconciler.mirror.commands.full_status`."""
     said: dict[str, Any] = {
         "engine": "drbd",
         "peer": peer,
@@ -148,7 +160,7 @@ def details(
 
 
 def stage(state: State) -> str:
-    """alone, joining, both; "" on a side that follows."""
+    """Return the primary's stage (alone, joining, both), or "" on a secondary."""
     if not state.serves:
         return ""
     if state.both_current:

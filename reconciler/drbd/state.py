@@ -1,4 +1,4 @@
-"""What DRBD says of one resource: `drbdsetup events2 --now --statistics` and `drbdadm get-gi`.
+"""Parses the output of `drbdsetup events2 --now --statistics` and `drbdadm get-gi`.
 
 Both versions print these in the same form; version 9 knows more keys. Called by
 `adapters.linux.drbd`.
@@ -13,19 +13,21 @@ _PROGRESS = re.compile(r"^\s.*?(?:verified|sync'ed):\s*(\d+\.\d+)%", re.MULTILIN
 _REPLICATES = ("Established", "VerifyS", "VerifyT")
 _ROLE_BIT = 1
 _NEVER_WRITTEN = 4
-"""The current id of metadata that was just made."""
+"""The current generation ID of newly created metadata."""
 
 
 class Unreadable(ValueError):
-    """DRBD's programs said something that is not understood; one sentence."""
+    """The output of a DRBD tool could not be parsed. The message is one sentence."""
 
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """One resource, in DRBD's own words ("UpToDate", "Connected", …). `suspended` has the reasons
-    why its I/O stands still: "fencing", "user", "no-data", "quorum". Bytes; `pending` counts what
-    the other side has not answered yet. `done` is how far a copy or a comparison is, in percent,
-    where `events2` says so (version 9)."""
+    """The state of one resource, in DRBD's own terms ("UpToDate", "Connected", …).
+
+    `suspended` lists why I/O is frozen: "fencing", "user", "no-data", "quorum". Sizes are in bytes.
+    `pending` counts the requests that the peer has not answered yet. `done` is the progress of a
+    resync or verification in percent, if `events2` reports it (version 9).
+    """
 
     role: str
     disk: str
@@ -49,16 +51,17 @@ class State:
 
     @property
     def both_current(self) -> bool:
-        """Every write is on both sides before it counts. Not while they still find out, after they
-        met, what the other one lacks."""
+        """Whether both sides are up to date and replicating, after their initial handshake."""
         whole = self.disk == self.peer_disk == "UpToDate"
         return self.connected and whole and self.replication in _REPLICATES
 
 
 @dataclass(frozen=True, slots=True)
 class Generations:
-    """Ids of generations of data, 16 hexadecimal digits each, without the bit that tells the role.
-    `base` is the one that the other side had when the bitmap was begun; empty without one."""
+    """DRBD's data generation IDs, 16 hexadecimal digits each, without the role bit.
+
+    `base` is the peer's generation when the bitmap was started, or empty if there is none.
+    """
 
     current: str
     base: str = ""
@@ -72,7 +75,7 @@ class Generations:
 
 
 def parse_version(text: str) -> tuple[int, int]:
-    """(8, 4) of /proc/drbd. Raises `Unreadable`."""
+    """Return the version in /proc/drbd, such as (8, 4). Raises `Unreadable`."""
     found = _VERSION.search(text)
     if found is None:
         raise Unreadable("/proc/drbd tells no version")
@@ -80,7 +83,7 @@ def parse_version(text: str) -> tuple[int, int]:
 
 
 def parse_events(text: str, name: str) -> State | None:
-    """None when there is no such resource. Raises `Unreadable`."""
+    """Parse the output of `events2`; None if there is no such resource. Raises `Unreadable`."""
     objects: dict[str, dict[str, str]] = {}
     for line in text.splitlines():
         words = line.split()
@@ -112,8 +115,10 @@ def parse_events(text: str, name: str) -> State | None:
 
 
 def parse_progress(text: str, minor: int) -> float | None:
-    """How far a copy or a comparison is, in percent, of /proc/drbd: version 8.4 tells it nowhere
-    else. None when there is none."""
+    """Return the percentage of a running resync or verification from /proc/drbd, or None.
+
+    Version 8.4 reports it nowhere else.
+    """
     _, _, rest = f"\n{text}".partition(f"\n{minor:>2}: ")
     mine = re.split(r"^ ?\d+: ", rest, maxsplit=1, flags=re.MULTILINE)[0]
     found = _PROGRESS.search(mine)
@@ -121,8 +126,7 @@ def parse_progress(text: str, minor: int) -> float | None:
 
 
 def parse_generations(text: str) -> Generations:
-    """Of `drbdadm get-gi`; with several lines (one for each peer) the first. Raises
-    `Unreadable`."""
+    """Parse the first line of `drbdadm get-gi`, which prints one per peer. Raises `Unreadable`."""
     found = _GI.search(text)
     if found is None:
         raise Unreadable(f"DRBD tells no generations: {text.strip()[-200:] or 'it said nothing'}")

@@ -15,15 +15,15 @@ from reconciler.ports.power import FenceError
 
 _Result = TypeVar("_Result")
 _LAST_WORDS_S = 0.25
-_ASK_AGAIN_S = 0.5
+_RETRY_S = 0.5
 
 
 class TryAgainError(FenceError):
-    """The device may answer the same request in a moment: it is busy, or a packet was lost."""
+    """A temporary failure that is worth a retry: the device is busy, or a packet was lost."""
 
 
 class Attempt:
-    """One operation in its thread.
+    """One fence operation that runs in its own thread.
 
     `deadline` is in CLOCK_MONOTONIC seconds. `fail` informs the caller at once, before the thread
     cleans up.
@@ -35,15 +35,15 @@ class Attempt:
         self._abandoned = threading.Event()
 
     def abandon(self) -> None:
-        """Note that the caller is gone: no command may be sent from now on."""
+        """Mark the operation as abandoned by its caller. No command may be sent afterwards."""
         self._abandoned.set()
 
     def is_over(self) -> bool:
-        """Return whether the operation has no time left, or nobody waits for it."""
+        """Return whether the operation has timed out or was abandoned."""
         return self._abandoned.is_set() or self.remaining() <= 0
 
     def check(self) -> None:
-        """Raise `FenceError` if the operation is over."""
+        """Raise `FenceError` if the operation has timed out or was abandoned."""
         if self.is_over():
             raise FenceError("the time for this operation is over")
 
@@ -55,15 +55,15 @@ class Attempt:
         self._abandoned.wait(max(0.0, min(seconds, self.remaining())))
 
     def persist(self, request: Callable[[], _Result]) -> _Result:
-        """Repeat a request that changes nothing while the device is busy.
+        """Retry a read-only request while the device is busy.
 
-        When the time is over, raise the last error.
+        At the deadline, raise the last error.
         """
         while True:
             try:
                 return request()
             except TryAgainError:
-                self.pause(_ASK_AGAIN_S)
+                self.pause(_RETRY_S)
                 if self.is_over():
                     raise
 

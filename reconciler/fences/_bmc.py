@@ -1,4 +1,4 @@
-"""What all kinds of management controllers (BMCs) share: their fields, and operations in a thread.
+"""Common fields and operations of all baseboard management controllers (BMCs).
 
 Each operation uses a session that was opened before, or a new one. `ipmi` and `redfish` are based
 on this. BMCs have few sessions, and some keep one for half an hour, so every opened session is
@@ -33,19 +33,20 @@ from specs.declaration import live_field
 from specs.scalars import Address, Duration, Port
 
 FRESH_S = 20.0
-"""A session that was unused for longer may be gone at the BMC (60 s by the IPMI standard)."""
+"""A session that has been idle for longer may have expired at the BMC (60 s by the IPMI standard).
+"""
 IDLE_S = 20.0
 """A prepared session is closed after this time without a request for it."""
 CLOSE_S = 5.0
 """Time for a BMC to end a session, which may need a new connection first."""
-_SHORTEST_CLOSE_S = 0.2
-_SEND_AGAIN_S = 1.0
-"""A command that was refused for now, or not answered, is sent again after this time."""
+_MIN_CLOSE_S = 0.2
+_RESEND_S = 1.0
+"""Delay before resending a command that was temporarily refused or not answered."""
 _CYCLE_S = 10.0
 
 
 class BmcSettings(FenceType):
-    """The fields of every BMC. Types narrow them."""
+    """The fields that every BMC type has. Subclasses restrict them further."""
 
     model_config = ConfigDict(hide_input_in_errors=True)
 
@@ -53,20 +54,20 @@ class BmcSettings(FenceType):
     port: Port
     user: str
     password_from: PasswordSource = live_field(
-        "Where the agent finds the user's password.",
+        "Source from which the agent reads the user's password.",
         example={"file": "/etc/clusterctl/secrets/bmc"},
     )
     guid: Annotated[str, AfterValidator(checked_guid)] | None = live_field(
         "The GUID that this BMC reports, if it differs from that of the machine's firmware "
-        "(`fence test -o json` shows it). Any other GUID is then an error. All zeros or all F "
-        "identify no server and count as none.",
+        "(`fence test -o json` shows it). Any other GUID is then an error. A GUID of all zeros or "
+        "all F identifies no server and counts as unset.",
         default=None,
         example="a1234567-89ab-cdef-a123-456789abcde1",
         default_text="found by self-tests",
     )
     timeout: Annotated[Duration, Field(ge=0.2, le=120)] = live_field(
-        "Time for one whole operation: login, command, and until the device reports power off. "
-        "Many servers need 5 to 15 s for the last part.",
+        "Timeout for a whole operation, from login until the device reports that the power is "
+        "off. Many servers need 5 to 15 s to power off.",
         default=20.0,
     )
 
@@ -78,7 +79,10 @@ class BmcSettings(FenceType):
         return self if self.guid else self.model_copy(update={"guid": guid})
 
     def _place(self) -> str:
-        """Return the address, with an unusual port. It is the same for each protocol."""
+        """Return the BMC's address, and its port unless that is the default.
+
+        Protocols share this form.
+        """
         usual = self.port == type(self).model_fields["port"].default
         host = f"[{self.address}]" if ":" in self.address else self.address
         return f"BMC {self.address}" if usual else f"BMC {host}:{self.port}"
@@ -95,7 +99,7 @@ class BmcSettings(FenceType):
 
 
 class BmcSession(Protocol):
-    """A login at a BMC. It renews itself if the BMC has forgotten it."""
+    """A BMC session that logs in again when it has expired."""
 
     def close(self, within_s: float) -> None:
         """End the session at the BMC. A second call does nothing. Never raises."""
@@ -108,7 +112,7 @@ _Seen = tuple[str | None, PowerState]
 
 
 class BmcDevice(ABC, Generic[_Settings, _Session]):
-    """Everything of a `ports.power.FenceDevice` that does not depend on the BMC's protocol."""
+    """The protocol-independent part of a `ports.power.FenceDevice` for a BMC."""
 
     what = "BMC"
     identity = "system GUID"
@@ -127,31 +131,32 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
 
     @abstractmethod
     def _look(self, session: _Session, attempt: Attempt) -> tuple[str | None, PowerState]:
-        """Return the GUID that the BMC reports, unchecked, and the power. Raises `FenceError`."""
+        """Return the unverified GUID and the power state from the BMC. Raises `FenceError`."""
 
     @abstractmethod
     def _power(self, session: _Session, attempt: Attempt) -> PowerState:
-        """Return only the power."""
+        """Return only the power state."""
 
     @abstractmethod
     def _command(
         self, session: _Session, attempt: Attempt, wanted: PowerState, may_leave: Wanted
     ) -> bool:
-        """Send one command. `may_leave` is called right before the packet, and raises to stop it.
+        """Send one command. `may_leave` is called right before sending, and raises to cancel it.
 
-        Return False if there was no answer, so that the command may have had an effect or not.
+        Return False if there was no response, in which case the command may or may not have taken
+        effect.
         """
 
     @abstractmethod
     def _cycle(self, session: _Session, attempt: Attempt) -> None:
-        """Send the one command that switches off and on again."""
+        """Send a single power cycle command."""
 
     # -- the port ----------------------------------------------------------------------------------
 
     async def power_off(
         self, valid_until: float, boots: tuple[str, ...] = (), wanted: Wanted = always
     ) -> PowerOffReport:
-        """See the port. The identity is compared before any command that changes something."""
+        """Implement `FenceDevice.power_off`, verifying the server's identity before any command."""
 
         def may_leave() -> None:
             if self._clock.now() >= valid_until:
@@ -187,7 +192,7 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
         await self._run(work)
 
     async def power_cycle(self) -> None:
-        """See the port."""
+        """Implement `FenceDevice.power_cycle`."""
 
         def work(session: _Session, attempt: Attempt) -> None:
             if self._identified(session, attempt)[1] is PowerState.ON:
@@ -227,7 +232,7 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
     async def prepare(self) -> None:
         """Keep one session open for the next call, if one is available now.
 
-        It is closed if nobody asks for it for a while.
+        The session is closed if it stays unused for `IDLE_S`.
         """
         self._prepare_asked_at = time.monotonic()
         if self._prepared is not None and time.monotonic() - self._prepared[1] < FRESH_S:
@@ -311,7 +316,7 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
                     tell = partial(deliver, work(session, attempt))
                 except FenceError as error:
                     tell = partial(attempt.fail, error)
-                if not urgent and attempt.remaining() > _SHORTEST_CLOSE_S:
+                if not urgent and attempt.remaining() > _MIN_CLOSE_S:
                     session.close(min(CLOSE_S, attempt.remaining()))
                 tell()
             finally:
@@ -320,7 +325,7 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
         return await in_thread(body, self._settings.timeout, self._name())
 
     def _identified(self, session: _Session, attempt: Attempt) -> tuple[str | None, PowerState]:
-        """Return the server's GUID, compared with the spec's, and its power.
+        """Return the server's GUID, verified against the spec, and its power state.
 
         Raises `FenceError`.
         """
@@ -328,7 +333,7 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
         return self._checked(found), power
 
     def _checked(self, found: str | None) -> str | None:
-        """Return the server's GUID, compared with the spec's. Raises `FenceError`."""
+        """Return the server's GUID, verified against the spec. Raises `FenceError`."""
         found = None if found is None or says_nothing(found) else found
         wanted = self._settings.guid
         if wanted is None:
@@ -346,11 +351,11 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
     def _switch(
         self, session: _Session, attempt: Attempt, wanted: PowerState, may_leave: Wanted
     ) -> None:
-        """Send the command, and read until the power is the wanted one.
+        """Send the command, and poll until the requested power state is reached.
 
-        While the power changes, BMCs are busy or give useless answers. A command that was refused
-        for now or not answered is sent again. When the time is over, raises `FenceError` with the
-        last obstacle.
+        While the power changes, BMCs are busy or give useless answers. A command that was
+        temporarily refused or not answered is resent. At the deadline, raises `FenceError` with the
+        last error.
         """
         pause, longest = self.pauses_s
         answered, send_at = False, time.monotonic()
@@ -362,13 +367,13 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
                     answered = self._command(session, attempt, wanted, may_leave)
                 except TryAgainError as error:
                     refused = error
-                send_at = time.monotonic() + _SEND_AGAIN_S
+                send_at = time.monotonic() + _RESEND_S
             try:
                 state = self._power(session, attempt)
                 if state is wanted:
                     return
             except FenceError as error:
-                # An error caused by the time-out says less than the one before.
+                # The previous error is more informative than one caused by the timeout.
                 trouble = refused or (trouble if attempt.is_over() else error)
             else:
                 command = "after the command" if answered else "and never answered the command"

@@ -28,15 +28,15 @@ _CHASSIS, _APPLICATION = 0x00, 0x06
 _CHASSIS_STATUS, _CHASSIS_CONTROL, _CHASSIS_IDENTIFY = 0x01, 0x02, 0x04
 _SYSTEM_GUID = 0x37
 _BMC_ADDRESS = 0x20
-_LONGEST_IDENTIFY_S = 255
+_MAX_IDENTIFY_S = 255
 _GUID_TRIES = 3
 
 _ANSWER_S = 1.0
-_MORE_PATIENCE = 4
+_TIMEOUT_FACTOR = 4
 _REPEATS = 2
-_PAUSE_S = 0.2
+_BACKOFF_S = 0.2
 _CLOSE_S = 0.5
-_SHORTEST_S = 0.05
+_MIN_TIMEOUT_S = 0.05
 
 _NODE_BUSY = b"\xc0"
 # Completion codes of temporary errors: busy, timed out, out of space, being updated, starting, not
@@ -62,7 +62,7 @@ class Target:
 
 
 class IpmiSession:
-    """A session that is opened again if the BMC has forgotten it.
+    """An IPMI session that is reopened when it has expired at the BMC.
 
     It blocks, and may be used by one thread at a time. It raises only `FenceError`.
     """
@@ -72,7 +72,7 @@ class IpmiSession:
         self._interface: Any = None
         self._connection: Any = None
         # Grows after each missing answer, because repeated requests make a slow BMC even slower.
-        self._patience_s = _ANSWER_S
+        self._timeout_s = _ANSWER_S
         self._log_in(attempt)
 
     def power(self, attempt: Attempt) -> PowerState:
@@ -90,21 +90,21 @@ class IpmiSession:
             answer = self._ask(attempt, _APPLICATION, bytes([_SYSTEM_GUID]))
             if answer[:1] != _NODE_BUSY:
                 break
-            attempt.pause(_PAUSE_S)
+            attempt.pause(_BACKOFF_S)
         return answer[1:17].hex() if answer[:1] == b"\0" and len(answer) >= 17 else None
 
     def control(self, attempt: Attempt, command: int, may_leave: Callable[[], None]) -> bool:
         """Send one chassis control command, once.
 
-        `may_leave` is called right before the packet, and raises to stop it. Return False if there
-        was no answer, so that the command may have had an effect or not.
+        `may_leave` is called right before sending, and raises to cancel it. Return False if there
+        was no response, in which case the command may or may not have taken effect.
         """
         if self._interface is None:
             try:
                 self._log_in(attempt)
             except FenceError as error:  # it answered before, so try again
                 raise TryAgainError(str(error)) from error
-        self._interface.set_timeout(_wait(attempt, self._patience_s, 2))
+        self._interface.set_timeout(_wait(attempt, self._timeout_s, 2))
         attempt.check()
         may_leave()
         try:
@@ -116,12 +116,12 @@ class IpmiSession:
 
     def identify(self, attempt: Attempt, seconds: int) -> None:
         """Light the locator LED for 0 (off) to 255 seconds."""
-        duration = max(0, min(seconds, _LONGEST_IDENTIFY_S))
+        duration = max(0, min(seconds, _MAX_IDENTIFY_S))
         answer = self._ask(attempt, _CHASSIS, bytes([_CHASSIS_IDENTIFY, duration]))
         _checked(self._target, answer, "chassis identify")
 
     def close(self, within_s: float) -> None:
-        """End the session at the BMC, which has only few. Do not wait long for the answer."""
+        """Close the session, since BMCs allow only a few. Wait only briefly for the response."""
         interface, self._interface = self._interface, None
         if interface is None:
             return
@@ -133,21 +133,21 @@ class IpmiSession:
     # -- parts ----------------------------------------------------------------------------------
 
     def _log_in(self, attempt: Attempt) -> None:
-        """Log in. If packets are lost, start again with more patience."""
+        """Log in. If packets are lost, retry with a longer timeout."""
         while True:
             try:
                 self._establish(attempt)
                 return
             except TryAgainError:
-                attempt.pause(_PAUSE_S)
+                attempt.pause(_BACKOFF_S)
                 if attempt.is_over():
                     raise
-                self._patience_s *= _MORE_PATIENCE
+                self._timeout_s *= _TIMEOUT_FACTOR
 
     def _establish(self, attempt: Attempt) -> None:
         """Exchange capabilities, keys and privilege level.
 
-        Each packet is repeated without an answer.
+        Each packet is resent if it gets no response.
         """
         attempt.check()
         target = self._target
@@ -165,7 +165,7 @@ class IpmiSession:
         connection.session.set_priv_level("ADMINISTRATOR")
         interface.open()
         try:
-            interface.set_timeout(_wait(attempt, self._patience_s, _REPEATS + 2))
+            interface.set_timeout(_wait(attempt, self._timeout_s, _REPEATS + 2))
             connection.session.establish()
         except Exception as error:
             interface.close()
@@ -174,16 +174,16 @@ class IpmiSession:
         self._interface, self._connection = interface, connection
 
     def _ask(self, attempt: Attempt, function: int, request: bytes) -> bytes:
-        """Return completion code and data of a request that may be repeated.
+        """Send an idempotent request, and return the completion code and data of the response.
 
-        A BMC that has forgotten the session ignores the request. So after a missing answer the
-        session is opened again.
+        A BMC ignores requests in an expired session, so the session is reopened after a missing
+        response.
         """
         while True:
             if self._interface is None:
                 self._log_in(attempt)
             attempt.check()
-            self._interface.set_timeout(_wait(attempt, self._patience_s, 2))
+            self._interface.set_timeout(_wait(attempt, self._timeout_s, 2))
             try:
                 answer = bytes(self._connection.send_raw(0, function, request))
             except (RetryError, TimeoutError, DecodingError, AuthenticationError):
@@ -191,7 +191,7 @@ class IpmiSession:
                 self.close(0.0)
                 if attempt.is_over():
                     raise FenceError(f"{self._target}: it did not answer") from None
-                self._patience_s *= _MORE_PATIENCE
+                self._timeout_s *= _TIMEOUT_FACTOR
             except Exception as error:
                 self.close(0.0)
                 raise _fence_error(self._target, error) from error
@@ -204,8 +204,8 @@ def _no_ping() -> None:
 
 
 def _wait(attempt: Attempt, longest_s: float, rounds: int) -> float:
-    """Return the seconds to wait for one answer. A lost packet leaves time for more `rounds`."""
-    return max(_SHORTEST_S, min(longest_s, attempt.remaining() / rounds))
+    """Return the timeout for one response, leaving time for more `rounds` after a lost packet."""
+    return max(_MIN_TIMEOUT_S, min(longest_s, attempt.remaining() / rounds))
 
 
 def _checked(target: Target, answer: bytes, what: str) -> bytes:
@@ -243,7 +243,7 @@ def _login_error(target: Target, error: Exception, activated: bool) -> FenceErro
 
 
 def _fence_error(target: Target, error: Exception) -> FenceError:
-    """Return one sentence for any error of the library."""
+    """Convert any exception of the library to a one-sentence error."""
     if isinstance(error, FenceError):
         return error
     if isinstance(error, IpmiLongPasswordError):

@@ -21,21 +21,22 @@ from reconciler.ports.power import FenceError, PowerState
 from reconciler.tls_trust import with_fixed_flags
 
 _ROOT = "/redfish/v1/"
-# Used if the root does not name them.
+# Default paths, used if the service root does not name them.
 _SESSIONS = "/redfish/v1/SessionService/Sessions"
 _SYSTEMS = "/redfish/v1/Systems"
 _RESET = "#ComputerSystem.Reset"
 _RESETS = "ResetType@Redfish.AllowableValues"
 _LARGEST_ANSWER = 1024 * 1024
-_SHORTEST_WAIT_S = 0.05
+_MIN_TIMEOUT_S = 0.05
 _CONNECT_S = 5.0
-_MOST_REDIRECTS = 3
+_MAX_REDIRECTS = 3
 
 _UNAUTHORIZED, _FORBIDDEN, _SEE_OTHER, _NEEDS_MATCH = 401, 403, 303, 428
 _REDIRECTS = (301, 302, _SEE_OTHER, 307, 308)
 # Another operation is under way, too many requests, temporarily unavailable.
 _FOR_NOW = (409, 429, 503)
-# Texts to recognise in a refusal. The rest of it could contain anything, so it is not shown.
+# Known texts to recognise in an error response. The rest could contain anything, so it is not
+# shown.
 _REASONS = {
     b"SessionLimitExceeded": "all its sessions are taken",
     b"RAC0218": "all its sessions are taken",
@@ -78,7 +79,7 @@ class System:
 
 
 class RedfishSession:
-    """A session that is opened again if the BMC has forgotten it.
+    """A Redfish session that is reopened when it has expired at the BMC.
 
     It blocks, and may be used by one thread at a time. It raises only `FenceError`.
     """
@@ -128,8 +129,9 @@ class RedfishSession:
     def reset(self, attempt: Attempt, kind: str, may_leave: Callable[[], None]) -> bool:
         """Send one reset command, once, after `system` was read.
 
-        `may_leave` is called right before the command can take effect, and raises to stop it.
-        Return False if there was no answer, so that the command may have had an effect or not.
+        `may_leave` is called right before the command can take effect, and raises to cancel it.
+        Return False if there was no response, in which case the command may or may not have taken
+        effect.
         """
         try:
             self._asked(attempt, "POST", self._reset, {"ResetType": kind}, may_leave)
@@ -153,7 +155,7 @@ class RedfishSession:
             self._change(attempt, {"IndicatorLED": "Blinking"}, headers)  # some can only blink
 
     def close(self, within_s: float) -> None:
-        """End the session at the BMC, which has only few and may keep them for half an hour."""
+        """Close the session, since BMCs allow only a few and may keep them for half an hour."""
         location, self._location = self._location, ""
         if location:
             with contextlib.suppress(HTTPError, OSError):
@@ -207,7 +209,7 @@ class RedfishSession:
     def _change(
         self, attempt: Attempt, values: Mapping[str, Any], headers: Mapping[str, str]
     ) -> None:
-        """Change fields of the system. Some services require the version that is to be changed."""
+        """Update properties of the system. Some BMCs require the current ETag for that."""
         try:
             self._asked(attempt, "PATCH", self._system, values)
         except _Refused as error:
@@ -229,7 +231,7 @@ class RedfishSession:
     ) -> tuple[dict[str, Any], Mapping[str, str]]:
         """Send a request in the session.
 
-        If the BMC has forgotten it, repeat it once in a new one.
+        If the session has expired, repeat the request once in a new one.
         """
         try:
             return self._call(attempt, method, path, body, may_leave)
@@ -248,7 +250,7 @@ class RedfishSession:
         may_leave: Callable[[], None] = lambda: None,
     ) -> tuple[dict[str, Any], Mapping[str, str]]:
         """Return (answer, its headers). Follows redirects. Raises `FenceError`."""
-        for _ in range(_MOST_REDIRECTS + 1):
+        for _ in range(_MAX_REDIRECTS + 1):
             status, headers, data = self._exchange(attempt, method, path, body, may_leave)
             if status not in _REDIRECTS:
                 if not 200 <= status < 300:
@@ -274,7 +276,7 @@ class RedfishSession:
             text = json.dumps(body).encode()
             headers |= {"Content-Type": "application/json", "Content-Length": str(len(text))}
             content = _held_back(text, attempt, may_leave)
-        left = max(_SHORTEST_WAIT_S, attempt.remaining())
+        left = max(_MIN_TIMEOUT_S, attempt.remaining())
         try:
             answer = self._pool.request(
                 method,
@@ -296,7 +298,7 @@ class RedfishSession:
 
 
 def _held_back(text: bytes, attempt: Attempt, may_leave: Callable[[], None]) -> Iterator[bytes]:
-    """Yield the body of a request after a last check.
+    """Yield the request body after a final check that the command may be sent.
 
     The body is requested once the connection exists and the headers were sent: a new connection can
     take seconds. Without its body the request has no effect.
@@ -313,7 +315,7 @@ class _Refused(FenceError):
 
 
 class _RefusedForNow(_Refused, TryAgainError):
-    """The same request may work in a moment."""
+    """A temporary refusal: the same request may succeed shortly."""
 
 
 class _UnreachableError(FenceError):
@@ -321,7 +323,7 @@ class _UnreachableError(FenceError):
 
 
 class _NoAnswer(TryAgainError):
-    """The request may have been sent."""
+    """No response arrived, so the request may or may not have been received."""
 
 
 def _refusal(target: Target, request: str, status: int, data: bytes) -> _Refused:
@@ -367,7 +369,7 @@ def _object(value: Any) -> dict[str, Any]:
 
 
 def _link(holder: Any, name: str) -> str | None:
-    """Return the path that an object names, or None."""
+    """Return the path that a Redfish object links to, or None."""
     place = _object(_object(holder).get(name)).get("@odata.id")
     return _path(str(place)) if place else None
 

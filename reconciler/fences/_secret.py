@@ -9,7 +9,7 @@ from specs.declaration import live_field
 
 
 class PasswordSource(SecretSource):
-    """Where the password is, on every server that may fence. Give exactly one of both."""
+    """Source of the password on every server that may fence. Set exactly one of the two fields."""
 
     what: ClassVar[str] = "BMC password"
 

@@ -37,7 +37,7 @@ _SAME = {"ipaddr": "ip", "plug": "port"}
 _ON, _OFF = 0, 2  # exit status of the action `status`; any other means unknown
 _LARGEST_OUTPUT = 64 * 1024
 _POLL_S = 0.5
-_AGAIN_S = 3.0
+_RETRY_S = 3.0
 _LAST_OUTPUT_S = 0.2
 _NO_POWER_SWITCH = frozenset(
     f"fence_{name}"
@@ -46,14 +46,16 @@ _NO_POWER_SWITCH = frozenset(
         *("ack_manual", "crosslink", "evacuate", "heuristics_ping", "kdump"),
     )
 )
-"""Agents that do not end the server. The first row only cuts off disks or networks, the second row
-only asks, waits or looks. Other agents of the first kind are recognised by their metadata, which
-has an automatic action *on*."""
+"""Agents that leave the server running.
+
+The first row only cuts off disks or networks; the second row only asks, waits or checks. Other
+agents of the first kind are recognised by an automatic *on* action in their metadata.
+"""
 _ACTION = re.compile(r"<action\b[^>]*>")
 _MARK = "CLUSTERCTL_FENCE_CALL"
 _WITH_US = ("/usr/bin/setpriv", "--pdeathsig", "KILL", "--")
-"""If this agent is killed, it has lost its right to fence, so the programs that it started must end
-too."""
+"""Started programs must die with the cluster agent, because its right to fence ends with it.
+"""
 _KILL_ROUNDS = 20
 _ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8"}
 
@@ -63,9 +65,9 @@ class Agent(FenceType):
 
     This is for PDUs, hypervisors, clouds, and everything that has no type of its own.
 
-    The program is started for each action. It gets its options on standard input, one KEY=VALUE a
-    line, as its own manual lists them. It cannot tell whose power it controls. So if it reports
-    *off* before the command, that proves nothing.
+    The program is started for each action. It gets its options on standard input, one KEY=VALUE per
+    line, as its own manual lists them. It cannot identify the server whose power it controls, so an
+    *off* status before the command proves nothing.
 
     Its *off* must end the server. Agents that only cut it off from disks or networks (fabric
     fencing: fence_scsi, fence_mpath, fence_brocade, ...) are refused, because the server runs on. A
@@ -91,22 +93,23 @@ class Agent(FenceType):
 
     type: Literal["agent"] = type_field("agent", impact="none")
     program: Annotated[str, Field(pattern=r"^fence_[a-z0-9_]+$")] = live_field(
-        "Name of the program, which lies in /usr/sbin or /etc/clusterctl/fence-agents and belongs "
-        "to root, on every server that may fence.",
+        "Name of the program. It must be in /usr/sbin or /etc/clusterctl/fence-agents and owned "
+        "by root, on every server that may fence.",
         example="fence_apc_snmp",
     )
     options: dict[str, str] = live_field(
-        "Its options, as its manual names them for standard input. Passwords go to `secrets`.",
+        "Options of the program, by the names that its manual gives for standard input. Put "
+        "passwords in `secrets`.",
         default_factory=dict,
         example={"ip": "10.77.3.50", "port": "7"},
     )
     secrets: dict[str, PasswordSource] = live_field(
-        "Options whose values are secret, and where each server finds them.",
+        "Options with secret values, each with the source from which a server reads it.",
         default_factory=dict,
         example={"passwd": {"file": "/etc/clusterctl/secrets/pdu"}},
     )
     timeout: Annotated[Duration, Field(ge=0.5, le=300)] = live_field(
-        "Time for one whole operation; then the program and all that it started are killed.",
+        "Timeout for a whole operation, after which the program and its children are killed.",
         default=60.0,
         example="60s",
     )
@@ -136,7 +139,10 @@ class Agent(FenceType):
 
     @property
     def spares_the_server(self) -> bool:
-        """Whether the name shows that the server keeps running. The metadata are checked later."""
+        """Whether the agent, judging by its name, leaves the server running.
+
+        Metadata is checked later.
+        """
         return self.program in _NO_POWER_SWITCH
 
     @property
@@ -147,7 +153,7 @@ class Agent(FenceType):
         return AgentDevice(self, clock)
 
     def outlets(self) -> frozenset[str]:
-        """Return what the device switches, from the options that all agents name alike.
+        """Identify the switched outlets, from the options that all fence agents have in common.
 
         Options that may distinguish two devices are included.
         """
@@ -174,10 +180,10 @@ class AgentDevice:
     async def power_off(
         self, valid_until: float, boots: tuple[str, ...] = (), wanted: Wanted = always
     ) -> PowerOffReport:
-        """See the port.
+        """Implement `FenceDevice.power_off`.
 
-        No process of the program is left once the right to fence is over, so it cannot send a
-        command later.
+        All processes of the program are ended before the right to fence expires, so it cannot send
+        a late command.
         """
         started, end = time.monotonic(), self._end()
 
@@ -207,7 +213,7 @@ class AgentDevice:
             await self._switch(PowerState.ON, end, lambda: end)
 
     async def power_cycle(self) -> None:
-        """Refuse: a fence agent on the server itself would end after *off*."""
+        """Refuse: a fence agent that runs on the target server would die after *off*."""
         raise FenceError(
             f"{self._name()} would end together with this server, so it could not switch it on"
         )
@@ -239,7 +245,7 @@ class AgentDevice:
         return SelfTest(True, "; ".join(parts), took, None, power)
 
     async def prepare(self) -> None:
-        """Check early whether the agent can end a server."""
+        """Check in advance whether the agent can power off a server."""
         with contextlib.suppress(FenceError):  # the real call reports it
             await self._check_kind(self._end())
 
@@ -299,11 +305,11 @@ class AgentDevice:
             raise FenceError(f"{self._name()} {action} ended with {status}{said}")
 
     async def _switch(self, wanted: PowerState, end: float, may_start: Callable[[], float]) -> None:
-        """Send the command, and read until the power is the wanted one.
+        """Send the command, and poll until the requested power state is reached.
 
         The exit status does not matter, because many programs give up before the device is done. A
-        program that failed is started again. `may_start` is called right before each start. It
-        raises to stop it, and returns when the program has to end.
+        program that failed is started again. `may_start` is called right before each start; it
+        raises to cancel the start, or returns the program's deadline.
         """
         trouble: FenceError | None = None
         while True:
@@ -316,7 +322,7 @@ class AgentDevice:
                 trouble = None
             except FenceError as error:
                 trouble = error
-            again_at = time.monotonic() + _AGAIN_S if trouble else end
+            again_at = time.monotonic() + _RETRY_S if trouble else end
             seen = await self._await(wanted, min(again_at, end), end)
             if seen is None:
                 return
@@ -325,7 +331,7 @@ class AgentDevice:
                 raise trouble
 
     async def _await(self, wanted: PowerState, until: float, end: float) -> FenceError | None:
-        """Read until the power is the wanted one. At `until`, return the obstacle."""
+        """Poll until the requested power state is reached. At `until`, return why it was not."""
         seen: FenceError | None = None
         while True:
             try:
@@ -333,7 +339,7 @@ class AgentDevice:
                     return None
                 seen = FenceError(f"{self._name()} still reports power {state}, not {wanted}")
             except FenceError as error:
-                # An error caused by the time-out says less than the one before.
+                # The previous error is more informative than one caused by the timeout.
                 seen = seen if seen and time.monotonic() >= end else error
             if time.monotonic() + _POLL_S >= until:
                 return seen
@@ -391,9 +397,9 @@ def _line(key: str, value: str) -> str:
 
 
 def _is_fabric(metadata: str) -> bool:
-    """Return whether *on* has to be called at each start of a server.
+    """Return whether this is a fabric agent, which needs *on* at each start of a server.
 
-    Only agents that leave the server running need that, to give back what *off* took away.
+    Only agents that leave the server running need that, to restore the access that *off* revoked.
     """
     return any(
         'name="on"' in action and 'automatic="1"' in action for action in _ACTION.findall(metadata)
@@ -426,7 +432,7 @@ async def _converse(process: asyncio.subprocess.Process, text: str) -> tuple[str
 
 
 async def _read(stream: asyncio.StreamReader, output: bytearray) -> None:
-    """Read a stream, but keep only its end, in case a program writes without end."""
+    """Read a stream, keeping only its tail in case the program's output is unbounded."""
     while data := await stream.read(_LARGEST_OUTPUT):
         output += data
         del output[:-_LARGEST_OUTPUT]

@@ -55,8 +55,8 @@ class All(FenceType):
 
     type: Literal["all"] = type_field("all", impact="none")
     devices: tuple[dict[str, Any], ...] = live_field(
-        "The fence devices, each with its own `type` and fields. Those that end a boot rather "
-        "than the power (poison-pill) are no part of it.",
+        "The fence devices, each with its own `type` and fields. Devices that reset the server "
+        "instead of cutting its power (poison-pill) are not allowed.",
         min_length=2,
         max_length=8,
         example=[
@@ -65,7 +65,7 @@ class All(FenceType):
         ],
     )
     timeout: Annotated[Duration, Field(ge=0.5, le=300)] | None = live_field(
-        "Time for one whole operation of all of them.",
+        "Timeout for a whole operation on all devices.",
         default=None,
         validate_default=True,
         example="60s",
@@ -91,7 +91,7 @@ class All(FenceType):
 
     @property
     def tells_whose(self) -> bool:
-        """Whether at least one device can tell whose power is off, which is enough."""
+        """Whether at least one of the devices can identify the server, which is sufficient."""
         return any(one.tells_whose for one in self._parts())
 
     @property
@@ -100,7 +100,7 @@ class All(FenceType):
 
     @property
     def dies_with_the_server(self) -> bool:
-        """Whether a device is silent when the server has no power: all devices must report off."""
+        """Whether any device loses power with the server. One suffices, as all must report off."""
         return any(one.dies_with_the_server for one in self._parts())
 
     def device(self, clock: Clock) -> "AllDevices":
@@ -135,7 +135,7 @@ def _settings(device: dict[str, Any]) -> FenceType:
 
 
 class AllDevices:
-    """`ports.power.FenceDevice` that consists of several, each with what it switches."""
+    """A `ports.power.FenceDevice` that combines several devices, each with its outlets."""
 
     def __init__(self, parts: tuple[tuple[str, FenceDevice], ...], timeout_s: float) -> None:
         self._parts, self._timeout_s = parts, timeout_s
@@ -143,10 +143,10 @@ class AllDevices:
     async def power_off(
         self, valid_until: float, boots: tuple[str, ...] = (), wanted: Wanted = always
     ) -> PowerOffReport:
-        """See the port. The server is off when each device reports off after its command.
+        """Power off all devices. The server is off when each one reports off after its command.
 
-        It counts as on before only if each device reported on. A device that was off already may
-        belong to another server.
+        The server counts as previously on only if every device reported on. A device that was
+        already off may belong to another server.
         """
         started = time.monotonic()
         reports = await self._each(lambda device: device.power_off(valid_until, boots, wanted))
@@ -160,7 +160,7 @@ class AllDevices:
         await self._each(lambda device: device.power_on())
 
     async def power_cycle(self) -> None:
-        """Use the first device that can do this alone, as a BMC can."""
+        """Power cycle with the first device that can do so alone, such as a BMC."""
         said = []
         for _, device in self._parts:
             try:
@@ -220,7 +220,7 @@ class AllDevices:
         """
         tasks = {asyncio.create_task(work(device)): label for label, device in self._parts}
         try:
-            # Each device ends in time by itself, with a better error than this time-out.
+            # Each device has its own timeout, which gives a better error than this one.
             await asyncio.wait(tasks, timeout=self._timeout_s + _LAST_WORDS_S)
         finally:
             for task in tasks:

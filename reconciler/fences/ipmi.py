@@ -23,9 +23,9 @@ from specs.scalars import Address, Port
 class Ipmi(BmcSettings):
     """A BMC that is reached over the network. Nearly every server has one.
 
-    Every operation reads the state, sends the command, and reads the state again until it is the
-    requested one. The BMC's system GUID is compared with the machine's own. So a wrong address
-    neither switches off another machine nor proves the wrong one dead.
+    Every operation reads the power state, sends the command, and polls until the requested state is
+    reached. The BMC's system GUID is compared with the machine's own. A wrong address therefore
+    neither switches off another machine nor counts as proof that the server is off.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -1,4 +1,4 @@
-"""Ends a server with a note on a shared disk, through the server's own watchdog."""
+"""Fences a server with a message on a shared disk, which makes its watchdog reset it."""
 
 import mmap
 import os
@@ -31,16 +31,17 @@ _LISTEN_S = 0.5
 
 
 class PoisonPill(FenceType):
-    """Ends a server through a shared disk, without access to the server itself.
+    """Resets a server through a shared disk, without access to the server itself.
 
-    It writes a note into the server's mailbox on a heartbeat disk (`heartbeatPaths` of the Cluster,
-    with `mailbox`).
+    It writes a message (the pill) into the server's mailbox on a heartbeat disk (`heartbeatPaths`
+    of the Cluster, with `mailbox`).
 
-    The server must have a `watchdog`. For each boot it promises on the disk to let the watchdog
-    reset it if it finds a pill, or if it could not read its mailbox for the time `mailbox`. So the
-    proof needs no answer, only time: about mailbox + watchdog, a fifth more, and a second. A pill
-    ends only the boot that the fence is for. A server that has started again meanwhile is left
-    alone. A pill cannot switch a server on. It is useful as a second level behind a BMC.
+    The server must have a `watchdog`. At each boot it writes a promise to the disk: it lets the
+    watchdog reset it if it finds a pill, or if it cannot read its mailbox for the time `mailbox`.
+    The proof therefore needs no response, only a wait of about 1.2 times (mailbox + watchdog) plus
+    one second. A pill applies only to the boot that is being fenced; a server that has rebooted
+    meanwhile is not affected. A pill cannot switch a server on. It is useful as a second level
+    after a BMC.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -64,10 +65,10 @@ class PoisonPill(FenceType):
         example="/dev/disk/by-id/wwn-0x5",
     )
     server: Name = live_field(
-        "The server that this level ends: the one that it is written in.", example="n1"
+        "The server to fence, which must be the one whose spec contains this level.", example="n1"
     )
     timeout: Annotated[Duration, Field(ge=1, le=300)] = live_field(
-        "How long it may take. One that would need longer is not written.",
+        "Timeout for the fence. If the required wait is longer, no pill is written.",
         default=60.0,
         example="60s",
     )
@@ -85,7 +86,10 @@ class PoisonPill(FenceType):
 
 
 class PoisonPillDevice:
-    """`ports.power.FenceDevice` with a note and a time to wait. It ends a boot, not the power."""
+    """A `ports.power.FenceDevice` that writes a pill and waits.
+
+    It resets the server's current boot.
+    """
 
     def __init__(self, settings: PoisonPill, clock: Clock) -> None:
         self._settings, self._clock = settings, clock
@@ -93,10 +97,10 @@ class PoisonPillDevice:
     async def power_off(
         self, valid_until: float, boots: tuple[str, ...] = (), wanted: Wanted = always
     ) -> PowerOffReport:
-        """Write the pill, and wait until the promise must have come true.
+        """Write the pill, and wait until the server's watchdog must have reset it.
 
-        Raises `FenceError` without writing anything if another boot than `boots` has made the
-        promise, or if this takes longer than the right to fence lasts.
+        Raises `FenceError` without writing anything if the promise on the disk is from a boot that
+        is not in `boots`, or if the wait would outlast the right to fence.
         """
         return await in_thread(
             lambda attempt, deliver: deliver(self._end(attempt, valid_until, boots, wanted)),
@@ -146,8 +150,8 @@ class PoisonPillDevice:
         with _Disk(self._settings) as disk:
             promise = disk.promise()
             if promise["boot_id"] not in boots:
-                # This boot is newer or much older. Its end would prove nothing about the boots to
-                # end.
+                # This boot is newer or much older, so its end would prove nothing about the boots
+                # to be fenced.
                 text = (
                     f"the promise is from boot {promise['boot_id']}, which this fence must not end"
                 )
@@ -169,8 +173,8 @@ class PoisonPillDevice:
             # If a later boot has made a promise, this boot has ended too.
             if now["boot_id"] == promise["boot_id"]:
                 if any(now[term] != promise[term] for term in ("watchdog_s", "patience_s")):
-                    # The promise was changed before the server could see the pill, so we waited for
-                    # the wrong time.
+                    # The promise changed before the server could see the pill, so the waiting time
+                    # was calculated from stale values.
                     raise FenceError(f"{self._settings.server} changed its promise meanwhile")
                 if disk.promise() != now:
                     text = f"{self._settings.server} still writes to the disk, so it has not ended"
@@ -207,7 +211,7 @@ class _Disk:
         os.close(self._descriptor)
 
     def promise(self) -> dict[str, Any]:
-        """Return what the server last wrote. Raises `FenceError` if it never did."""
+        """Return the server's latest promise. Raises `FenceError` if it never wrote one."""
         numbers = range(MOST_SERVERS) if self._number is None else (self._number,)
         for number in numbers:
             note = read_note(self._read(promise_offset(number)))
@@ -240,7 +244,7 @@ class _Disk:
 
 
 def _wait_s(promise: dict[str, Any]) -> float:
-    """Return the seconds after which the boot is surely over, whatever the server could read.
+    """Return the seconds after which the server is reset, even if it cannot read the pill.
 
     This allows for a slow clock there and a fast one here.
     """

@@ -34,10 +34,10 @@ def _redfish_path(path: str) -> str:
 class Redfish(BmcSettings):
     """A BMC that supports Redfish, as nearly every server of the last ten years does.
 
-    Every operation reads the state, sends the command, and reads the state again until it is the
-    requested one. The BMC must show the certificate that the spec names before the password is
-    sent. The system's UUID is compared with the machine's own. So a wrong address neither switches
-    off another machine nor proves the wrong one dead.
+    Every operation reads the power state, sends the command, and polls until the requested state is
+    reached. The BMC must present the certificate that the spec names before the password is sent.
+    The system's UUID is compared with the machine's own. A wrong address therefore neither switches
+    off another machine nor counts as proof that the server is off.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -61,13 +61,14 @@ class Redfish(BmcSettings):
         "A BMC user who may log in and reset the system.", example="admin"
     )
     fingerprint: Annotated[str, AfterValidator(_fingerprint)] | None = live_field(
-        "SHA-256 of the BMC's certificate: only this one is trusted, whoever signed it and "
-        "whatever name it has. At most one of `fingerprint` and `caFile`.",
+        "SHA-256 fingerprint of the BMC's certificate. Only this certificate is trusted, "
+        "regardless of its issuer and name. Set at most one of `fingerprint` and `caFile`.",
         default=None,
         default_text="not pinned",
     )
     ca_file: str | None = live_field(
-        "File with the certificates of who signed the BMC's, which names `address`.",
+        "File with the CA certificates that signed the BMC's certificate, which must be valid for "
+        "`address`.",
         default=None,
         pattern=r"^/",
         example="/etc/clusterctl/pki/bmc-ca.crt",
@@ -80,8 +81,8 @@ class Redfish(BmcSettings):
         default_text="the only one",
     )
     timeout: Annotated[Duration, Field(ge=0.2, le=120)] = live_field(
-        "Time for one whole operation: login, command, and until the device reports power off. "
-        "Many servers need 5 to 15 s for the last part.",
+        "Timeout for a whole operation, from login until the device reports that the power is "
+        "off. Many servers need 5 to 15 s to power off.",
         default=30.0,
     )
 

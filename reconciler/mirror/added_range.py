@@ -1,6 +1,6 @@
 """Checks that the range which a growing mirror would overwrite holds only zeros.
 
-`side.grow` is asked again and again until the scan has ended. The engine's loop reads in between.
+The agent calls `side.grow` repeatedly until the scan has ended. The engine's loop reads in between.
 """
 
 import math
@@ -15,14 +15,15 @@ from reconciler.mirror.blank_scan import BLOCK, BlankScan, Readable, zeroing_com
 from reconciler.mirror.content import MIB
 
 VALID_S = 120.0
-"""A scan that nobody asks about for this long is dropped: the range may be used otherwise again."""
+"""A scan that is not polled for this long is dropped, since the range may be used for other data.
+"""
 
-BUSY_PAUSE = 3.0
-"""While the engine has other work, it pauses this many times as long as a step took."""
+BUSY_DELAY_FACTOR = 3.0
+"""While the engine has other work, the scan waits this many times as long as its last step took."""
 
 
 class Scanning(OSError):
-    """The range was not read completely yet."""
+    """The scan of the range is still in progress."""
 
     def __init__(self, percent: int) -> None:
         super().__init__(f"it is checking that the added range is blank ({percent}%)")
@@ -33,8 +34,9 @@ class Scanning(OSError):
 class AddedRange:
     """The scans of one side, by (old size, new size).
 
-    The data begins at byte `shift` of the device or file `path`. `directory` is the engine's.
-    `has_command` is set while a zeroing command that was handed out still works.
+    The data begins at byte `shift` of the device or file `path`. `directory` is the engine's
+    directory. `has_command` is set while a zeroing command that was shown to the user is still
+    valid.
     """
 
     path: str = ""
@@ -69,7 +71,7 @@ class AddedRange:
         )
 
     def continue_scan(self, data: Readable, *, is_busy: bool) -> float:
-        """Read a little more if that is due. Return the seconds until the next call is wanted."""
+        """Continue the scan if its next step is due. Return the seconds until the next step."""
         if not self._scans:
             return math.inf
         self._expire()
@@ -83,12 +85,12 @@ class AddedRange:
         with suppress(OSError):  # `check` reads there again, and raises the error
             self._advance(self._scans[key][0], data)
         ended = self.now()
-        pause = (ended - began) * BUSY_PAUSE if self._was_busy else 0.0
+        pause = (ended - began) * BUSY_DELAY_FACTOR if self._was_busy else 0.0
         self._due, self._was_busy = ended + pause, False
         return pause
 
     def forget(self) -> None:
-        """Drop all scans, and disable the commands that were handed out. Raises `OSError`."""
+        """Drop all scans, and invalidate the zeroing commands shown to users. Raises `OSError`."""
         self._scans.clear()
         for link in Path(self.directory).glob("added-*") if self.directory else ():
             link.unlink()

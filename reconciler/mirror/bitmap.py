@@ -41,7 +41,7 @@ class Bitmap:
         self.count = 0
 
     def load(self, data: bytes) -> None:
-        """Replace all bits. Bits behind the end are ignored."""
+        """Replace all bits. Bits beyond the end are ignored."""
         self.bytes[:] = data[: len(self.bytes)].ljust(len(self.bytes), b"\0")
         spare = len(self.bytes) * 8 - self.length
         if spare:

@@ -1,4 +1,4 @@
-"""Reads everything that a first copy, growth or mkfs would overwrite, in steps: it may take hours.
+"""Scans, in steps, all that a first copy, a resize or mkfs would overwrite. This may take hours.
 
 `content.describe` reads only a sample. Raw data without a signature can lie anywhere else.
 """
@@ -54,7 +54,8 @@ class BlankScan:
     def advance(self, disk: Readable, budget: int) -> None:
         """Read about `budget` more bytes, skipping holes. Raises `OSError`.
 
-        The scan does not pass data, so it continues by itself once that data has been erased.
+        The scan stops at data and never skips it, so it continues by itself once that data has been
+        erased.
         """
         self.found = ""
         while not self.is_finished:

@@ -16,9 +16,8 @@ from pathlib import Path
 from typing import Any, Protocol, Self
 
 _BLKGETSIZE64, _BLKFLSBUF = 0x80081272, 0x1261
-_LOOK = 1 << 20
-"""Bytes at the start of a shared disk that are checked: if they are zeros, the disk counts as
-blank."""
+_BLANK_CHECK_BYTES = 1 << 20
+"""Number of bytes at the start of a shared disk that must be zero for it to count as blank."""
 
 _PAGE = 4096
 DIRECT_FROM = 256 << 10
@@ -35,7 +34,7 @@ if _sync_file_range is not None:
 
 
 class BlockFile(Protocol):
-    """Bytes at offsets.
+    """A random-access file of bytes with explicit flushes.
 
     A write is durable only after a later `flush` has returned. Between two flushes, writes may
     become durable in any order, or in part. Every call raises `OSError`.
@@ -61,7 +60,7 @@ class BlockFile(Protocol):
         ...
 
     def is_blank(self) -> bool:
-        """Return whether the file surely holds only zeros. False if a quick look cannot tell."""
+        """Return whether the file holds only zeros; False if a quick check cannot tell."""
         ...
 
     def used(self, offset: int) -> tuple[int, int] | None:
@@ -121,7 +120,7 @@ class OsBlockFile:
 
     @property
     def opened_as(self) -> str:
-        """A path to this very file, even after another one has taken its name."""
+        """A path to the open file that stays valid even if another file takes its name."""
         return f"/proc/self/fd/{self._fd}"
 
     def _measure(self) -> int:
@@ -151,7 +150,7 @@ class OsBlockFile:
         return self.read(offset, length)
 
     def _directly(self, call: Callable[[int, Any, int], int], data: Any, offset: int) -> int:
-        """Transfer past the page cache.
+        """Transfer data with direct I/O, bypassing the page cache.
 
         Return the number of bytes, or 0 if this file does not allow it.
         """
@@ -187,7 +186,7 @@ class OsBlockFile:
 
     def is_blank(self) -> bool:
         if self._end is not None:
-            return not self.read(0, min(self._size, _LOOK)).strip(b"\0")
+            return not self.read(0, min(self._size, _BLANK_CHECK_BYTES)).strip(b"\0")
         return self.used(0) is None
 
     def used(self, offset: int) -> tuple[int, int] | None:

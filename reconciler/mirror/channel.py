@@ -1,4 +1,4 @@
-"""One TCP connection of a mirror: framing, a send queue that never blocks, and signs of life.
+"""One TCP connection of a mirror: framing, a non-blocking send queue, and keepalives.
 
 Both ends use it (`dialing`, `listening`). The engine's loop calls `readable`, `writable` and
 `tick`.
@@ -27,8 +27,8 @@ from reconciler.mirror.wire import (
 _TCP_USER_TIMEOUT = 18
 _SO_SNDBUFFORCE, _SO_RCVBUFFORCE = 32, 33
 _SMALL = 64 << 10
-"""Payloads up to this size are collected, and sent together at the end of a turn of the engine's
-loop."""
+"""Payloads up to this size are batched, and sent at the end of an iteration of the engine's loop.
+"""
 
 _BUFFER = 4 << 20
 
@@ -77,8 +77,8 @@ class Channel:
     ) -> None:
         """Register with `poll`.
 
-        `timeout_s` is how long the other side may be silent, `ping_s` how often it gets a sign of
-        life.
+        `timeout_s` is how long the peer may be silent, and `ping_s` is the interval between
+        keepalives.
         """
         self._stream, self._poll = stream, poll
         self.on_message, self._on_gone = on_message, on_gone
@@ -137,7 +137,7 @@ class Channel:
             return
         self.push()
         if self._out.size and not self._greets:
-            # The engine polls only after a burst of writes. The network must not rest until then.
+            # The engine polls only after a burst of writes, so send now to keep the network busy.
             self.writable()
         if self._out.size or self._greets:
             self._queue(head)
@@ -147,7 +147,7 @@ class Channel:
         self._want_out()
 
     def push(self) -> None:
-        """Send the collected small messages. The engine calls this in each turn of its loop."""
+        """Send the batched small messages. The engine calls this in each iteration of its loop."""
         if not self._gathered or not self.is_open:
             return
         gathered, self._gathered = b"".join(self._gathered), []
@@ -234,7 +234,7 @@ class Channel:
     # -- life ------------------------------------------------------------------------------------
 
     def tick(self, now: float) -> None:
-        """Check for errors and silence, and send a sign of life if one is due.
+        """Check for errors and timeouts, and send a keepalive if one is due.
 
         Call it several times a second.
         """
@@ -248,14 +248,14 @@ class Channel:
             self.push()
 
     def forgive(self) -> None:
-        """Restart the time-out for silence.
+        """Restart the peer timeout.
 
         Called when this process was late itself, so the silence says nothing about the other side.
         """
         self.heard_at = time.monotonic()
 
     def sign_of_life(self) -> None:
-        """Send a sign of life from another thread, while the engine's thread waits for its disk."""
+        """Send a keepalive from another thread, while the engine's thread waits for its disk."""
         idle = self.is_open and not (self._out.size or self._gathered or self._greets)
         if idle and not self._failure:
             self._send_now([HEAD.pack(Op.PING, 0, 0, 0)])
@@ -274,7 +274,7 @@ class Channel:
 
 
 class KeepAlive:
-    """A thread that sends signs of life on a channel while the engine waits for its disk.
+    """A thread that sends keepalives on a channel while the engine waits for its disk.
 
     It only sends between `begin` and `end`, so never at the same time as the engine.
     """

@@ -1,7 +1,7 @@
 """Compares both sides on demand while the disk is in use.
 
-The serving side sends digests within its stream of writes. So the other side compares each digest
-with exactly the data that it was made from.
+The primary sends digests within its stream of writes, so the secondary compares each digest with
+exactly the data that it was computed from.
 """
 
 from dataclasses import dataclass, field
@@ -19,8 +19,8 @@ WINDOW = 4
 class Checking:
     """One comparison of the whole disk.
 
-    `id` is the operation that asked for it, `began` its start time. `different` lists the offsets
-    of chunks that differ. With `repair` they are copied to the other side at the end.
+    `id` is the operation that requested it, `began` its start time. `different` lists the offsets
+    of chunks that differ. With `repair` they are copied to the secondary at the end.
     """
 
     primary: Primary

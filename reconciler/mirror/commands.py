@@ -13,7 +13,7 @@ resync {how}                      `difference`: try to connect now; `full`: copy
                                   `checksum`: compare, and copy what differs
 verify {id}                       compare both sides; the result is in the status
 discard {confirm: RESOURCE}       give up this side's data (after a split brain)
-accept {confirm: RESOURCE}        -> {generation}: let this side serve although it lacks data
+accept {confirm: RESOURCE}        -> {generation}: allow promotion although data is missing
 isolate {seconds} / rejoin        refuse the other side's stream for a while
 grow {size}                       -> {size, scanned}: enlarge this side, after the other one. Ask
                                   again while `scanned` says how many percent were checked
@@ -32,7 +32,7 @@ from reconciler.mirror.opening import room
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """One request. `answer` is for commands that return None and answer later."""
+    """One control request. Commands that return None respond later by calling `answer`."""
 
     engine: Engine
     request: dict[str, Any]
@@ -59,12 +59,12 @@ def serve(engine: Engine) -> None:
 
 
 def full_status(engine: Engine) -> dict[str, Any]:
-    """Return the status for people and for the driver.
+    """Return the complete status, for display and for the resource driver.
 
-    Sizes are in bytes, rates in bytes a second. `data_as_of` is the wall-clock second up to which
-    this side surely has all data; None means up to now, or unknown on a side that follows nobody.
-    `room` is the size of the device (0 for a file), `peer_size` the size of the other side while it
-    is connected.
+    Sizes are in bytes, rates in bytes per second. `data_as_of` is the recovery point: the
+    wall-clock second up to which this side certainly has all data. None means up to now, or unknown
+    on a side that has no primary. `room` is the size of the device (0 for a file), and `peer_size`
+    the size of the other side while it is connected.
     """
     header, primary = engine.disk.metadata.header, engine.primary
     block = 1 << engine.disk.metadata.geometry.block_shift
@@ -229,10 +229,11 @@ def _discard(asked: Asked) -> dict[str, Any]:
 
 
 def _accept(asked: Asked) -> dict[str, Any]:
-    """Let this side serve without the newest data, because an operator said so.
+    """Allow this side to become primary without the newest data, on an operator's request.
 
-    This clears everything that forbids it to serve, except for an unfinished copy. The generation
-    that this side holds does not change. With `first`, a side that never got a copy may serve too.
+    This clears everything that forbids its promotion, except for an unfinished copy. The generation
+    that this side holds does not change. With `first`, a side that never got a copy may be promoted
+    too.
     """
     engine, header = asked.engine, asked.engine.disk.metadata.header
     if engine.primary is not None:

@@ -11,7 +11,7 @@ from reconciler.mirror.signature_places import places_of
 
 MIB = 1 << 20
 SCAN_BYTES = 64 * MIB
-"""How much allocated space is read in addition to the places of signatures."""
+"""Bytes of allocated space that are read in addition to the signature locations."""
 
 MAX_FILE_SYSTEMS = 64
 _EXT_64BIT = 0x80

@@ -1,8 +1,8 @@
 """The engine's control socket: one JSON object a line, in both directions.
 
-Each request has a field `do`, and gets one line as its answer, in order, with a field `ok`. A
-client that sends `{"do": "attend"}` is the agent from then on. It receives questions, and a line at
-each change:
+Each request has a field `do`, and gets one line as its response, in order, with a field `ok`. A
+client that sends `{"do": "attend"}` is treated as the agent from then on. It receives questions,
+and a line at each change:
 
     {"ask": "alone" | "both", "number": N, "generation": ID, "epoch": E}
     {"changed": {...status...}}

@@ -1,4 +1,4 @@
-"""The background copy of `primary`: which dirty blocks are sent next, and how many at once."""
+"""The primary's background copy: chooses which dirty blocks to send next, and how many at once."""
 
 from collections import deque
 from collections.abc import Iterator
@@ -10,10 +10,10 @@ from reconciler.mirror.wire import Link
 
 CHUNK_BLOCKS = 8
 WINDOW = 8 << 20
-"""Bytes that may be unacknowledged while nobody writes to the disk."""
+"""Maximum unacknowledged bytes while the disk gets no writes."""
 
 BUSY_WINDOW = 1 << 20
-"""Bytes that may be unacknowledged while somebody writes, or did so within `BUSY_FOR_S`."""
+"""Maximum unacknowledged bytes while the disk gets writes, or did within `BUSY_FOR_S`."""
 
 BUSY_FOR_S = 0.02
 SMALL = 16

@@ -1,4 +1,4 @@
-"""Connects the serving side to the other side, on the best address that answers.
+"""Connects the primary to the secondary, using the most preferred address that responds.
 
 Called by `engine`.
 """
@@ -21,8 +21,8 @@ from reconciler.mirror.settings import Settings, proof, proves
 from reconciler.mirror.streams import stream_of
 from reconciler.mirror.wire import VERSION, Message, Op, ProtocolError, to_json
 
-PAUSE_S = 0.1
-LONGEST_PAUSE_S = 2.0
+BACKOFF_S = 0.1
+MAX_BACKOFF_S = 2.0
 
 
 class Dialing:
@@ -42,7 +42,7 @@ class Dialing:
         self.peer_size = 0
         self._connecting: socket.socket | None = None
         self._deadline = self._next_at = 0.0
-        self._pause = PAUSE_S
+        self._pause = BACKOFF_S
         self._turn = 0
         self._nonce = self._their_nonce = ""
 
@@ -133,7 +133,7 @@ class Dialing:
         pause = self._pause if whole_round else 0.0
         self._next_at = time.monotonic() + pause
         if whole_round:
-            self._pause = min(self._pause * 2, LONGEST_PAUSE_S)
+            self._pause = min(self._pause * 2, MAX_BACKOFF_S)
 
     def _message(self, message: Message) -> None:
         primary, op = self._primary, message.op
@@ -149,8 +149,8 @@ class Dialing:
         elif op is Op.REFUSED:
             found = message.json()
             reason, told = str(found["reason"]), str(found.get("proof", ""))
-            # An unproven refusal only keeps us from connecting. It must not end this side's
-            # service.
+            # An unauthenticated refusal only prevents this connection. It must not demote the
+            # primary.
             proven = proves(self.settings.keys(), told, "target", *self._bound())
             self._drop(reason)
             primary.refused(reason, int(found["floor"]) if proven else 0)
@@ -183,7 +183,7 @@ class Dialing:
             channel.packs = frozenset({Op.COPY} | ordered)
         verdict = self._primary.connected(channel, header, dirty, bool(found["blank"]))
         if verdict.meeting.copies:
-            self.problem, self._pause, self._turn = "", PAUSE_S, 0
+            self.problem, self._pause, self._turn = "", BACKOFF_S, 0
         else:
             self._drop(f"{verdict.meeting.value}: {verdict.reason}")
 
@@ -200,7 +200,7 @@ class Dialing:
         channel, self.channel = self.channel, None
         if channel is not None:
             channel.close()
-        self._turn, self._pause = 0, LONGEST_PAUSE_S
+        self._turn, self._pause = 0, MAX_BACKOFF_S
         self._later(reason)
 
     def _gone(self, reason: str) -> None:
@@ -210,8 +210,8 @@ class Dialing:
         self._primary.lost(reason)
 
     def hurry(self) -> None:
-        """Try to connect now, because somebody waits for it."""
-        self._next_at, self._pause = 0.0, PAUSE_S
+        """Try to connect now, skipping the backoff."""
+        self._next_at, self._pause = 0.0, BACKOFF_S
 
     def cut(self, reason: str) -> None:
         """End the connection at once: the other side is known to be gone."""
@@ -219,7 +219,7 @@ class Dialing:
             self.channel.gone(reason)
 
     def forget_closed(self) -> None:
-        """Notice that the primary closed its link: its queue was full, or its service ended."""
+        """Clean up after the primary closed its link because its queue was full or it stopped."""
         if self.channel is not None and not self.channel.is_open:
             self.channel = None
             self._later("closed by this side")

@@ -1,7 +1,7 @@
-"""The process of one mirror: one thread and one poll, which block only in the local disk.
+"""The engine of one mirror: a single-threaded event loop that blocks only on the local disk.
 
-It builds the roles, the served file and both ends of the network, and turns their events into
-calls. The commands of the control socket are in `commands`.
+It creates the roles, the exported file and both ends of the network, and dispatches their events.
+The commands of the control socket are in `commands`.
 """
 
 import os
@@ -34,7 +34,8 @@ LISTEN_EVERY_S = 1.0
 BACKLOG_LIMIT = 16 << 20
 STOP_LIMIT_S = 5.0
 SEAL_AFTER_S = 1.0
-"""A side that is promoted or reconnected sooner does not have to wait for a seal."""
+"""Idle time before the disk is sealed, so that a quick promotion or reconnect does not wait for it.
+"""
 
 CHECK_SEAL_EVERY_S = 10.0
 
@@ -115,8 +116,8 @@ class Engine:
     def _active_s(self) -> float:
         """Return how long to busy-poll for the next request.
 
-        A writer with one request in flight waits for every wake-up on the way. With many requests
-        in flight it does not.
+        A writer with a single request in flight pays the latency of every wake-up. With many
+        requests in flight it does not.
         """
         applied, self.listening.applied = self.listening.applied, 0
         few = applied == 1 if self.primary is None else len(self.primary.requests) <= 1
@@ -292,7 +293,10 @@ class Engine:
         self.tell("mirror_failed", reason=reason)
 
     def prepare(self, named: str) -> str:
-        """Stop following and create a new generation. Raises `OSError` and `EngineError`."""
+        """Leave the secondary role and create a new generation.
+
+        Raises `OSError` and `EngineError`.
+        """
         if self.primary is not None:
             raise EngineError("it serves already")
         if self.failure:
@@ -308,7 +312,7 @@ class Engine:
         return generation
 
     def promote(self, epoch: int, generation: str) -> None:
-        """Serve the disk.
+        """Become primary and export the disk.
 
         The record names `generation` already. Raises `OSError` and `EngineError`.
         """
@@ -343,10 +347,10 @@ class Engine:
         self.tell("mirror_promoted", epoch=epoch, generation=generation)
 
     def stop(self, answer: Answer, limit_s: float = STOP_LIMIT_S) -> None:
-        """Stop serving, after the last user of the served file has closed it.
+        """Stop being primary, after the last user of the exported file has closed it.
 
-        The other side has `limit_s` to flush and answer. If it does not, the difference is
-        remembered.
+        The secondary has `limit_s` to flush and respond. If it does not, the blocks that it lacks
+        are recorded.
         """
         if self.primary is None:
             clean = self.disk.metadata.header.clean
@@ -371,7 +375,7 @@ class Engine:
         self.checking = None
         clean = primary is not None and primary.over == "stopped"
         if not clean:
-            # The service ended with an error, so only the metadata on disk can be relied on.
+            # The primary ended with an error, so only the metadata on disk can be relied on.
             try:
                 self.disk.metadata = Metadata.open(self.disk.metadata_file)
             except (MetadataDamaged, OSError) as error:
@@ -381,7 +385,7 @@ class Engine:
         answer({"ok": True, "clean": clean, "handed_over": handed_over})
 
     def isolate(self, seconds: float) -> None:
-        """Refuse the other side's stream for a while, so that the data here stays as a snapshot.
+        """Refuse replication for a while, so that this side's data stays unchanged as a snapshot.
 
         Raises `OSError` and `EngineError`.
         """
@@ -403,15 +407,15 @@ class Engine:
     def grow(self, size: int) -> None:
         """Enlarge this side. If the other side is connected, it must have grown already.
 
-        On the serving side this reconnects, so that both sides compare what they have. Raises
-        `OSError`, which includes `Scanning`, and `EngineError`.
+        On the primary this reconnects, so that both sides compare their states. Raises `OSError`,
+        which includes `Scanning`, and `EngineError`.
         """
         old, primary = self.disk.metadata.header.size, self.primary
         if size < old:
             raise EngineError(f"the mirror has {old} bytes and cannot shrink")
         if primary is not None and size > old:
-            # A side that is current may be promoted, so it must have room for all that was ever
-            # served.
+            # A side that is current may be promoted, so it must be as large as the disk has ever
+            # been.
             if primary.over or primary.suspended:
                 raise EngineError(primary.over or "this side waits for the store")
             theirs = self.dialing.peer_size if self.dialing is not None else 0

@@ -1,4 +1,4 @@
-"""Serves one regular file over raw /dev/fuse: the kernel's end of a mirror. Needs root.
+"""Exports one regular file through raw /dev/fuse, as the mirror's kernel interface. Needs root.
 
 A loop device with direct I/O on top of this file turns block requests into requests to us. Called
 by `engine`.

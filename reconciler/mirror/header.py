@@ -18,13 +18,13 @@ class Header:
     history         all older generations
     floor           highest epoch seen: writers with a lower one are never accepted
     consistent      False while this side is the target of a copy
-    clean           this side was stopped in order
-    primary         this side was serving when the header was written
+    clean           this side was stopped cleanly
+    primary         this side was primary when the header was written
     boot            boot id of the server when this side was last in use
     fresh           nothing was ever written to this side
     discard         an operator gave up this side's data
     isolated        this side is a detached snapshot, until the wall-clock second `isolated_until`
-    order_kept      this side follows an asynchronous mirror
+    order_kept      this side is the secondary of an asynchronous mirror
     as_of           wall-clock second of the newest data
     seal            fingerprint of the disk while no engine writes to it, see `seal`
     """
@@ -50,7 +50,7 @@ class Header:
 
     @property
     def seal_without_time(self) -> str:
-        """The seal as that of a device: it compares only the content."""
+        """Return the seal without the modification time, so that only content is compared."""
         return f"{self.seal.rsplit(':', 2)[0]}:0:0" if self.seal else ""
 
     def with_generation(self, generation: str) -> "Header":

@@ -1,8 +1,8 @@
-"""Accepts connections on the following side, and follows one serving side at a time.
+"""Accepts connections on the secondary, which replicates from one primary at a time.
 
-Called by `engine`. A connection without the mirror's key is refused before anything changes. An
-older epoch is refused together with the epoch that this side follows. A proven connection with the
-same or a newer epoch replaces the current one.
+Called by `engine`. A connection without the mirror's key is refused before anything changes. A
+primary with an older epoch is refused, and told the epoch that this side has seen. An authenticated
+connection with the same or a newer epoch replaces the current one.
 """
 
 import json
@@ -25,7 +25,8 @@ from reconciler.mirror.wire import VERSION, Message, Op, ProtocolError, to_json
 
 HANDSHAKE_S = 5.0
 SLOW_FACTOR = 3.0
-"""This side waits longer for its source than the source for it, because no request waits here."""
+"""The secondary's timeout is longer than the primary's by this factor, since no request waits here.
+"""
 
 MAX_HANDSHAKES = 4
 """Number of connections that may be in their handshake at once."""
@@ -48,7 +49,7 @@ class IncomingPeer:
             timeout_s=timeout,
             ping_s=owner.settings.ping_s,
         )
-        # The serving side must not grow beyond the size of this side.
+        # The primary must not grow beyond the size of this side.
         self.channel.ping = lambda: to_json({"size": owner.disk.metadata.header.size})
         self.session: Secondary | None = None
         self.data_as_of = 0.0
@@ -151,7 +152,7 @@ class IncomingPeer:
 class Listening:
     """All accepted connections.
 
-    `why_not` returns the reason why this side may not follow now, or None.
+    `why_not` returns the reason why this side may not be a secondary now, or None.
     """
 
     def __init__(
@@ -215,7 +216,7 @@ class Listening:
         return accept
 
     def admit(self, peer: IncomingPeer, epoch: int, server: str, size: int) -> Secondary | Refused:
-        """Accept a peer that has proven its identity as the one to follow, or return the refusal.
+        """Accept an authenticated peer as the primary, or return the refusal.
 
         If the peer is larger, this side grows to the same size.
         """
@@ -288,7 +289,7 @@ class Listening:
         )
 
     def dismiss(self, reason: str) -> None:
-        """Stop following. Messages that are still on their way are not applied."""
+        """Disconnect from the primary. Messages that are still in transit are not applied."""
         peer, self.current = self.current, None
         if peer is not None:
             self.incoming.pop(peer.channel.fd, None)
@@ -304,9 +305,9 @@ class Listening:
             self._tell("mirror_stranger_left", reason=reason)
 
     def acknowledge(self, channel: Channel, seq: int) -> None:
-        """Note the number to acknowledge.
+        """Record the sequence number to acknowledge.
 
-        One message in each turn acknowledges everything up to it.
+        One message in each iteration of the loop acknowledges everything up to that number.
         """
         self.applied += 1
         self._ack = (channel, seq)

@@ -24,7 +24,7 @@ from reconciler.mirror.pages import PAYLOAD, SLOT, PageFile
 
 BITS = PAYLOAD * 8
 _LOG_FIRST = 1
-_LEAST_AHEAD = 3
+_MIN_AHEAD = 3
 
 
 class MetadataDamaged(Exception):
@@ -174,14 +174,14 @@ class Metadata:
         self._pages.flush()
 
     def _ahead(self, extent: int) -> int:
-        """Return how many extents to log ahead of a sequential writer: as many as lie behind it.
+        """Return how many extents to log ahead of a sequential writer: as many as it has written.
 
         After a crash they are copied even if nobody wrote them, hence the upper limit.
         """
         most, behind = self.geometry.log_extents // 8, 0
         while behind < most and extent - behind - 1 in self.log:
             behind += 1
-        return max(_LEAST_AHEAD, behind)
+        return max(_MIN_AHEAD, behind)
 
     def _make_room(self, wanted: int, keep: Iterable[int]) -> None:
         self.save_bitmap()

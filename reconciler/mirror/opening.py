@@ -1,8 +1,8 @@
 """Opens the disk of one side when its engine starts: the data, and the metadata that belongs to it.
 
-Metadata is only created where nothing exists, and data only together with its metadata. If data is
-missing later, its disk is missing. On a disk that several servers see, the metadata lies in front
-of the data, so that nobody takes the disk for a plain file system.
+Metadata is only created where nothing exists, and data only together with its metadata. If the data
+is missing later, its disk must be missing. On a shared disk the metadata precedes the data, so that
+the disk is not mistaken for a plain file system.
 """
 
 import errno
@@ -26,7 +26,7 @@ DEVICES = "/dev/"
 """A regular file created here would be in memory: its writes would be acknowledged, and lost."""
 
 
-CLAIM_TRIES, CLAIM_PAUSE_S = 20, 0.05
+CLAIM_TRIES, CLAIM_BACKOFF_S = 20, 0.05
 claims: list[int] = []
 """Descriptors that reserve this engine's devices until it ends."""
 
@@ -105,7 +105,7 @@ def _claim(path: str) -> None:
         except OSError as error:
             if error.errno != errno.EBUSY:
                 raise
-        time.sleep(CLAIM_PAUSE_S)
+        time.sleep(CLAIM_BACKOFF_S)
     raise DiskUnusable(f"{path} is in use on this server by something else")
 
 

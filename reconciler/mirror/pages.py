@@ -1,4 +1,4 @@
-"""Small pages in a file. Each is replaced completely or not at all, whatever a power loss tears.
+"""Stores small pages in a file. Each page is replaced atomically, even across a power loss.
 
 Each page has two slots of 4 KiB. A write goes to the slot that does not hold the page's last
 durable version, so one good version always exists. Used by `metadata`.

@@ -1,4 +1,4 @@
-"""The poll of the engine: calls the handler of each descriptor that is ready."""
+"""The engine's event polling: calls the handler of each descriptor that is ready."""
 
 import select
 import time

@@ -1,6 +1,6 @@
-"""The side that serves: decides when a request may be answered, and what the other side lacks.
+"""The primary role: decides when a request may be acknowledged, and what the secondary lacks.
 
-The engine calls it with one event at a time. It blocks only in its own files.
+The engine calls it with one event at a time. It blocks only on its own files.
 
     ALONE      The record says that only this side is current. Requests are answered after the local
                write. If the peer is connected, it gets a copy.
@@ -10,7 +10,7 @@ The engine calls it with one event at a time. It blocks only in its own files.
 
 If the peer is lost while JOINING or BOTH, no request is answered (`suspended`) until the record
 says again that only this side is current, with a new generation. If the record keeper refuses that,
-or if the peer follows a newer epoch, this side's service ends for good (`over`): every request gets
+or if the peer has seen a newer epoch, this primary ends permanently (`over`): every request gets
 EIO.
 """
 
@@ -32,8 +32,8 @@ UNFLUSHED_LIMIT = 1 << 14
 class PendingRequests:
     """Requests of the kernel that have not been answered yet.
 
-    Waiting ones are done on this side and need the peer's acknowledgement. Held ones came while
-    this side was suspended and have not begun; `None` as their data means a flush.
+    Waiting requests are complete on this side and need the peer's acknowledgement. Held requests
+    arrived while this side was suspended and have not begun; `None` as their data means a flush.
     """
 
     def __init__(self, reply: Callable[[int, int], None]) -> None:
@@ -113,7 +113,7 @@ class UnflushedBlocks:
 
 
 class Primary:
-    """The serving role at `epoch`, created when this side is promoted. `start` makes it serve."""
+    """The primary role at `epoch`, created at promotion. It accepts requests after `start`."""
 
     def __init__(
         self,
@@ -144,7 +144,7 @@ class Primary:
         self.handed_over = False
 
     def start(self, generation: str) -> None:
-        """Begin to serve `generation`, which the record names already.
+        """Start accepting requests for `generation`, which the record already names.
 
         The header and all data are durable when this returns, because readers rely on them from
         then on.
@@ -297,7 +297,7 @@ class Primary:
     def pump(self) -> None:
         """Continue the copy as far as the limits allow now.
 
-        Call this after an acknowledgement, when the link has room again, and from time to time.
+        Call this after an acknowledgement, when the link has room again, and periodically.
         """
         link = self.link
         if link is None or self.stage is not Stage.ALONE or self._stopping:
@@ -446,13 +446,13 @@ class Primary:
     # -- the end ---------------------------------------------------------------------------------
 
     def refused(self, reason: str, floor: int) -> None:
-        """Handle a refusal by the peer, which may follow a newer epoch."""
+        """Handle a refusal by the peer, which may have seen a newer epoch."""
         self.verdict = Verdict(Meeting.REFUSED, reason)
         if floor > self.epoch:
             self._depose(f"the other side follows epoch {floor}")
 
     def fail(self, reason: str) -> None:
-        """End the service because this side's disk failed. Every request fails from now on."""
+        """End the primary because its disk failed. Every request fails from now on."""
         self._world.tell("mirror_failed", reason=reason)
         self.abort(reason)
 
@@ -468,10 +468,10 @@ class Primary:
             self.link.close()
             self.lost(reason)
 
-    # -- a stop in order -------------------------------------------------------------------------
+    # -- graceful stop ---------------------------------------------------------------------------
 
     def stop(self) -> None:
-        """Stop in order, after the last user has closed the disk.
+        """Stop gracefully, after the last user has closed the disk.
 
         `stopped` becomes True once both sides are flushed, or once it is recorded what the peer
         lacks.
@@ -487,7 +487,7 @@ class Primary:
             self.link.send(Op.CLEAN, seq=self._seq)
 
     def finish(self) -> None:
-        """Record that this side was stopped in order. Also called when the peer does not answer."""
+        """Record that this side was stopped cleanly. Also called when the peer does not answer."""
         if self.over or not self._stopping:
             return
         link, self.link = self.link, None

@@ -20,7 +20,7 @@ HEAD_BYTES = 1 << 20
 """Mounting or repairing a file system changes its superblock, which lies in this range."""
 
 SAMPLE_BYTES = 64 << 10
-"""Read at each of the last writes, which a snapshot that was taken earlier does not contain."""
+"""Bytes read at each of the last written offsets, to detect a rollback to an earlier snapshot."""
 
 
 def seal(disk: Disk) -> None:
@@ -33,14 +33,14 @@ def seal(disk: Disk) -> None:
 
 
 def sampled_offsets(header: Header) -> list[int]:
-    """Return the places of the last writes before the seal was made."""
+    """Return the offsets of the last writes before the seal was made."""
     return [int(offset) for offset in header.seal.partition(":")[0].split()]
 
 
 def drop_lineage_if_changed(disk: Disk) -> bool:
     """Compare the disk with its seal, and return whether it has changed. Raises `OSError`.
 
-    A changed side counts as existing data that was never mirrored. It is neither served nor
+    A changed side counts as existing data that was never mirrored. It is neither promoted nor
     overwritten until an operator decides.
     """
     header = disk.metadata.header

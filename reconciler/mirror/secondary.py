@@ -1,4 +1,4 @@
-"""The side that follows: applies the messages of the serving side in their order.
+"""The secondary role: applies the primary's messages in order.
 
 Every method raises `OSError` if the disk fails. That ends the session without an acknowledgement.
 """
@@ -12,7 +12,7 @@ from reconciler.mirror.wire import Message, Op, ProtocolError
 
 
 class Refused(Exception):
-    """This side does not accept the session. `floor` is the epoch that it follows."""
+    """This side does not accept the session. `floor` is the highest epoch that it has seen."""
 
     def __init__(self, reason: str, floor: int) -> None:
         super().__init__(reason)
@@ -20,9 +20,9 @@ class Refused(Exception):
 
 
 class Secondary:
-    """One session with a serving side at `epoch`.
+    """One replication session with a primary at `epoch`.
 
-    `size` is the size of the serving side, if known. This side may be larger already.
+    `size` is the size of the primary, if known. This side may be larger already.
     """
 
     def __init__(self, disk: Disk, epoch: int, server: str, size: int = 0) -> None:
@@ -38,7 +38,7 @@ class Secondary:
         self.to_copy = 0
 
     def state(self) -> tuple[Header, bytes, bool]:
-        """Return what the serving side compares: header, dirty bitmap, and if all data is zeros."""
+        """Return what the primary compares: header, dirty bitmap, and whether all data is zeros."""
         metadata = self.disk.metadata
         return metadata.header, bytes(metadata.dirty.bytes), self.disk.data.is_blank()
 
@@ -62,7 +62,7 @@ class Secondary:
         return True
 
     def differs(self, message: Message) -> bool:
-        """Return whether our data differs from the digest that the serving side sent (a CHECK)."""
+        """Return whether our data differs from the digest that the primary sent (a CHECK)."""
         length = int.from_bytes(message.payload[:8], "little")
         return digest(self.disk.data.view(message.offset, length)) != bytes(message.payload[8:])
 

@@ -17,8 +17,8 @@ class Settings:
     """The fields of the settings file.
 
     `data` and `metadata` are files or devices. With `shared` both are one disk that several servers
-    see, whose first `SHARED_METADATA` bytes are the metadata. `directory` holds the served file and
-    the control socket. `boot` is the id of this server's boot.
+    see, whose first `SHARED_METADATA` bytes are the metadata. `directory` holds the exported file
+    and the control socket. `boot` is this server's boot ID.
 
     `listen` are addresses of this server, `peers` addresses of the other one, best first.
     `peer_port` 0 means the same as `port`. `pki` is the directory of the certificates that encrypt
@@ -57,7 +57,7 @@ class Settings:
 
     @property
     def ping_s(self) -> float:
-        """Seconds between two signs of life. The serving side waits `timeout_s` for them.
+        """Seconds between keepalives. The primary waits up to `timeout_s` for one.
 
         The other engine may have been started earlier, with the default time-out.
         """

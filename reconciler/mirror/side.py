@@ -1,4 +1,4 @@
-"""What both roles of a side share: its two files, and the ports that the engine implements."""
+"""What the primary and secondary roles share: a side's two files, and the engine's ports."""
 
 from collections import deque
 from collections.abc import Iterator
@@ -12,7 +12,7 @@ from reconciler.mirror.metadata import Metadata
 
 
 class Stage(StrEnum):
-    """The stage of a serving side; see `primary`."""
+    """The replication stage of a primary; see `primary`."""
 
     ALONE = "alone"
     JOINING = "joining"
@@ -33,7 +33,7 @@ class Disk:
 
 
 class Front(Protocol):
-    """The users of the disk. Each token is answered once; `error` is an errno."""
+    """The interface to the disk's users. Each token is answered once; `error` is an errno."""
 
     def reply(self, token: int, error: int = 0) -> None: ...
 
@@ -99,8 +99,9 @@ def grow(disk: Disk, size: int) -> bool:
 def prepare(disk: Disk, named: str, generation: str) -> None:
     """Save a new generation before the record is asked to name it.
 
-    The record names `named` now. After a crash it may name either of both, and this side knows
-    both. The caller has stopped following, and the data received until then becomes durable.
+    The record currently names `named`. After a crash it may name either generation, so this side
+    remembers both. The caller has left the secondary role, and the data received until then becomes
+    durable.
     """
     disk.data.flush()
     header = disk.metadata.header

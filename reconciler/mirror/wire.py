@@ -1,8 +1,8 @@
 """Messages between the two sides: a header of 24 bytes, then the payload, in one ordered stream.
 
-The serving side sends HELLO, PROVE, BEGIN, WRITE, COPY, FLUSH, END, CHECK, CLEAN and PING, and the
-compressed forms PACKED_WRITE and PACKED_COPY if the other side's STATE says that it understands
-them. The other side sends CHALLENGE, STATE, REFUSED, ACK (of everything up to `seq`), DIFFERS and
+The primary sends HELLO, PROVE, BEGIN, WRITE, COPY, FLUSH, END, CHECK, CLEAN and PING, and the
+compressed forms PACKED_WRITE and PACKED_COPY if the secondary's STATE says that it understands
+them. The secondary sends CHALLENGE, STATE, REFUSED, ACK (of everything up to `seq`), DIFFERS and
 PING.
 """
 
@@ -45,7 +45,7 @@ class Op(IntEnum):
 
 
 class ProtocolError(Exception):
-    """The other side sent something that no peer of this protocol sends."""
+    """The peer sent data that violates the protocol."""
 
 
 class Link(Protocol):
@@ -65,7 +65,7 @@ class Link(Protocol):
     ) -> None: ...
 
     def push(self) -> None:
-        """Send what was collected now, not at the end of the turn."""
+        """Send the batched messages now, instead of at the end of the loop iteration."""
         ...
 
     def close(self) -> None: ...
@@ -187,7 +187,7 @@ class Inbox:
                 yield Message(_OPS[op], self._view[begin : begin + length], offset, seq)
 
     def _begin_large(self, length: int) -> None:
-        """Move the part of a large payload that is here already. The rest is received behind it."""
+        """Move the received part of a large payload to its own buffer. The rest follows there."""
         if len(self._large) < length:
             self._large = memoryview(mmap.mmap(-1, max(length, 1 << 20)))
         here = min(length, self._end - self._begin)

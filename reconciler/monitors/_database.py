@@ -1,4 +1,4 @@
-"""What the monitors of databases share."""
+"""Base classes of the database monitors."""
 
 import re
 from typing import Annotated, Any, ClassVar, Literal, Self
@@ -19,15 +19,15 @@ def _table(text: str) -> str:
 
 
 class Levels(ResultMonitor):
-    """Adds what is done in the database."""
+    """Adds the fields that choose what the probe does in the database."""
 
     level: Literal["connect", "read", "write"] = monitor_field(
-        "connect: log in and ask for the state; read: also count the rows of `table`; write: "
-        "write a value to `table`, which is created if it is missing, and read it back.",
+        "connect: log in and query the state; read: also count the rows of `table`; write: write "
+        "a value to `table`, which is created if it is missing, and read it back.",
         default="write",
     )
     table: Annotated[str, AfterValidator(_table)] = monitor_field(
-        "The monitors' own table. It has at most one row for each monitor and server.",
+        "Table reserved for the monitors. It has at most one row for each monitor and server.",
         default="clusterctl_monitor",
     )
 
@@ -36,7 +36,7 @@ class Levels(ResultMonitor):
 
 
 class DatabaseMonitor(Levels, Tls, Login):
-    """A database that is reached at an address."""
+    """A monitor of a database that is reached over the network."""
 
     probe_name: ClassVar[str] = "client"
 
@@ -44,7 +44,8 @@ class DatabaseMonitor(Levels, Tls, Login):
     user: Line = monitor_field("User that logs in.", example="monitor")
     database: Line = monitor_field("Name of the database.", example="shop")
     max_lag: Annotated[Duration, Field(ge=1)] | None = monitor_field(
-        "Replication that is further behind, or has stopped, has the result `lagging`.",
+        "Maximum replication lag. A larger lag, or stopped replication, gives the result "
+        "`lagging`.",
         default=None,
         example="30s",
         default_text="not checked",

@@ -1,4 +1,4 @@
-"""What the monitors share that run the management command of an application server."""
+"""Base class of monitors that run the management command of an application server."""
 
 from collections.abc import Mapping
 from typing import Annotated, Any
@@ -21,7 +21,7 @@ Words = Annotated[tuple[Word, ...], Field(min_length=1, max_length=100)]
 
 
 class CommandMonitor(ResultMonitor):
-    """Runs a vendor's command, and reads states out of its output."""
+    """Runs a vendor's command, and parses component states from its output."""
 
     user: Line | None = monitor_field(
         "User, by name or number, that the command runs as: the owner of the installation.",
@@ -30,7 +30,7 @@ class CommandMonitor(ResultMonitor):
         default_text="the agent's user",
     )
     env: dict[VariableName, Argument] = monitor_field(
-        "Further environment variables. Nothing is inherited from the agent.",
+        "Additional environment variables. Nothing is inherited from the agent.",
         default_factory=dict,
         repr=False,
         example={"JAVA_HOME": "/opt/java"},
@@ -43,7 +43,10 @@ class CommandMonitor(ResultMonitor):
         variables: Mapping[str, str] | None = None,
         stdin: str = "",
     ) -> dict[str, Any]:
-        """Return the settings of the probe `middleware`. `names` must all run."""
+        """Return the settings of the probe `middleware`.
+
+        All components in `names` must be running.
+        """
         environment = {"PATH": DEFAULT_PATH, "LANG": "C", **(variables or {}), **self.env}
         run = {"command": command, "environment": environment, "user": self.user, "input": stdin}
         return {"product": self.type, "names": names, "run": run}

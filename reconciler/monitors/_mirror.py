@@ -1,7 +1,7 @@
-"""What the monitors of mirrored disks share: the engine of this server, and its status.
+"""Base classes of the mirror monitors, which read the status of the local engine.
 
-The engine itself reconnects, and copies all known differences, for as long as it runs. Differences
-that only a comparison finds are copied if the spec says so.
+The engine reconnects and copies all known differences by itself. Differences that only a
+verification finds are copied if the monitor's `repair` says so.
 """
 
 from typing import Literal
@@ -19,8 +19,8 @@ class MirrorMonitor(MonitorType):
 
     resource: Name = monitor_field("The mirrored disk.", example="data")
     broken: Literal["warning", "fault"] = monitor_field(
-        "What it is when the mirror gives no second copy now: a warning, which is shown and told, "
-        "or a fault, for which the `recovery` is climbed.",
+        "Result while the mirror has no up-to-date second copy: a warning, which is shown and "
+        "notified, or a fault, which starts the `recovery`.",
         default="warning",
     )
 
@@ -30,7 +30,7 @@ class MirrorMonitor(MonitorType):
     async def engine(self, site: Site) -> EngineView | None:
         """Return the engine's view, or None if none runs here.
 
-        Raises `ProbeUnavailable` if the resource is not such a disk.
+        Raises `ProbeUnavailable` if the resource is not a mirrored disk of the expected type.
         """
         found, types = site.resources.get(self.resource), self.resource_types()
         if found is None or found.spec.type not in types:
@@ -48,9 +48,9 @@ class PairMonitor(MirrorMonitor):
     """A monitor of the state of both sides."""
 
     repair: Literal["none", "checksum"] = monitor_field(
-        "What is done when `clusterctl mirror verify` found differences: nothing but saying so, "
-        "or what `mirror resync --checksum` does, once for each such comparison. The side that "
-        "serves counts; the other one gets its data.",
+        "Reaction when `clusterctl mirror verify` finds differences: only report them, or run "
+        "`mirror resync --checksum` once for each such verification. The primary's data "
+        "overwrites the secondary's.",
         default="none",
     )
 
@@ -82,7 +82,7 @@ def different_parts(view: EngineView) -> int:
 
 
 def state_of(monitor: MirrorMonitor, view: EngineView) -> Sample:
-    """Return the state of the pair, as this server's side knows it."""
+    """Return the state of the mirror as seen from this server."""
     details = view.details
     if view.over:
         return Sample(False, view.over)

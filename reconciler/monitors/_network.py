@@ -1,4 +1,4 @@
-"""What monitors of network services share: addresses, TLS and a login.
+"""Base classes of network service monitors, with fields for addresses, TLS and login.
 
 Each class adds its fields to the probe's `settings`, and a type inherits those that it needs.
 """
@@ -56,23 +56,24 @@ def port_field(default: int) -> int:
 
 
 def secret_setting(source: SecretSource | None) -> dict[str, str] | None:
-    """Describe a secret to the probe, which reads a file itself: that may hang."""
+    """Describe a secret's source to the probe, which reads the file because that may hang."""
     if source is None:
         return None
     return {"file": str(source.file)} if source.file else {"text": source.read()}
 
 
 class NetworkMonitor(ResultMonitor):
-    """Makes the same probe at each of its addresses."""
+    """Runs the same probe against each of its addresses."""
 
     probe_name: ClassVar[str] = ""
-    """The probe, if it is not called as the type is."""
+    """The name of the probe, if it differs from the name of the type."""
 
     addresses: Places | None = monitor_field(
         ADDRESSES, default=None, example=["group/web"], default_text="127.0.0.1"
     )
     need: Literal["all", "any"] = monitor_field(
-        "all: the worst address counts; any: the best one does, and the others only warn.",
+        "all: the worst result of all addresses counts; any: the best result counts, and the "
+        "others only cause a warning.",
         default="all",
     )
 
@@ -106,7 +107,8 @@ class NetworkMonitor(ResultMonitor):
             return misconfigured(str(error))
         addresses = dict.fromkeys(one for found in resolved.values() for one in found)
         probes = [
-            # `row` names what this probe alone may write, also if two addresses are one service.
+            # `row` gives each probe its own row to write, even if two addresses lead to the same
+            # service.
             self.probe(
                 site,
                 self.probe_name or self.type,
@@ -160,7 +162,7 @@ def login_retry_field() -> float:
 
 
 class Login(NetworkMonitor):
-    """Adds an account."""
+    """Adds the fields for a user and a password."""
 
     needs_password: ClassVar[bool] = True
 
@@ -250,7 +252,7 @@ class Certificate(NetworkMonitor):
 
 
 class Tls(NetworkMonitor):
-    """Adds TLS to a protocol that has only one way to begin it."""
+    """Adds the `tls` field for protocols without STARTTLS."""
 
     tls: Literal["none", "required"] | None = monitor_field(
         "Whether the connection uses TLS.", default=None, example="required", default_text="none"
@@ -261,7 +263,7 @@ class Tls(NetworkMonitor):
 
 
 class StartTlsMonitor(Certificate, Login):
-    """A protocol with a login, STARTTLS on one port, and TLS from the start on another."""
+    """A monitor of a protocol with a login that offers both STARTTLS and implicit TLS."""
 
     ports: ClassVar[tuple[int, int]]
 
@@ -269,7 +271,8 @@ class StartTlsMonitor(Certificate, Login):
         "Port of the service.", default=None, example=1025, default_text="the protocol's, by `tls`"
     )
     tls: Literal["none", "starttls", "implicit"] | None = monitor_field(
-        "starttls: the connection must turn to TLS before the login; implicit: it begins with TLS.",
+        "starttls: the connection must be upgraded to TLS before the login; implicit: it uses TLS "
+        "from the start.",
         default=None,
         example="starttls",
         default_text="none",

@@ -1,4 +1,4 @@
-"""The base of monitors that check one resource, whose type knows how (`ResourceType.health`)."""
+"""Base class of monitors that delegate the check to a resource (`ResourceType.health`)."""
 
 import asyncio
 from typing import ClassVar, Self
@@ -12,7 +12,7 @@ from specs.scalars import Name
 
 
 class OfResource(MonitorType):
-    """Checks a resource of the type `watches`."""
+    """Checks one resource, whose type is given by `watches`."""
 
     watches: ClassVar[str]
 

@@ -1,4 +1,4 @@
-"""The base of monitors whose probes have result codes, and what follows from each code."""
+"""Base class of monitors whose probes return result codes, each with a configurable reaction."""
 
 from collections.abc import Mapping
 from dataclasses import replace
@@ -23,7 +23,7 @@ REACTIONS: Mapping[str, Reaction] = {
     Result.ERROR: "recover",
     Result.STARTING: "wait",
     Result.STOPPING: "wait",
-    # A restart would end none of these, and take down what still serves.
+    # A restart would fix none of these results, and would interrupt a service that still works.
     Result.READ_ONLY: "warn",
     Result.FULL: "warn",
     Result.BUSY: "warn",
@@ -60,7 +60,7 @@ def _defaults() -> str:
 
 
 class ResultMonitor(MonitorType):
-    """A monitor that reacts to each result in its own way."""
+    """A monitor with a separate reaction for each result code."""
 
     # Every command loads all types, and a cluster uses few of them.
     model_config = ConfigDict(defer_build=True)
@@ -78,11 +78,11 @@ class ResultMonitor(MonitorType):
     )
 
     def reactions(self) -> Mapping[str, Reaction]:
-        """Return the reactions of this type."""
+        """Return this type's reaction to each result code."""
         return REACTIONS
 
     async def probe(self, site: Site, name: str, settings: Mapping[str, Any]) -> Sample:
-        """Make one probe, and apply the reaction to its result."""
+        """Run one probe, and apply the reaction to its result."""
         return self.react(await site.probes.run(name, settings, self.timeout))
 
     def react(self, sample: Sample) -> Sample:
@@ -109,5 +109,5 @@ def severity(sample: Sample) -> int:
 
 
 def misconfigured(reason: str) -> Sample:
-    """Return the sample of a probe that cannot be made until somebody repairs something."""
+    """Return the sample for a probe that cannot run until an operator fixes its setup."""
     return Sample(None, reason, result=Result.MISCONFIGURED.value)

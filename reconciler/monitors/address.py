@@ -34,12 +34,12 @@ class Address(MonitorType):
 
     type: Literal["address"] = type_field("address", aliases, impact="monitor")
     resource: Name | None = monitor_field(
-        "Resource whose addresses are looked for. Exactly one of `resource` and `address`.",
+        "Resource whose addresses are checked. Set exactly one of `resource` and `address`.",
         default=None,
         example="web-address",
     )
     address: AddressText | None = monitor_field(
-        "Address that is looked for.", default=None, example="10.77.2.100"
+        "Address that must be present.", default=None, example="10.77.2.100"
     )
 
     @model_validator(mode="after")

@@ -23,8 +23,8 @@ from specs.scalars import Duration, Port
 class Antivirus(ResultMonitor):
     """Checks the virus scanner of this server: ClamAV by a scan, OfficeScan by processes and port.
 
-    clamd must recognise the harmless EICAR test file. It logs each one as a find and runs its
-    `VirusEvent`; `scan: false` avoids that. OfficeScan was not tried; the same check fits any
+    clamd must recognise the harmless EICAR test file. It logs each test as a detection and runs its
+    `VirusEvent`; `scan: false` avoids that. OfficeScan was not tested; the same check fits any
     scanner that has processes and a port.
 
     ```yaml
@@ -41,7 +41,9 @@ class Antivirus(ResultMonitor):
     aliases: ClassVar[tuple[str, ...]] = ("oscw", "ossw")
 
     type: Literal["antivirus"] = type_field("antivirus", aliases, impact="monitor")
-    product: Literal["clamav", "officescan"] = monitor_field("The scanner.", example="clamav")
+    product: Literal["clamav", "officescan"] = monitor_field(
+        "The virus scanner product.", example="clamav"
+    )
     socket: Directory = monitor_field(
         "Unix socket of clamd, unless `port` is given.", default="/run/clamav/clamd.ctl"
     )
@@ -54,7 +56,8 @@ class Antivirus(ResultMonitor):
     )
     scan: bool = monitor_field("Whether clamd scans the test file.", default=True)
     max_signature_age: Duration = monitor_field(
-        "Older official signatures of ClamAV have the result `lagging`. 0s allows any age.",
+        "Maximum age of ClamAV's official signatures. Older ones give the result `lagging`. 0s "
+        "allows any age.",
         default=3 * 86400.0,
     )
 

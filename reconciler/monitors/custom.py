@@ -11,12 +11,12 @@ from specs.program import DEFAULT_PATH, Argument, Command, Directory, ExitCodes,
 
 
 class Custom(MonitorType):
-    """Runs a command that ends with exit code 0 while all is well.
+    """Runs a command that exits with code 0 while the service is healthy.
 
-    It runs as a process tree of its own. Everything that it started is killed when it ends, and at
-    the time-out. The end of its output is kept in the monitor's state. A command that writes more
-    than 1 MiB has failed. It finds `CLUSTER_MONITOR` and `CLUSTER_SERVER` in its environment, and
-    no variables of the agent.
+    The command runs as a separate process tree. Everything that it started is killed when it exits
+    or times out. The end of its output is kept in the monitor's state. A command that writes more
+    than 1 MiB has failed. It gets `CLUSTER_MONITOR` and `CLUSTER_SERVER` in its environment, and no
+    variables of the agent.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -35,14 +35,11 @@ class Custom(MonitorType):
 
     type: Literal["custom"] = type_field("custom", aliases, impact="monitor")
     command: Command = monitor_field(
-        "Program and arguments. No shell reads them.", example=["/usr/local/bin/queue-is-short"]
+        "Program and arguments. They are not passed through a shell.",
+        example=["/usr/local/bin/queue-is-short"],
     )
-    success_exit_codes: ExitCodes = monitor_field(
-        "Exit codes that mean that all is well.", default=(0,)
-    )
-    cwd: Directory = monitor_field(
-        "Directory that the command starts in.", default="/", example="/srv"
-    )
+    success_exit_codes: ExitCodes = monitor_field("Exit codes that mean healthy.", default=(0,))
+    cwd: Directory = monitor_field("Working directory of the command.", default="/", example="/srv")
     env: dict[VariableName, Argument] = monitor_field(
         "Environment variables. Nothing is inherited from the agent.",
         default_factory=dict,

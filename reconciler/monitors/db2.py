@@ -1,4 +1,4 @@
-"""Checks that IBM Db2 serves."""
+"""Checks that IBM Db2 answers queries."""
 
 from typing import Any, ClassVar, Literal
 

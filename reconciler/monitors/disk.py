@@ -21,13 +21,13 @@ def _whole_blocks(size: int) -> int:
 
 
 class Disk(MonitorType):
-    """Writes a file and reads it back past the caches, or reads a random part of a device.
+    """Writes a file and reads it back, bypassing caches, or reads a random part of a device.
 
     With `resource` the file is on the mounted disk of that resource. If the disk is not mounted,
     the probe fails. A separate process does the I/O. A disk that does not answer within `timeout`
-    is a fault, although that process cannot be killed, and no second one is started until it ends.
-    A server that hangs on its own system disk cannot stop in order, so set `finalAction` to `crash`
-    or `power-off` there.
+    is a fault, although that process cannot be killed, and no second one is started until it exits.
+    A server whose system disk hangs cannot stop gracefully, so set `finalAction` to `crash` or
+    `power-off` for that disk.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -47,19 +47,19 @@ class Disk(MonitorType):
 
     type: Literal["disk"] = type_field("disk", aliases, impact="monitor")
     resource: Name | None = monitor_field(
-        "Resource on whose mounted disk a file is written and read. Exactly one of `resource`, "
-        "`file` and `device`.",
+        "Resource on whose mounted disk a file is written and read. Set exactly one of "
+        "`resource`, `file` and `device`.",
         default=None,
         example="data",
     )
     volume: Name | None = monitor_field(
-        "Which of several volumes of the resource.",
+        "Volume to check, if the resource has several.",
         default=None,
         example="wal",
         default_text="its first one",
     )
     file: Directory | None = monitor_field(
-        "File that is written and read. One that holds other data is never overwritten.",
+        "File that is written and read. A file that holds other data is never overwritten.",
         default=None,
         example="/var/lib/clusterctl-probe",
     )

@@ -1,4 +1,4 @@
-"""Checks that a SCSI disk reports to be ready."""
+"""Checks that a SCSI disk reports that it is ready."""
 
 from typing import Annotated, ClassVar, Literal, Self
 
@@ -39,17 +39,17 @@ class DiskTur(MonitorType):
 
     type: Literal["disk-tur"] = type_field("disk-tur", aliases, impact="monitor")
     resource: Name | None = monitor_field(
-        "Resource whose device is asked. Exactly one of `resource` and `device`.",
+        "Resource whose device is checked. Set exactly one of `resource` and `device`.",
         default=None,
         example="data",
     )
     device: Directory | None = monitor_field(
-        "Disk that is asked; of a multipath device all paths are.",
+        "Disk to check. For a multipath device, all paths are checked.",
         default=None,
         example="/dev/disk/by-id/wwn-0x6001405a3f1e22bd",
     )
     minimum: Annotated[int, Field(ge=1, le=64)] = monitor_field(
-        "Paths that must be ready.", default=1, example=2
+        "Minimum number of paths that must be ready.", default=1, example=2
     )
 
     @model_validator(mode="after")

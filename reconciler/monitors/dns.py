@@ -1,4 +1,4 @@
-"""Checks that a name server answers a question."""
+"""Checks that a name server answers a query."""
 
 from typing import Annotated, Any, ClassVar, Literal, Self
 
@@ -12,9 +12,10 @@ from specs.scalars import Port
 
 
 class Dns(NetworkMonitor):
-    """Asks a name server for a record.
+    """Queries a name server for a record.
 
-    Ask for a name in one of the server's own zones: otherwise a fault elsewhere restarts it.
+    Query a name in one of the server's own zones. Otherwise a fault of another name server causes a
+    restart of this one.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -32,18 +33,19 @@ class Dns(NetworkMonitor):
 
     type: Literal["dns"] = type_field("dns", impact="monitor")
     port: Port = port_field(53)
-    name: Host = monitor_field("Name that is asked for.", example="www.example.org")
+    name: Host = monitor_field("Name to query.", example="www.example.org")
     record: Literal["A", "AAAA", "CAA", "CNAME", "MX", "NS", "PTR", "SOA", "SRV", "TXT"] = (
         monitor_field("Type of the record.", default="A")
     )
     expect: Annotated[tuple[Line, ...], Field(max_length=32)] = monitor_field(
-        "Values that must be in the answer, as a zone file has them.",
+        "Values that must be in the answer, in zone file syntax.",
         default=(),
         example=["10.77.2.100"],
         default_text="any",
     )
     transport: Literal["udp", "tcp"] = monitor_field(
-        "How it is asked. An answer that is too long for UDP is fetched by TCP.", default="udp"
+        "Transport protocol of the query. An answer that is too long for UDP is fetched over TCP.",
+        default="udp",
     )
     authoritative: bool = monitor_field(
         "Whether the answer must come from the server's own zone.", default=False

@@ -1,4 +1,4 @@
-"""Fails when an outside monitor says so."""
+"""Fails when an external monitoring system reports a failure."""
 
 from typing import Annotated, ClassVar, Literal
 
@@ -11,11 +11,11 @@ from specs.scalars import Duration
 
 
 class External(MonitorType):
-    """Probes nothing: it fails while a failure that was posted from outside stands.
+    """Fails while a failure reported by an external system is active. It runs no probes.
 
-    `clusterctl event post --monitor NAME`, or `POST /events` of a Listener, posts one. The first
-    step of the recovery follows at once. Further steps follow as after probes, by `interval` and
-    `retry`, until the failure is cleared or expires. A failure does not follow its group to the
+    Report a failure with `clusterctl event post --monitor NAME`, or with `POST /events` of a
+    Listener. The first recovery step follows at once. Further steps follow according to `interval`
+    and `retry`, until the failure is cleared or expires. A failure does not follow its group to the
     next server.
 
     ```yaml

@@ -1,4 +1,4 @@
-"""Checks that an FTP server serves."""
+"""Checks that an FTP server works."""
 
 from typing import Any, ClassVar, Literal, Self
 

@@ -86,35 +86,39 @@ class Http(Login):
 
     type: Literal["http"] = type_field("http", aliases, impact="monitor")
     url: Annotated[str, Field(max_length=2000), AfterValidator(_url)] = monitor_field(
-        "What is asked for.", example="http://10.77.2.100:8080/health"
+        "URL to request.", example="http://10.77.2.100:8080/health"
     )
-    method: Literal["GET", "HEAD", "POST"] = monitor_field("How it is asked for.", default="GET")
+    method: Literal["GET", "HEAD", "POST"] = monitor_field(
+        "HTTP method of the request.", default="GET"
+    )
     expect_status: Annotated[
         tuple[Annotated[str, AfterValidator(_status)], ...], Field(min_length=1, max_length=50)
     ] = monitor_field(
-        "Statuses, or ranges of them, that are healthy.",
+        "Status codes, or ranges of them, that count as healthy.",
         default=("200-399",),
         example=["200", "301-302"],
     )
     expect_body: Annotated[str, Field(min_length=1, max_length=1000)] | None = monitor_field(
-        "Text that the first 256 KiB of the answer must hold.",
+        "Text that the first 256 KiB of the response must contain.",
         default=None,
         example="ok",
         default_text="anything",
     )
     host: Annotated[str, Field(pattern=r"^[A-Za-z0-9.:\[\]_-]{1,255}$")] | None = monitor_field(
-        "Name of the site, for a server with several or a URL with an address: it is in the Host "
-        "header and in the TLS greeting, and the certificate is checked for it.",
+        "Host name of the site, for virtual hosts or a URL with an IP address. It is sent in the "
+        "Host header and as the TLS server name (SNI), and the certificate is verified against "
+        "it.",
         default=None,
         example="shop.example.org",
         default_text="host and port of the URL",
     )
     verify_tls: bool = monitor_field(
-        "Whether the server's certificate must be valid for `host`, or else for the URL's own.",
+        "Whether the server's certificate must be valid for `host` or, if that is not set, for "
+        "the host in the URL.",
         default=True,
     )
     ca_file: Annotated[str, Field(min_length=1, pattern="^/")] | None = monitor_field(
-        "Certificates that are trusted, a PEM file on each server.",
+        "PEM file with the trusted CA certificates, on each server.",
         default=None,
         example="/etc/ssl/our-ca.pem",
         default_text="the system's",
@@ -124,7 +128,7 @@ class Http(Login):
         ADDRESSES, default=None, example=["group/web"], default_text="the host of the URL"
     )
     headers: dict[Annotated[HeaderName, AfterValidator(_free_header)], Line] = monitor_field(
-        "Further headers of the request.",
+        "Additional request headers.",
         default_factory=dict,
         max_length=16,
         example={"Accept": "application/json"},
@@ -133,18 +137,18 @@ class Http(Login):
         "Body of a POST request.", default=None, example="check=deep"
     )
     token: SecretSource | None = monitor_field(
-        "Where each server finds a bearer token, instead of `user` and `password`.",
+        "Source of a bearer token on each server, used instead of `user` and `password`.",
         default=None,
         example={"file": "/etc/clusterctl/secrets/token"},
     )
     expect_headers: dict[HeaderName, Line] = monitor_field(
-        "Headers of the answer, each with a text that it must hold.",
+        "Required response headers, each with a text that it must contain.",
         default_factory=dict,
         max_length=16,
         example={"Content-Type": "json"},
     )
     reject_body: Annotated[str, Field(min_length=1, max_length=1000)] | None = monitor_field(
-        "Text that the first 256 KiB of the answer must not hold.",
+        "Text that the first 256 KiB of the response must not contain.",
         default=None,
         example="Fatal error",
     )

@@ -1,4 +1,4 @@
-"""Checks that an IMAP server serves."""
+"""Checks that an IMAP server works."""
 
 from typing import Any, ClassVar, Literal
 

@@ -1,4 +1,4 @@
-"""Checks that a directory serves."""
+"""Checks that an LDAP server works."""
 
 from typing import Any, ClassVar, Literal
 

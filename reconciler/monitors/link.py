@@ -22,9 +22,10 @@ def _interface(text: str) -> str:
 class Link(ResultMonitor):
     """Checks carrier, speed and bond members of a network interface.
 
-    The kernel wakes it when a link changes. A restart brings no link back, so `down` and `timeout`
-    fail over without one. With `timing: always` the group also avoids servers whose link is down.
-    Where the interface has different names, write one monitor for each name, with `servers`.
+    It probes at once when a link changes. A restart cannot restore a link, so the results `down`
+    and `timeout` cause a failover without one. With `timing: always` the group also avoids servers
+    whose link is down. If the interface's name differs between servers, write one monitor for each
+    name, with `servers`.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -47,10 +48,11 @@ class Link(ResultMonitor):
         "Name of the interface.", example="bond0"
     )
     min_speed: int | None = monitor_field(
-        "Mbit/s below which the link is `degraded`.", default=None, ge=1, example=1000
+        "Minimum speed in Mbit/s. A slower link is `degraded`.", default=None, ge=1, example=1000
     )
     min_members: int | None = monitor_field(
-        "Working members below which a bond is `down`. Any lost member makes it `degraded`.",
+        "Minimum number of working members of a bond. With fewer it is `down`. Any lost member "
+        "makes it `degraded`.",
         default=None,
         ge=1,
         example=2,

@@ -18,7 +18,7 @@ class Mirror(PairMonitor):
     split brain it does not; `clusterctl mirror` says what can be done. Differences that only a
     comparison finds are copied with `repair: checksum`. A recovery script can do more.
 
-    With `timing: always` the following side is checked too.
+    With `timing: always` the secondary is checked too.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -1,4 +1,4 @@
-"""Judges several monitors together."""
+"""Combines the states of several monitors."""
 
 from typing import Annotated, ClassVar, Literal, Self
 
@@ -15,11 +15,12 @@ _WORKING = (MonitorState.HEALTHY, MonitorState.SUSPECT)
 
 
 class Multi(MonitorType):
-    """Fails when enough of some other monitors are faulty on this server.
+    """Fails when a given number of other monitors have failed on this server.
 
-    It is woken when one of them changes its state. After each step of its recovery it waits for
-    their next probes. Give them `recovery: {restarts: 0, failovers: 0}`, or they act by themselves
-    too. A member that is unknown, or does not probe here, is neither healthy nor faulty.
+    It is evaluated whenever a member changes its state. After each recovery step it waits for the
+    members' next probes. Give them `recovery: {restarts: 0, failovers: 0}`, or they also start
+    their own recovery. A member that is unknown, or does not probe here, is neither healthy nor
+    faulty.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -37,7 +38,7 @@ class Multi(MonitorType):
 
     type: Literal["multi"] = type_field("multi", aliases, impact="monitor")
     monitors: Annotated[tuple[Name, ...], Field(min_length=1, max_length=64)] = monitor_field(
-        "The members.", example=["web-link-a", "web-link-b"]
+        "Names of the member monitors.", example=["web-link-a", "web-link-b"]
     )
     fail_at: int | None = monitor_field(
         "Number of faulty members at which this monitor fails.",

@@ -1,4 +1,4 @@
-"""Checks that MySQL or MariaDB serves."""
+"""Checks that MySQL or MariaDB answers queries."""
 
 from typing import Any, ClassVar, Literal
 

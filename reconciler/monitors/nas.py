@@ -9,7 +9,7 @@ from reconciler.plugin import type_field
 class Nas(OfResource):
     """Checks that a `nas-mount` is mounted, and that its file server answers.
 
-    It asks for the free space, which no cache answers, and probes at once when a mount changes.
+    It queries the free space, which is never cached, and probes at once when a mount changes.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -1,4 +1,4 @@
-"""Checks that an ODBC data source serves."""
+"""Checks that an ODBC data source answers queries."""
 
 from typing import Annotated, ClassVar, Literal
 

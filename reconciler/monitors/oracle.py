@@ -1,4 +1,4 @@
-"""Checks that an Oracle database serves."""
+"""Checks that an Oracle database answers queries."""
 
 from typing import Annotated, Any, ClassVar, Literal
 

@@ -30,7 +30,9 @@ class OracleAs(CommandMonitor):
     aliases: ClassVar[tuple[str, ...]] = ("oracleasw",)
 
     type: Literal["oracle-as"] = type_field("oracle-as", aliases, impact="monitor")
-    home: Directory = monitor_field("The installation (ORACLE_HOME).", example="/opt/oracle/as")
+    home: Directory = monitor_field(
+        "Installation directory (ORACLE_HOME).", example="/opt/oracle/as"
+    )
     components: Words = monitor_field(
         "Components or process types, as `opmnctl status` shows them, that must be alive.",
         example=["HTTP_Server"],

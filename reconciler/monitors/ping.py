@@ -13,8 +13,9 @@ from specs.scalars import Address
 class Ping(MonitorType):
     """Sends two ICMP echoes to each address of a list, to all at the same time.
 
-    This shows whether this server reaches its clients' network. It is never a proof of anything. If
-    a network is down for all servers, that is no reason to move, so list more than one address.
+    This shows whether this server reaches its clients' network. It never counts as proof that a
+    server has stopped. List more than one address, because a target that is down for all servers is
+    no reason to move.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -34,10 +35,10 @@ class Ping(MonitorType):
 
     type: Literal["ping"] = type_field("ping", aliases, impact="monitor")
     addresses: Annotated[tuple[Address, ...], Field(min_length=1, max_length=64)] = monitor_field(
-        "Who is asked.", example=["10.77.2.1", "10.77.2.254"]
+        "Addresses to ping.", example=["10.77.2.1", "10.77.2.254"]
     )
     need: Literal["any", "all"] = monitor_field(
-        "any: one answer is enough; all: everybody must answer.", default="any"
+        "any: one address must answer; all: every address must answer.", default="any"
     )
 
     async def sample(self, site: Site) -> Sample:

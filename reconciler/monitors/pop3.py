@@ -1,4 +1,4 @@
-"""Checks that a POP3 server serves."""
+"""Checks that a POP3 server works."""
 
 from typing import Any, ClassVar, Literal
 

@@ -1,4 +1,4 @@
-"""Checks that PostgreSQL serves."""
+"""Checks that PostgreSQL answers queries."""
 
 from typing import Any, ClassVar, Literal
 

@@ -24,8 +24,8 @@ def _pattern(text: str) -> str:
 class Process(MonitorType):
     """Checks that the main process of a resource runs, or that enough processes match a pattern.
 
-    A resource has a main process if its program or start script stays: `mode: resident`. If the
-    program goes into the background, look for it with `pattern`.
+    A resource has a main process if its program or start script keeps running (`mode: resident`).
+    If the program goes into the background, find it with `pattern`.
 
     The pattern is a regular expression, searched in each command line (its words joined by spaces).
     Processes of other groups and of the system match too.
@@ -48,7 +48,7 @@ class Process(MonitorType):
 
     type: Literal["process"] = type_field("process", aliases, impact="monitor")
     resource: Name | None = monitor_field(
-        "Resource whose main process is looked for. Exactly one of `resource` and `pattern`.",
+        "Resource whose main process is checked. Set exactly one of `resource` and `pattern`.",
         default=None,
         example="web-server",
     )
@@ -60,7 +60,7 @@ class Process(MonitorType):
         example="^nginx: worker",
     )
     minimum: Annotated[int, Field(ge=1, le=100000)] = monitor_field(
-        "Processes that must match the pattern.", default=1, example=2
+        "Minimum number of processes that must match the pattern.", default=1, example=2
     )
 
     @model_validator(mode="after")

@@ -48,10 +48,13 @@ class ProcessName(ResultMonitor):
         example="www-data",
     )
     minimum: int = monitor_field(
-        "Fewer processes have the result `down`.", default=1, ge=1, le=100000
+        "Minimum number of processes. Fewer give the result `down`.", default=1, ge=1, le=100000
     )
     maximum: int | None = monitor_field(
-        "More processes have the result `degraded`.", default=None, ge=1, example=50
+        "Maximum number of processes. More give the result `degraded`.",
+        default=None,
+        ge=1,
+        example=50,
     )
 
     @model_validator(mode="after")
@@ -70,7 +73,7 @@ class ProcessName(ResultMonitor):
         sample = await self.probe(site, "process-name", settings)
         if sample.result != Result.OK:
             return sample
-        # As long as these live there are enough, however many others come and go.
+        # The minimum is met as long as these processes live, so only they need to be watched.
         pids = [int(pid) for pid in sample.output.split()[: self.minimum]]
         return replace(sample, changed=partial(self._until_exit, site, pids))
 

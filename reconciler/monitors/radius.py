@@ -12,8 +12,9 @@ from specs.scalars import Port
 class Radius(Login):
     """Sends Status-Server to a RADIUS server, or logs a user in with PAP.
 
-    A server ignores unknown clients and wrong secrets, which looks like a hang. So silence is
-    `misconfigured` until the server has answered this secret once since the agent started.
+    A RADIUS server ignores unknown clients and wrong secrets, which looks like a hang. So no
+    response gives the result `misconfigured`, until the server has accepted this secret once since
+    the agent started.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -29,7 +30,7 @@ class Radius(Login):
     type: Literal["radius"] = type_field("radius", impact="monitor")
     port: Port = port_field(1812)
     secret: SecretSource = monitor_field(
-        "Where each server finds the shared secret.",
+        "Source of the shared secret on each server.",
         example={"file": "/etc/clusterctl/secrets/radius"},
     )
 

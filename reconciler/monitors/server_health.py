@@ -15,7 +15,7 @@ Reaction = Literal["move", "warn", "ignore"]
 
 
 class Checks(Model):
-    """What each finding leads to: the groups move away, a warning, or nothing."""
+    """The reaction to each finding: evacuate the groups, warn, or ignore it."""
 
     disk_errors: Reaction = monitor_field(
         "The kernel reported errors of `fileSystems`, or of the disks below them.", default="move"
@@ -39,7 +39,7 @@ class Checks(Model):
 
 
 class ServerHealth(MonitorType):
-    """Looks for signs that a server will soon fail, and has its groups moved away in order.
+    """Looks for signs that a server will soon fail, and evacuates its groups gracefully.
 
     A group leaves only for a healthy server that can run it; otherwise it stays. An unhealthy
     server still takes a group that nobody else can run. After `resetAfter` good probes it counts as
@@ -61,37 +61,47 @@ class ServerHealth(MonitorType):
     added_fields: ClassVar[frozenset[str]] = frozenset({"ignore_sensors"})
 
     type: Literal["server-health"] = type_field("server-health", impact="monitor")
-    checks: Checks = monitor_field("What each finding leads to.", default_factory=Checks)
+    checks: Checks = monitor_field("The reaction to each kind of finding.", default_factory=Checks)
     file_systems: tuple[Directory, ...] = monitor_field(
         "Directories on the server's own file systems; not on disks that move with a group.",
         default=("/", "/var"),
         min_length=1,
         max_length=32,
     )
-    min_free: ByteSize = monitor_field("Space that must be free on each.", default=256 * 2**20)
+    min_free: ByteSize = monitor_field(
+        "Minimum free space on each of `fileSystems`.", default=256 * 2**20
+    )
     error_window: Annotated[Duration, Field(ge=1)] = monitor_field(
-        "Time for which a disk error counts.", default=3600.0
+        "Time for which a disk error counts as a finding.", default=3600.0
     )
     max_corrected_errors: int = monitor_field(
-        "Corrected errors of one memory controller in the last day, or on an average day.",
+        "Maximum number of corrected errors of one memory controller, in the last day or on an "
+        "average day.",
         default=100,
         ge=0,
     )
-    thermal_margin: int = monitor_field("Degrees Celsius.", default=5, ge=0, le=50)
+    thermal_margin: int = monitor_field(
+        "Minimum distance from a sensor's critical temperature, in degrees Celsius.",
+        default=5,
+        ge=0,
+        le=50,
+    )
     ignore_sensors: tuple[str, ...] = monitor_field(
-        "Temperature sensors that do not count, as findings name them; * stands for any text.",
+        "Temperature sensors to ignore, by the names shown in findings; * matches any text.",
         default=(),
         example=["nct6779/temp7_input"],
         max_length=100,
     )
     max_memory_stall: int = monitor_field(
-        "Percent of the last minute in which all programs waited for memory.",
+        "Maximum percentage of the last minute in which all programs waited for memory.",
         default=20,
         ge=1,
         le=100,
     )
     units: tuple[str, ...] = monitor_field(
-        "Units whose failure counts; * stands for any text.", default=("*",), max_length=100
+        "systemd units whose failure counts as a finding; * matches any text.",
+        default=("*",),
+        max_length=100,
     )
 
     @model_validator(mode="after")

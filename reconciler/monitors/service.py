@@ -1,4 +1,4 @@
-"""Checks that a service of systemd is active on this server."""
+"""Checks that a systemd service is active on this server."""
 
 from typing import Annotated, ClassVar, Literal, Self
 
@@ -14,7 +14,7 @@ from specs.unit import unit_name
 
 
 class Service(MonitorType):
-    """Checks that a service of systemd is active: that of a resource, or any other.
+    """Checks that a systemd service is active: that of a resource, or any other.
 
     The cluster restarts the services of its own resources by itself, as soon as they end. This
     monitor is a second check, and can watch services that the cluster does not start. A service
@@ -35,12 +35,12 @@ class Service(MonitorType):
 
     type: Literal["service"] = type_field("service", aliases, impact="monitor")
     resource: Name | None = monitor_field(
-        "Resource whose service is looked at. Exactly one of `resource` and `unit`.",
+        "Resource whose service is checked. Set exactly one of `resource` and `unit`.",
         default=None,
         example="web-server",
     )
     unit: Annotated[str, BeforeValidator(unit_name)] | None = monitor_field(
-        "Unit of the service that is looked at.",
+        "systemd unit to check.",
         default=None,
         example="chrony.service",
     )

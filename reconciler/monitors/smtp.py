@@ -1,4 +1,4 @@
-"""Checks that a mail server takes mail."""
+"""Checks that an SMTP server accepts mail."""
 
 from typing import Any, ClassVar, Literal
 

@@ -1,4 +1,4 @@
-"""Checks that Microsoft SQL Server serves."""
+"""Checks that Microsoft SQL Server answers queries."""
 
 from typing import Any, ClassVar, Literal
 

@@ -11,7 +11,7 @@ from specs.scalars import Port
 
 
 class Tcp(Certificate, Tls):
-    """Connects to a port, and can send a text and wait for another.
+    """Connects to a TCP port, and optionally sends a text and waits for an expected response.
 
     The kernel accepts connections even for a service that hangs: only `expect` or `tls` notices
     that.
@@ -33,10 +33,10 @@ class Tcp(Certificate, Tls):
     type: Literal["tcp"] = type_field("tcp", impact="monitor")
     port: Port = monitor_field("Port of the service.", example=6379)
     send: Annotated[str, Field(min_length=1, max_length=4096)] | None = monitor_field(
-        "Text that is sent, with its own line ends.", default=None, example="PING"
+        "Text to send. Include any line endings; none are added.", default=None, example="PING"
     )
     expect: Annotated[str, Field(min_length=1, max_length=1000)] | None = monitor_field(
-        "Text that the first 64 KiB of the answer must hold.", default=None, example="PONG"
+        "Text that the first 64 KiB of the response must contain.", default=None, example="PONG"
     )
 
     def settings(self, site: Site) -> dict[str, Any]:

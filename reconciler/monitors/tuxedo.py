@@ -31,7 +31,7 @@ class Tuxedo(CommandMonitor):
     aliases: ClassVar[tuple[str, ...]] = ("tuxw",)
 
     type: Literal["tuxedo"] = type_field("tuxedo", aliases, impact="monitor")
-    home: Directory = monitor_field("The installation (TUXDIR).", example="/opt/tuxedo")
+    home: Directory = monitor_field("Installation directory (TUXDIR).", example="/opt/tuxedo")
     config: Directory = monitor_field("The application's TUXCONFIG.", example="/srv/bank/tuxconfig")
     programs: Words = monitor_field(
         "Servers of which at least one copy must run.", default=("BBL",)

@@ -17,9 +17,10 @@ from specs.scalars import ByteSize
 class Userspace(ResultMonitor):
     """Starts an ordinary process, which needs a thread, memory and a file.
 
-    Heartbeats and the agent have real-time priority, so they go on when a server is too overloaded,
-    or too short of memory or processes, to serve anybody. This monitor notices that, and fails over
-    without restarts. For a stall that stops the agent too, set the Server's `watchdog.stall`.
+    Heartbeats and the agent have real-time priority, so they continue when a server is too
+    overloaded, or too short of memory or processes, to serve clients. This monitor detects that,
+    and fails over without restarts. For a stall that stops the agent too, set the Server's
+    `watchdog.stall`.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -37,7 +38,7 @@ class Userspace(ResultMonitor):
 
     type: Literal["userspace"] = type_field("userspace", aliases, impact="monitor")
     memory: Annotated[ByteSize, Field(le=2**30)] = monitor_field(
-        "Memory that the process fills.", default=2**20
+        "Amount of memory that the process allocates and fills.", default=2**20
     )
 
     def reactions(self) -> Mapping[str, Reaction]:
@@ -51,8 +52,8 @@ class Userspace(ResultMonitor):
                     await site.probes.run("userspace", {"memory": self.memory}, left_s)
                 )
             except ProbesHung:
-                # The probe process is an ordinary one too. A monitor with less patience may have
-                # given it up, so its successor gets the rest of our time.
+                # The probe process has ordinary priority too. A monitor with a shorter timeout may
+                # have had it replaced, so retry with the remaining time.
                 left_s = end - time.monotonic()
         reason = f"no ordinary process answered within {self.timeout:g} s"
         return self.react(Sample(False, reason, result=Result.TIMEOUT.value))

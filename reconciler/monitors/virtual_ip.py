@@ -31,9 +31,9 @@ class VirtualIp(OfResource):
 
     type: Literal["virtual-ip"] = type_field("virtual-ip", aliases, impact="monitor")
     ask_neighbour: Command | None = monitor_field(
-        "Program and arguments that ask the router itself, with CLUSTER_ADDRESS and CLUSTER_SERVER "
-        "in their environment. Exit code 0: it routes the address here; 1: it does not; anything "
-        "else: it could not be asked, which is a warning.",
+        "Program and arguments that query the router itself, with CLUSTER_ADDRESS and "
+        "CLUSTER_SERVER in the environment. Exit code 0: the router routes the address here; 1: "
+        "it does not; any other: the query failed, which is a warning.",
         default=None,
         example=["/usr/local/bin/router-has-route"],
         default_text="only the daemon of this server is asked",

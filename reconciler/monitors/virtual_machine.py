@@ -1,4 +1,4 @@
-"""Checks that a virtual machine runs, and that its guest lives."""
+"""Checks that a virtual machine runs, and that its guest responds."""
 
 import asyncio
 from typing import ClassVar, Literal
@@ -16,7 +16,8 @@ from specs.scalars import Name
 class VirtualMachine(MonitorType):
     """Checks that a `virtual-machine` runs. With `sign` it also asks the guest for a sign of life.
 
-    A guest that hangs keeps its machine running, so only a sign from inside can tell.
+    The machine keeps running when its guest hangs, so only a signal from inside the guest reveals a
+    hang.
 
     - `guest-agent`: the QEMU guest agent inside must answer.
     - `heartbeat`: the guest must write something to its second serial line within each `timeout`,

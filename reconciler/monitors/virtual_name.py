@@ -1,4 +1,4 @@
-"""Checks that a name in the DNS leads to its group."""
+"""Checks that a DNS name points to its group."""
 
 from typing import ClassVar, Literal
 

@@ -31,7 +31,7 @@ class Webotx(CommandMonitor):
     aliases: ClassVar[tuple[str, ...]] = ("otxw",)
 
     type: Literal["webotx"] = type_field("webotx", aliases, impact="monitor")
-    home: Directory = monitor_field("The installation.", default="/opt/WebOTX")
+    home: Directory = monitor_field("Installation directory.", default="/opt/WebOTX")
     domain: Word = monitor_field("Name of the domain.", default="domain1")
 
     async def sample(self, site: Site) -> Sample:

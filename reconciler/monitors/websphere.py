@@ -40,7 +40,7 @@ class Websphere(CommandMonitor):
     )
     application_server: Word = monitor_field("Name of the application server.", default="server1")
     login_retry: Annotated[Duration, Field(ge=1)] = monitor_field(
-        "Pause after a refused login, in which nothing is checked. Touching "
+        "Backoff after a refused login, during which nothing is checked. Touching "
         "`soap.client.props` ends it.",
         default=3600.0,
     )

@@ -1,4 +1,4 @@
-"""`python -S -m reconciler.probe`: answers probes on descriptor 3, until that is closed."""
+"""`python -S -m reconciler.probe`: serves probe requests on descriptor 3 until it is closed."""
 
 from reconciler.probe.service import main
 

@@ -1,7 +1,7 @@
-"""What a probe answers; used by all probes of this process."""
+"""The result format that all probes of this process return."""
 
 OUTPUT_LIMIT = 2000
-"""Bytes of a probe's output that are kept: its end, where errors are."""
+"""Number of bytes kept from the end of a probe's output, where errors usually are."""
 
 Answer = dict[str, object]
 
@@ -11,11 +11,11 @@ def good(reason: str = "", output: str = "", code: int | None = None) -> Answer:
 
 
 def bad(reason: str, output: str = "", code: int | None = None) -> Answer:
-    """`code` is the exit code of a command that ended by itself."""
+    """Return a failed result. `code` is the exit code of a command that exited by itself."""
     output = output[-OUTPUT_LIMIT:]
     return {"healthy": False, "reason": reason[:500], "output": output, "code": code}
 
 
 def unknown(reason: str) -> Answer:
-    """It could not be probed; this says nothing about what was to be looked at."""
+    """Return the result of a probe that could not run, which says nothing about its target."""
     return {"healthy": None, "reason": reason[:500], "output": ""}

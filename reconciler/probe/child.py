@@ -1,7 +1,7 @@
-"""Runs a function in a forked child, for what may hang in the kernel, such as a dead disk.
+"""Runs a function in a forked child, for calls that may hang in the kernel, as on a dead disk.
 
-A child that hangs there can't be killed. It is left behind, and as long as it hangs no other one is
-started for the same thing.
+Such a child cannot be killed. It is abandoned, and no other child is started for the same target
+while it hangs.
 """
 
 import asyncio
@@ -27,7 +27,7 @@ class NoAnswer(Exception):
 
 
 async def answer_of(what: Hashable, work: Callable[[], Answer], timeout_s: float) -> Answer:
-    """Return what `work` returns. `what` names the thing that it may hang on. Raises `NoAnswer`."""
+    """Return the result of `work`. `what` names the target it may hang on. Raises `NoAnswer`."""
     if what in _stuck:
         pid, since = _stuck[what]
         if not _is_over(pid):
@@ -65,7 +65,7 @@ def _read(result: int, said: bytearray, ended: "asyncio.Future[None]") -> None:
 
 
 async def _reaped(pid: int) -> bool:
-    """A killed process is gone in no time, unless it waits for a disk."""
+    """Wait briefly for a killed child to exit, which it does unless it is blocked on a disk."""
     for _ in range(20):
         if _is_over(pid):
             return True
@@ -81,7 +81,7 @@ def _is_over(pid: int) -> bool:
 
 
 def _fork(work: Callable[[], Answer]) -> tuple[int, int]:
-    """(where the child answers, its pid)."""
+    """Fork the child. Return the descriptor on which it responds, and its PID."""
     result, answer = os.pipe2(os.O_CLOEXEC)
     pid = os.fork()
     if pid == 0:
@@ -92,7 +92,7 @@ def _fork(work: Callable[[], Answer]) -> tuple[int, int]:
 
 
 def _child(work: Callable[[], Answer], answer: int) -> NoReturn:
-    """From here on another process, which never returns to the event loop."""
+    """Run the work in the forked child. This never returns to the event loop."""
     try:
         signal.set_wakeup_fd(-1)
         os.closerange(3, answer)

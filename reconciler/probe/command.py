@@ -1,8 +1,10 @@
-"""Runs one command; its exit code is the answer, and nothing that it started outlives it.
+"""Runs one command as a probe.
 
-Each command has a holder, a fork of this process: a subreaper, to which every orphan of the
-command comes, in a cgroup of its own where the server allows it. The holder has its own deadline,
-so that nothing depends on this process living on.
+Its exit code is the result, and none of its children outlives it.
+
+Each command has a supervisor (the holder), which is a fork of this process. It is a subreaper that
+inherits every orphan of the command, in its own cgroup where the server allows that. It has its own
+deadline, so that cleanup does not depend on this process staying alive.
 """
 
 import asyncio
@@ -20,7 +22,7 @@ from reconciler.runner import cgroup, launch, tree
 from reconciler.runner.output import Concealer, OutputLog
 
 FLOOD_LIMIT = 1024 * 1024
-"""A command that writes more has failed: reading on would only cost time."""
+"""Maximum output in bytes. A command that writes more has failed."""
 
 KILL_LIMIT_S = 5.0
 CGROUP_PREFIX = "clusterctl.probe."
@@ -29,9 +31,12 @@ _CHUNK = 65536
 
 
 async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
-    """Settings: command, environment, directory, user, success (exit codes), secrets (replaced in
-    all output), keep (bytes of output to answer with), and for scripts log: (path, size, older
-    files); what is kept in a log may be of any length. `input` is its standard input."""
+    """Run a command and return its result.
+
+    Settings: command, environment, directory, user, success (exit codes), secrets (masked in all
+    output), keep (bytes of output to return), input (standard input), and for scripts log: (path,
+    size, older files). Output that goes to a log may be of any length.
+    """
     limit = max(timeout_s - _MARGIN_S, timeout_s / 2)
     loop = asyncio.get_running_loop()
     ended: asyncio.Future[None] = loop.create_future()
@@ -39,7 +44,8 @@ async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
     said = bytearray()
     loop.add_reader(result, _read, result, said, ended)
     try:
-        # Not bound by the caller's time: the answer is that the tree is gone.
+        # The caller's timeout does not apply here: the result must mean that the process tree is
+        # gone.
         await asyncio.shield(ended)
     finally:
         loop.remove_reader(result)
@@ -50,7 +56,7 @@ async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
 
 
 def _judge(said: bytes, settings: Mapping[str, Any], timeout_s: float) -> Answer:
-    """The holder says `word number` on one line, then the end of the output."""
+    """Parse the supervisor's report: `word number` on one line, then the end of the output."""
     head, _, rest = said.partition(b"\n")
     word, _, number = head.decode(errors="replace").partition(" ")
     output = rest.decode(errors="replace")
@@ -80,7 +86,7 @@ def _read(result: int, said: bytearray, ended: "asyncio.Future[None]") -> None:
 
 
 async def _reap(pid: int) -> None:
-    """The holder kills for a bounded time; one that does not end is killed itself."""
+    """Wait for the supervisor to finish its cleanup, and kill it if that takes too long."""
     deadline = time.monotonic() + KILL_LIMIT_S + 2.0
     while os.waitpid(pid, os.WNOHANG) == (0, 0):  # noqa: ASYNC222 - it does not block
         if time.monotonic() > deadline:
@@ -89,7 +95,7 @@ async def _reap(pid: int) -> None:
 
 
 def _fork_holder(settings: Mapping[str, Any], limit_s: float) -> tuple[int, int, int]:
-    """(where the holder answers, what keeps it going while it is open, its pid)."""
+    """Fork the supervisor. Return its result pipe, a pipe whose closing stops it, and its PID."""
     result, answer = os.pipe2(os.O_CLOEXEC)
     watched, leash = os.pipe2(os.O_CLOEXEC)
     pid = os.fork()
@@ -104,7 +110,7 @@ def _fork_holder(settings: Mapping[str, Any], limit_s: float) -> tuple[int, int,
 
 
 def _hold(settings: Mapping[str, Any], limit_s: float, answer: int, watched: int) -> NoReturn:
-    """The holder: from here on another process, which never returns to the event loop."""
+    """Supervise the command in the forked child. This never returns to the event loop."""
     place: str | None = None
     try:
         deadline = time.monotonic() + limit_s
@@ -127,7 +133,7 @@ def _write_all(answer: int, data: bytes) -> None:
 
 
 def _close_all_but(*kept: int) -> None:
-    """An open copy of another command's leash would keep that command alive."""
+    """Close inherited descriptors: a copy of another command's stop pipe would keep it alive."""
     last = 2
     for number in sorted(kept):
         os.closerange(last + 1, number)
@@ -178,7 +184,7 @@ def _input(text: str) -> int:
 
 
 class _Output:
-    """What a command writes, without secrets: its end, and everything in the log if it has one."""
+    """Collects a command's output with secrets masked. Keeps its end, and may log all of it."""
 
     def __init__(self, settings: Mapping[str, Any]) -> None:
         self.log = _open_log(settings)
@@ -201,7 +207,7 @@ class _Output:
 
 
 def _open_log(settings: Mapping[str, Any]) -> OutputLog | None:
-    """None without one, and where it cannot be written: that must stop no command."""
+    """Open the log. Return None if there is none or it is not writable, which stops no command."""
     if not settings.get("log"):
         return None
     path, limit, older = settings["log"]
@@ -212,7 +218,7 @@ def _open_log(settings: Mapping[str, Any]) -> OutputLog | None:
 
 
 def _kill_all(place: str | None) -> None:
-    """Everything below this process, again and again until nothing is left."""
+    """Kill all descendants of this process, repeating until none is left."""
     deadline = time.monotonic() + KILL_LIMIT_S
     while time.monotonic() < deadline:
         if not _has_children():
@@ -226,8 +232,11 @@ def _kill_all(place: str | None) -> None:
 
 
 def _has_children() -> bool:
-    """Reap what has ended. Every orphan of the command comes to this process, so without a child
-    nothing is left, and there is no need to look through all processes of the server."""
+    """Reap exited children, and return whether any remain.
+
+    This process inherits every orphan of the command. So without a child nothing is left, and there
+    is no need to scan all processes of the server.
+    """
     try:
         while os.waitpid(-1, os.WNOHANG)[0]:
             pass

@@ -17,7 +17,7 @@ from reconciler.probe.answer import Answer, unknown
 from reconciler.probe.child import NoAnswer, answer_of
 from reconciler.runner.record import stat_fields
 
-MOST_PATHS = 20
+MAX_PATHS = 20
 _POSTGRES = ("postgres", "postmaster")
 _MARIADB = ("mariadbd", "mysqld")
 _SHARED = ("nfs", "nfs4", "cifs", "smb3", "ceph", "gfs2", "ocfs2", "fuse.glusterfs")
@@ -30,7 +30,9 @@ _TEXT_LOG = os.O_WRONLY | os.O_APPEND
 
 
 async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
-    """Settings: the group's `disks` (mount points), `cgroups` and `pids`.
+    """Find database files outside the group's disks.
+
+    Settings: the group's `disks` (mount points), `cgroups` and `pids`.
 
     The output is JSON: the first paths outside the disks, or null if no database runs.
     """
@@ -70,11 +72,11 @@ def outside(disks: Sequence[str], cgroups: Sequence[str], pids: Sequence[int]) -
                 used = _of_mariadb(process, data)
             found.update(str(path) for path in used if places.is_local(path))
             runs = True
-    return sorted(found)[:MOST_PATHS] if runs else None
+    return sorted(found)[:MAX_PATHS] if runs else None
 
 
 class _Places:
-    """Tells on which file system a resolved path lies."""
+    """Determines which file system a resolved path is on."""
 
     def __init__(self, disks: Sequence[str]) -> None:
         self._disks = {_resolved(disk) for disk in disks}
@@ -89,7 +91,10 @@ class _Places:
         return next(known, Path("/"))
 
     def is_on_disk(self, path: Path) -> bool:
-        """A bind mount of a disk counts; another file system below its mount point does not."""
+        """Return whether a path is on a group's disk.
+
+        Bind mounts count; nested file systems do not.
+        """
         point = self._mount_of(path)
         mounted = [self._mounts[disk] for disk in self._disks if disk in self._mounts]
         return point in self._disks or self._mounts.get(point) in mounted
@@ -129,7 +134,7 @@ def _is_started(pid: int, cgroups: Sequence[str], pids: Sequence[int]) -> bool:
 
 
 def _is_data(directory: Path) -> bool:
-    """A server that is just starting is still in another directory."""
+    """Return whether this is a data directory. A starting server is still in another directory."""
     return (directory / "PG_VERSION").exists() or (directory / "mysql/user.frm").exists()
 
 
@@ -157,8 +162,11 @@ def _links(data: Path, ignored: Sequence[str] = ()) -> Iterator[Path]:
 
 
 def _of_mariadb(process: Path, data: Path) -> Iterator[Path]:
-    """Yield the links, and the files that the server has open for writing: InnoDB's and Aria's
-    files, binary logs and relay logs. Text logs and temporary files are left out."""
+    """Yield MariaDB's links, and the files that the server has open for writing.
+
+    These are InnoDB's and Aria's files, binary logs and relay logs. Text logs and temporary files
+    are left out.
+    """
     yield from _links(data)
     for descriptor in (process / "fd").iterdir():
         with suppress(FileNotFoundError):  # it was closed meanwhile

@@ -1,4 +1,4 @@
-"""Reads or writes a disk past the caches, or asks it whether it is ready, in a forked child."""
+"""Reads or writes a disk with direct I/O, or checks that it is ready, in a forked child."""
 
 import errno
 import mmap
@@ -18,8 +18,11 @@ _MARK = b"clusterctl disk monitor\n"
 
 
 async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
-    """Settings: action ("write", "read", "ready"), path; bytes and full_is_fault for writing,
-    mount (nothing is written unless something is mounted there), minimum (paths) for "ready"."""
+    """Run one disk probe.
+
+    Settings: action ("write", "read", "ready"), path; bytes and full_is_fault for writing, mount
+    (nothing is written unless something is mounted there), minimum (paths) for "ready".
+    """
     what = (str(settings["action"]), str(settings["path"]))
     try:
         return await answer_of(what, lambda: _act(settings), timeout_s)
@@ -97,7 +100,7 @@ def _is_probe_file(descriptor: int, size: int) -> bool:
 
 
 def read(settings: Mapping[str, Any]) -> Answer:
-    """Read from somewhere on a device. Raises `OSError`."""
+    """Read from a random position on a device. Raises `OSError`."""
     path, wanted = str(settings["path"]), int(settings["bytes"])
     descriptor, direct = _open(path, os.O_RDONLY)
     try:
@@ -115,7 +118,7 @@ def read(settings: Mapping[str, Any]) -> Answer:
 
 
 def ready(settings: Mapping[str, Any]) -> Answer:
-    """SCSI TEST UNIT READY on every path of a device. Raises `OSError`."""
+    """Send SCSI TEST UNIT READY on every path of a device. Raises `OSError`."""
     try:
         paths = [
             path for unit in device.units(device.node_of(str(settings["path"]))) for path in unit
@@ -129,7 +132,7 @@ def ready(settings: Mapping[str, Any]) -> Answer:
 
 
 def judge(answers: Mapping[str, scsi.Answer], minimum: int) -> Answer:
-    """A reservation of another server is no fault of the disk."""
+    """Evaluate the response. A reservation held by another server is not a disk fault."""
     fine = [p for p, said in answers.items() if said.is_good or said.status == scsi.CONFLICT]
     told = "; ".join(f"{path}: {said}" for path, said in answers.items() if path not in fine)
     text = f"{len(fine)} of {len(answers)} paths are ready"
@@ -139,7 +142,7 @@ def judge(answers: Mapping[str, scsi.Answer], minimum: int) -> Answer:
 
 
 def _open(path: str, flags: int) -> tuple[int, bool]:
-    """(descriptor, whether it passes the cache)."""
+    """Open the file. Return the descriptor, and whether it bypasses the page cache."""
     try:
         return os.open(path, flags | os.O_DIRECT | os.O_CLOEXEC, 0o600), True
     except OSError as error:
@@ -149,12 +152,12 @@ def _open(path: str, flags: int) -> tuple[int, bool]:
 
 
 def _buffer(size: int) -> mmap.mmap:
-    """Aligned, as direct I/O wants it."""
+    """Return a buffer that is aligned for direct I/O."""
     return mmap.mmap(-1, size)
 
 
 def _each(size: int, step: int, act: Callable[[int, memoryview], int], buffer: mmap.mmap) -> None:
-    """Raises `OSError` for what the disk did only in part, too."""
+    """Carry out the transfer. Raises `OSError`, also if it was only partial."""
     with memoryview(buffer) as whole:
         for at in range(0, size, step):
             with whole[: min(step, size - at)] as part:

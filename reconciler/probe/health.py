@@ -46,7 +46,7 @@ _corrected: dict[str, deque[tuple[float, int]]] = {}
 
 
 async def probe(settings: Settings, timeout_s: float) -> Answer:
-    """Make all checks in a child, because a failing disk can hang whoever asks about it."""
+    """Run all checks in a child process, because a query about a failing disk can hang."""
     note_corrected_errors()  # a child cannot remember them
     try:
         return await answer_of(repr(settings), lambda: examine(settings), timeout_s * 0.9)
@@ -55,7 +55,7 @@ async def probe(settings: Settings, timeout_s: float) -> Answer:
 
 
 def examine(settings: Settings) -> Answer:
-    """Make all checks that are not ignored. The output has a line for each."""
+    """Run all checks that are not ignored. The output has a line for each."""
     found: dict[str, list[str]] = {"move": [], "warn": []}
     lines, failed = [], []
     for name, reaction in settings["checks"].items():
@@ -69,7 +69,7 @@ def examine(settings: Settings) -> Answer:
         found[reaction] += findings
         failed += [name.replace("_", "-")] if findings else []
         lines.append(f"{name.replace('_', ' ')}: {said}")
-    # A typing error in the spec is no reason to move anything, but must be seen.
+    # A typo in the spec is no reason to move anything, but must be reported.
     present = _directories(settings)
     found["warn"] += [f"{p} does not exist" for p in settings["file_systems"] if p not in present]
     reason, output = "; ".join((*found["move"], *found["warn"]))[:500], "\n".join(lines)
@@ -139,7 +139,7 @@ def _free_space(settings: Settings) -> Iterator[str]:
 
 
 def _disk_errors(settings: Settings) -> Iterator[str]:
-    """Leave other disks out: a shared disk rightly refuses every server but its owner."""
+    """Yield errors of the checked disks only: a shared disk rightly rejects all but its owner."""
     window = settings["error_window"]
     logged = _logged_errors(window)
     for path in _directories(settings):
@@ -263,7 +263,11 @@ def _memory_pressure(settings: Settings) -> Iterator[str]:
 
 
 def _is_memory_low() -> bool:
-    """On a quiet server, one job at the limit of its own cgroup is all programs that wait."""
+    """Return whether the whole server is short of memory.
+
+    Pressure alone is not enough: on an idle server, a single job at its cgroup's limit counts as
+    all programs waiting.
+    """
     sizes = dict(re.findall(r"^(MemTotal|MemAvailable): +(\d+)", _text(MEMORY), re.MULTILINE))
     return int(sizes["MemAvailable"]) < int(sizes["MemTotal"]) * _LOW_MEMORY
 

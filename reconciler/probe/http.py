@@ -1,4 +1,4 @@
-"""One HTTP/1.1 request and a judgement of its answer. Redirects are not followed."""
+"""Sends one HTTP/1.1 request and evaluates the response. Redirects are not followed."""
 
 import asyncio
 import base64
@@ -32,13 +32,19 @@ class Reply(NamedTuple):
 
 
 async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
-    """Settings: those of `ask`; status ([first, last] pairs), body, expect_headers, reject_body."""
+    """Send a request and compare the response with the expected one.
+
+    Settings: those of `ask`; status ([first, last] pairs), body, expect_headers, reject_body.
+    """
     del timeout_s
     return await ask(settings, _judge)
 
 
 async def ask(settings: Settings, judge: Callable[[Settings, Reply], Answer]) -> Answer:
-    """Settings: url, address, method, host, headers, content, user, password; see `probe.tls`."""
+    """Send one request and return the response.
+
+    Settings: url, address, method, host, headers, content, user, password; see `probe.tls`.
+    """
     parts = urlsplit(str(settings["url"]))
     secure = parts.scheme == "https"
     host, port = parts.hostname or "", parts.port or (443 if secure else 80)
@@ -72,8 +78,10 @@ async def ask(settings: Settings, judge: Callable[[Settings, Reply], Answer]) ->
 async def _secured(
     address: str, port: int, names: tuple[str, str], settings: Mapping[str, Any]
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
-    """Greet the server with the site's name and check the certificate for it. One that is valid for
-    the URL's own host alone counts as well: it always did."""
+    """Start TLS with the site's name, and verify the certificate against it.
+
+    For compatibility, a certificate that is valid only for the URL's own host is accepted too.
+    """
     context, refused = tls.context(settings), None
     for name in dict.fromkeys(name for name in names if name):
         try:
@@ -88,7 +96,7 @@ async def _secured(
 
 
 def _server_name(host: str) -> str:
-    """The name in a Host header: without its port, without the brackets of an IPv6 address."""
+    """Return the name in a Host header, without its port and without IPv6 brackets."""
     if host.startswith("["):
         return host[1:].partition("]")[0]
     return host.rstrip(".") if host.count(":") > 1 else host.partition(":")[0].rstrip(".")
@@ -131,7 +139,7 @@ async def _answer(reader: asyncio.StreamReader, method: str) -> Reply:
 
 
 async def _body(reader: asyncio.StreamReader, fields: Mapping[str, str]) -> bytes:
-    """At most `BODY_LIMIT` bytes of it."""
+    """Read the response body, up to `BODY_LIMIT` bytes."""
     if "chunked" in fields.get("transfer-encoding", "").lower():
         return await _chunks(reader)
     length = fields.get("content-length", "")

@@ -1,4 +1,4 @@
-"""Looks for programs, users, files and devices that a resource needs, and starts none of them.
+"""Checks for the programs, users, files and devices that a resource needs, without starting any.
 
 It works in a forked child, because a name may lead to a network file system or a directory service
 that does not answer.
@@ -18,7 +18,7 @@ from reconciler.probe.answer import Answer, bad
 from reconciler.probe.child import NoAnswer, answer_of
 from reconciler.probe.versions import version
 
-MOST_FIRST_LINE = 256
+MAX_FIRST_LINE = 256
 UNIT_PLACES = (
     "/etc/systemd/system",
     "/run/systemd/system",
@@ -34,8 +34,7 @@ _ANY = {"0" * 8, "0" * 32}
 
 @dataclass(frozen=True)
 class _Found:
-    """What is missing, as (code, name), the paths that were looked at, and the files that were
-    found."""
+    """The findings: missing items as (code, name), the paths checked, and the files found."""
 
     lacks: tuple[tuple[str, str], ...] = ()
     looked: tuple[str, ...] = ()
@@ -43,9 +42,12 @@ class _Found:
 
 
 async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
-    """Settings: `paths`, whose stamps are returned; or `checks`, each of needs as (code, name,
-    path, directory, compared) and of what is mounted later, with the `versions` known from before.
-    The output is JSON."""
+    """Check prerequisites or file stamps, and return the result as JSON.
+
+    Settings: either `paths`, whose stamps are returned; or `checks` with the previously known
+    `versions`. Each check lists prerequisites as (code, name, path, directory, compared), and what
+    is mounted later.
+    """
     needs = settings.get("needs") or [each for each, _ in settings.get("checks", ())]
     what = ("inventory", json.dumps([needs, settings.get("paths")]))
     try:
@@ -70,7 +72,7 @@ def _look(settings: Mapping[str, Any]) -> Answer:
 def stamp(path: str) -> str:
     """Return a text that changes when the file is replaced or removed; "" if it is missing.
 
-    That of a directory changes with its entries, too, but not as `DIRECTORY/.`.
+    A directory's stamp also changes with its entries, unless it is given as `DIRECTORY/.`.
     """
     try:
         found = os.stat(path)
@@ -86,7 +88,7 @@ def check(
     mounted_later: Sequence[str],
     known: Mapping[str, Sequence[str]],
 ) -> dict[str, Any]:
-    """Look for each need. `known` are (stamp, version) by file, so that none is read twice."""
+    """Check each prerequisite. `known` caches (stamp, version) by file, so none is read twice."""
     lacks: list[tuple[str, str]] = []
     facts: dict[str, str] = {}
     versions: dict[str, tuple[str, str]] = {}
@@ -129,14 +131,14 @@ def _first_line(file: str) -> str:
     """Return what follows `#!`, or ""."""
     try:
         with open(file, "rb") as opened:
-            first = opened.read(MOST_FIRST_LINE).partition(b"\n")[0]
+            first = opened.read(MAX_FIRST_LINE).partition(b"\n")[0]
     except OSError:
         return ""
     return first[2:].decode(errors="replace").strip() if first.startswith(b"#!") else ""
 
 
 def _interpreter(line: str, path: str, directory: str) -> _Found:
-    """Look for the program of a script's first line. `env` is asked for one that it looks for."""
+    """Look for the interpreter in a script's shebang line, including one that `env` would run."""
     words = line.split()
     if not words:
         return _Found()
@@ -172,7 +174,7 @@ def _user_group(name: str) -> object:
 
 
 def _path(code: str, fits: Callable[[str], bool]) -> Callable[..., _Found]:
-    """Look for a path that `fits`."""
+    """Check that a path exists and satisfies `fits`."""
 
     def look(name: str, path: str, directory: str) -> _Found:
         del path

@@ -10,7 +10,7 @@ INTERFACES = "/sys/class/net"
 
 
 async def probe(settings: Settings, timeout_s: float) -> Answer:
-    """Settings: interface, speed (least Mbit/s), members (least number)."""
+    """Check a link. Settings: interface, speed (minimum Mbit/s), members (minimum number)."""
     name = settings["interface"]
     try:
         # These files ask the card's driver, which can hang in the kernel.
@@ -52,7 +52,7 @@ def _trouble(name: str) -> str:
 
 
 def _read(interface: str, fact: str) -> str:
-    """Return "" for what this interface does not have, or not now."""
+    """Read a sysfs attribute. Return "" if the interface lacks it or it is unavailable now."""
     try:
         with open(f"{INTERFACES}/{interface}/{fact}") as file:
             return file.read().strip()

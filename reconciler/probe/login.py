@@ -1,4 +1,4 @@
-"""Gives a probe its secrets, keeps them out of its answer, and tries a refused login only once.
+"""Provides secrets to a probe, masks them in its result, and backs off after a refused login.
 
 After a refusal the probe runs with `anonymous` set: it goes as far as it can without the account,
 so that a service that dies meanwhile is still noticed. All monitors of one account share this.
@@ -22,7 +22,7 @@ SECRET_LIMIT = 8192
 _SECRETS = ("password", "secret")
 _ACCOUNT = ("client", "address", "port", "socket", "url", "source", "user")
 _SERVER_WIDE_LOGINS = ("mysql", "sqlserver")
-_SHORTEST_PART = 6
+_MIN_PART = 6
 _ALIVE = (Result.OK, Result.EXPIRING, Result.DENIED)
 _UNPROVEN = (None, Result.DOWN, Result.STARTING, Result.STOPPING, Result.TLS, Result.DENIED)
 
@@ -38,7 +38,11 @@ class _Account:
     refusals: int = 0
 
     def is_refused(self, retry_s: float) -> bool:
-        """Double the pause each time: Oracle locks at the tenth refusal, however far apart."""
+        """Return whether logins are still suspended after a refusal.
+
+        The backoff doubles each time, because Oracle locks an account at the tenth refusal, however
+        far apart they are.
+        """
         return time.monotonic() - self.refused_at < retry_s * 2.0 ** (self.refusals - 1)
 
 
@@ -48,7 +52,7 @@ def _account(*_identity: object) -> _Account:
 
 
 def guarded(check: Check) -> Check:
-    """Make a probe of a check, which may raise `Finding`. No wait is taken from its time.
+    """Wrap a check, which may raise `Finding`, as a probe. Its timeout excludes queueing time.
 
     Settings: user, login_retry (seconds); password and secret, each {"file": …} or {"text": …};
     login_file, for a command that reads its login itself; keeps_time, for a check that ends in
@@ -134,7 +138,7 @@ async def _answer(check: Check, settings: Settings, timeout_s: float) -> Answer:
 def _without(secret: str, text: str) -> str:
     """Hide a secret, also where the text was cut in the middle of it."""
     text = text.replace(secret, "***")
-    for size in range(min(len(secret), len(text)), _SHORTEST_PART - 1, -1):
+    for size in range(min(len(secret), len(text)), _MIN_PART - 1, -1):
         if text.endswith(secret[:size]):
             text = text[:-size] + "***"
         if text.startswith(secret[-size:]):

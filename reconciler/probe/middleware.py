@@ -1,4 +1,4 @@
-"""Reads the state of application servers out of their management commands and URLs."""
+"""Reads the state of application servers from their management commands and URLs."""
 
 import json
 import re
@@ -26,7 +26,10 @@ _WEBLOGIC_HEALTH = {"ok": Result.OK, "overloaded": Result.BUSY, "failed": Result
 
 
 async def by_command(settings: Settings, timeout_s: float) -> Answer:
-    """Settings: product, names (of what must run), run (the settings of a command)."""
+    """Run a management command and evaluate its output.
+
+    Settings: product, names (the components that must run), run (the settings of a command).
+    """
     if settings.get("anonymous"):
         return found(Result.DENIED, "the command cannot run without its login")
     ran = await command.probe(
@@ -37,13 +40,13 @@ async def by_command(settings: Settings, timeout_s: float) -> Answer:
         return found(Result.MISCONFIGURED, str(ran["reason"]))
     if not ran["healthy"]:
         return found(Result(str(ran.get("result", Result.BAD_ANSWER))), how, output)
-    # Words that we do not know, as from a missing Java, must not restart a server that runs.
+    # Unrecognised output, for example from a missing Java, must not restart a running server.
     unclear = (Result.MISCONFIGURED, f"{how}, and its output names no state")
     return found(*(_READERS[settings["product"]](output, settings["names"]) or unclear), output)
 
 
 def _of_states(states: list[tuple[str, str]], names: list[str]) -> Verdict:
-    """Judge (name, state) pairs: the worst one among those with these names counts."""
+    """Evaluate (name, state) pairs. The worst state among the given names counts."""
     known = sorted({name for name, _ in states})
     if missing := [name for name in names if name not in known]:
         return Result.MISCONFIGURED, f"there is no {missing[0]}, only {', '.join(known)}"

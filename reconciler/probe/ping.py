@@ -1,4 +1,4 @@
-"""ICMP echo to a list of addresses; all are asked at once."""
+"""Sends ICMP echo requests to a list of addresses, to all at once."""
 
 import asyncio
 import ipaddress
@@ -16,11 +16,14 @@ _ECHO: dict[socket.AddressFamily, tuple[int, int, int]] = {
 }
 _PAYLOAD = b"clusterctl-monitor"
 SHARE = 0.9
-"""Part of the time-out that the echoes have; the rest is for the answer."""
+"""Fraction of the timeout for the echoes. The rest is for returning the result."""
 
 
 async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
-    """Settings: addresses, need ("any" | "all"), count (echoes to each, spread over the time)."""
+    """Ping the addresses.
+
+    Settings: addresses, need ("any" | "all"), count (echoes to each, spread over the timeout).
+    """
     addresses = [str(address) for address in settings["addresses"]]
     count = int(settings.get("count", 2))
     limit = timeout_s * SHARE
@@ -67,7 +70,7 @@ def _socket(family: socket.AddressFamily) -> socket.socket:
 async def _echo(
     link: socket.socket, family: socket.AddressFamily, token: bytes, number: int
 ) -> bool:
-    """Returns True at the answer to any of our echoes, False when none can come now."""
+    """Return True at the first reply to any of our echoes, or False when none can arrive."""
     request, reply, _ = _ECHO[family]
     loop = asyncio.get_running_loop()
     payload = _PAYLOAD + token
@@ -86,7 +89,7 @@ async def _echo(
 
 
 def _packet(kind: int, number: int, payload: bytes) -> bytes:
-    """The kernel fills in identifier (DGRAM) and ICMPv6 checksum by itself."""
+    """Build an echo request. The kernel fills in the identifier (DGRAM) and the ICMPv6 checksum."""
     identifier = os.getpid() & 0xFFFF
     head = struct.pack("!BBHHH", kind, 0, 0, identifier, number)
     return struct.pack("!BBHHH", kind, 0, _checksum(head + payload), identifier, number) + payload

@@ -13,15 +13,15 @@ from reconciler.probe.result import Result, found
 from reconciler.runner.record import stat_fields
 
 COMMAND_LIMIT = 4096
-"""Bytes of a command line that a pattern is searched in: a bound for its time."""
+"""Maximum bytes of a command line that are searched, to bound the time of the pattern match."""
 
 _NAME_BYTES = 15
 _LAST_DESCRIPTOR = 256
-"""Waiting for exits only saves time, so it leaves most descriptors to probes."""
+"""Waiting for exits is only an optimisation, so it leaves most descriptors to probes."""
 
 
 async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
-    """Settings: pattern (searched in the command line), minimum, user_ids (None: all)."""
+    """Count processes by command line. Settings: pattern, minimum, user_ids (None: all users)."""
     del timeout_s
     pattern = re.compile(str(settings["pattern"]))
     minimum = int(settings.get("minimum", 1))
@@ -32,7 +32,10 @@ async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
 
 
 async def by_name(settings: Mapping[str, Any], _timeout_s: float) -> Answer:
-    """Settings: name, minimum, maximum, user. The output is the first pids."""
+    """Count processes by name, and output the first PIDs.
+
+    Settings: name, minimum, maximum, user.
+    """
     name, user, minimum = settings["name"], settings.get("user"), settings["minimum"]
     try:
         uid = None if not user else int(user) if user.isdecimal() else pwd.getpwnam(user).pw_uid
@@ -89,7 +92,7 @@ def _pids() -> list[int]:
 
 
 def _command(pid: int) -> str:
-    """Empty for a kernel thread, a zombie, and a process that is gone."""
+    """Return the command line; empty for a kernel thread, a zombie or an exited process."""
     try:
         with open(f"/proc/{pid}/cmdline", "rb") as file:
             return (

@@ -1,4 +1,4 @@
-"""The codes for what the probe of a service finds. The monitor decides what follows from each."""
+"""Result codes of service probes. The monitor decides how to react to each."""
 
 import errno
 import socket
@@ -35,7 +35,7 @@ class Result(StrEnum):
 
 
 def found(result: Result, reason: str, output: str = "") -> Answer:
-    """Return the answer for a result."""
+    """Return the probe's response for a result code."""
     healthy = None if result is Result.MISCONFIGURED else result is Result.OK
     return {**bad(reason, output), "healthy": healthy, "result": result.value}
 
@@ -61,7 +61,10 @@ def peer_of(settings: Settings) -> str:
 
 
 def no_connection(settings: Settings, error: OSError) -> Finding:
-    """Explain a failed connection. A lack of descriptors or of DNS is not the service's failure."""
+    """Explain a failed connection.
+
+    Local descriptor or DNS problems are not the service's failure.
+    """
     is_ours = error.errno in (errno.EMFILE, errno.ENFILE)
     # The name in a URL is part of what its monitor checks.
     is_ours |= isinstance(error, socket.gaierror) and "url" not in settings

@@ -1,4 +1,4 @@
-"""Reads requests (one JSON object a line) from the agent, makes the probes, answers each by its id.
+"""Reads JSON-line requests from the agent, runs the probes, and responds to each by its ID.
 
 Request: {"id", "probe", "settings", "timeout"}; answer: {"id", "healthy", "reason", "output"};
 {"cancel": id} ends a probe without an answer.
@@ -67,13 +67,13 @@ PROBES: Mapping[str, Probe] = {
 
 
 def main() -> None:
-    """The whole life of this process."""
-    _settle_down()  # before the event loop has descriptors of its own
+    """Run the probe process until the agent disconnects."""
+    _isolate()  # before the event loop has descriptors of its own
     asyncio.run(_work())
 
 
 async def _work() -> None:
-    """Until the agent closes the connection; what still runs then is killed."""
+    """Serve requests until the agent closes the connection, then kill what still runs."""
     connection = socket.socket(fileno=CONTROL)
     reader, writer = await asyncio.open_connection(sock=connection, limit=LINE_LIMIT)
     try:
@@ -86,7 +86,7 @@ async def _work() -> None:
 
 
 class _AgentGone(Exception):
-    """Nobody listens any more: every probe is cancelled."""
+    """The agent has disconnected, so every probe is cancelled."""
 
 
 async def _serve(
@@ -104,8 +104,11 @@ async def _serve(
 
 
 async def _next_request(reader: asyncio.StreamReader) -> dict[str, Any] | None:
-    """None once the agent is gone: it may have been killed within a line, or before it read our
-    answers, which makes the kernel say *reset*."""
+    """Return the next request, or None once the agent is gone.
+
+    The agent may have been killed in the middle of a line, or before it read our responses, which
+    causes a connection reset.
+    """
     try:
         return await json_lines.receive(reader)
     except ConnectionError:
@@ -118,12 +121,12 @@ async def _answer(request: Mapping[str, Any], writer: asyncio.StreamWriter) -> N
 
 
 async def run(name: str, settings: Mapping[str, Any], timeout_s: float) -> Answer:
-    """One probe; never raises."""
+    """Run one probe. Never raises."""
     probe = PROBES.get(name)
     if probe is None:
         return unknown(f"there is no probe {name!r}")
     try:
-        # `guarded` starts the time itself, once the probe has its turn.
+        # `guarded` starts the timeout itself, once the probe leaves the queue.
         async with asyncio.timeout(None if name in _OF_SERVICES else timeout_s):
             return await probe(settings, timeout_s)
     except TimeoutError:
@@ -132,8 +135,11 @@ async def run(name: str, settings: Mapping[str, Any], timeout_s: float) -> Answe
         return unknown(f"{type(error).__name__}: {error}")
 
 
-def _settle_down() -> None:
-    """Nothing inherited but the connection; only its end, or a kill, ends this process."""
+def _isolate() -> None:
+    """Drop all that was inherited except the connection.
+
+    Only its end or a kill ends this process.
+    """
     os.closerange(CONTROL + 1, 1 << 16)
     os.set_inheritable(CONTROL, False)
     for number in (signal.SIGINT, signal.SIGHUP):

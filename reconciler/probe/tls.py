@@ -15,8 +15,10 @@ _UTC_TIME = 0x17
 
 
 def context(settings: Settings) -> ssl.SSLContext:
-    """Return a client's context. It is reused until its file changes: reading the system's
-    certificates costs as much as dozens of probes."""
+    """Return a TLS client context, cached until its CA file changes.
+
+    Reading the system's certificates costs as much as dozens of probes.
+    """
     if not settings.get("verify", True):
         return _trusting_all()
     ca_file = settings.get("ca_file")
@@ -47,7 +49,10 @@ def server_name(settings: Settings) -> str:
 
 
 def failure(settings: Settings, error: ssl.SSLError) -> Finding:
-    """Explain a failed handshake. A server that just hangs up has no mere problem with TLS."""
+    """Explain a failed handshake.
+
+    A server that just disconnects is not counted as a TLS problem.
+    """
     reason = f"TLS with {peer_of(settings)}: {error.reason or error}"
     if isinstance(error, ssl.SSLCertVerificationError):
         reason += f": {error.verify_message}"
@@ -56,7 +61,7 @@ def failure(settings: Settings, error: ssl.SSLError) -> Finding:
 
 
 def with_expiry(answer: Answer, certificate: bytes | None, settings: Settings) -> Answer:
-    """Turn a good answer into `expiring` if the server's certificate (DER) ends soon."""
+    """Turn a healthy result into `expiring` if the server's certificate (DER) expires soon."""
     if not (answer["healthy"] and certificate and settings.get("expiry_warning")):
         return answer
     begins, ends = _validity(certificate)

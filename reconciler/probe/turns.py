@@ -11,13 +11,14 @@ from reconciler.probe.result import Result, Settings, found
 
 AT_ONCE = 4
 WAIT_S = 5.0
-"""Longest wait before a probe's own time begins. It must fit into the agent's ANSWER_MARGIN_S."""
+"""Maximum queueing time before a probe's timeout starts. It must fit into ANSWER_MARGIN_S."""
 
 TURN_S = 3.0
-"""After this time a probe goes on without its turn, so that those that hang keep no other out."""
+"""After this time a running probe releases its slot, so that hanging probes do not block others."""
 
 URGENT_TIMEOUTS = 5
-"""A monitor goes first after each of its first time-outs: the queue must not delay its recovery."""
+"""A monitor gets priority after each of its first timeouts, so that queueing cannot delay recovery.
+"""
 
 
 @dataclass
@@ -66,7 +67,7 @@ def _monitor(_row: str | None) -> _Monitor:
 
 
 async def in_turn(settings: Settings, probe: Callable[[], Awaitable[Answer]]) -> Answer:
-    """Make the probe when its turn comes. Without a turn, the answer is no failure."""
+    """Run the probe when it gets a slot. If it gets none, the result is not a failure."""
     service = [settings.get(key) for key in ("address", "port", "socket", "source")]
     if not any(service):  # a management command
         return await probe()

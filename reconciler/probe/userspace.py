@@ -1,4 +1,4 @@
-"""Does what every service needs of its server: a new process, a thread, memory, a file."""
+"""Checks the basics that every service needs: a new process, a thread, memory and a file."""
 
 import os
 import threading
@@ -9,7 +9,7 @@ from reconciler.probe.result import Result, Settings, found
 
 
 async def probe(settings: Settings, timeout_s: float) -> Answer:
-    """Settings: memory (bytes)."""
+    """Run the check in a new process. Settings: memory (bytes)."""
     try:
         return await answer_of("userspace", lambda: _work(settings["memory"]), timeout_s * 0.9)
     except NoAnswer:

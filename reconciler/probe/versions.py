@@ -1,9 +1,9 @@
-"""Tells which version of a file this server has: that of its Debian package, or a digest."""
+"""Determines the version of a file: that of its Debian package, or else a digest."""
 
 import hashlib
 import os
 
-MOST_BYTES = 64 << 20
+MAX_BYTES = 64 << 20
 _DPKG = "/var/lib/dpkg"
 
 
@@ -14,7 +14,7 @@ def version(file: str) -> str:
 
 
 def _of_package(file: str) -> str:
-    """Return such as "nginx 1.22.1-9", or "" if no package has the file."""
+    """Return package and version, such as "nginx 1.22.1-9", or "" if no package has the file."""
     # A package lists /bin/sh, which is /usr/bin/sh today.
     other = file.removeprefix("/usr") if file.startswith("/usr/") else f"/usr{file}"
     wanted = tuple(f"\n{each}\n".encode() for each in (file, other))
@@ -52,7 +52,7 @@ def _digest(file: str) -> str:
     try:
         with open(file, "rb") as opened:
             size = os.fstat(opened.fileno()).st_size
-            if size > MOST_BYTES:
+            if size > MAX_BYTES:
                 return f"{size} bytes"
             return f"sha256 {hashlib.file_digest(opened, 'sha256').hexdigest()[:12]}"
     except OSError:

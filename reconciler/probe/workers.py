@@ -17,7 +17,7 @@ from reconciler.probe.answer import Answer, unknown
 from reconciler.probe.result import Result, Settings, found
 
 LIFE_S = 3600.0
-"""A worker is retired at this age, which bounds a driver's leaks, and ends one that is idle."""
+"""A worker is replaced at this age, which limits a driver's leaks and ends idle workers."""
 
 STOP_S = 1.0
 MARGIN_S = 0.2
@@ -28,7 +28,7 @@ _workers: dict[tuple[object, ...], "_Worker"] = {}
 
 
 async def check(settings: Settings, timeout_s: float) -> Answer:
-    """Settings: client (its module), environment, and those of the client."""
+    """Run a check in a worker. Settings: client (its module), environment, and the client's own."""
     deadline = time.monotonic() + timeout_s - min(MARGIN_S, timeout_s / 10)
     client, environment = settings["client"], settings.get("environment") or {}
     # An ODBC driver may hold a lock while it hangs, so each data source has its own worker.

@@ -1,4 +1,4 @@
-"""Parts of `readiness` and of field checks that several types share."""
+"""Helpers for `readiness` and for field validation that several resource types share."""
 
 import posixpath
 from collections.abc import Iterable
@@ -33,12 +33,12 @@ OwnPath = Annotated[Line, AfterValidator(_own_path)]
 
 
 def lacking(sentence: object) -> StartCheck:
-    """Return a lack that has no code of its own."""
+    """Return a missing prerequisite that has no specific code."""
     return StartCheck((Lack(code=LackCode.OTHER, name=str(sentence)),))
 
 
 def check_secrets(sources: Iterable[SecretSource]) -> StartCheck:
-    """Return a lack for each secret that cannot be read here."""
+    """Return a missing prerequisite for each secret that this server cannot read."""
     found = StartCheck()
     for source in sources:
         found += StartCheck(looked=(str(source.file),) if source.file else ())
@@ -50,7 +50,7 @@ def check_secrets(sources: Iterable[SecretSource]) -> StartCheck:
 
 
 def read_secret(source: SecretSource) -> str:
-    """Return a secret for a start. Raises `ResourceError`."""
+    """Read a secret that a start needs. Raises `ResourceError`."""
     try:
         return source.read()
     except SecretUnavailable as error:
@@ -58,7 +58,7 @@ def read_secret(source: SecretSource) -> str:
 
 
 def require_unique(names: Iterable[str], what: str) -> None:
-    """Raise `ValueError` if two names differ at most in case."""
+    """Raise `ValueError` if two names are equal, ignoring case."""
     seen = set()
     for name in names:
         if name.lower() in seen:
@@ -67,6 +67,6 @@ def require_unique(names: Iterable[str], what: str) -> None:
 
 
 def refuse_newer(running: int | None, epoch: int) -> None:
-    """Raise `ResourceError` if a start comes after that of a later epoch."""
+    """Raise `ResourceError` if the resource was already started at a later epoch."""
     if running is not None and running > epoch:
         raise ResourceError(f"it runs at the newer epoch {running} already", retry=False)

@@ -1,4 +1,4 @@
-"""The base of types that run as long as they have a claim (`ports.claims`)."""
+"""Base class of resource types that count as running while they hold a claim (`ports.claims`)."""
 
 from dataclasses import replace
 
@@ -8,7 +8,10 @@ from reconciler.ports.driver import Observation, ResourceState
 
 
 class Claimed(ResourceType):
-    """Is observed without asking another machine, so that no outage elsewhere can fail its stop."""
+    """A resource whose state is its local claim.
+
+    Observing it involves no other machine, so an outage elsewhere cannot fail its stop.
+    """
 
     async def observe(self, place: Place) -> Observation:
         claim = claim_of(place)
@@ -27,7 +30,7 @@ def claim_of(place: Place) -> ResourceClaim | None:
 
 
 def note_problem(place: Place, problem: str) -> bool:
-    """Record what the upkeep does not manage, or "". Return whether a problem has begun."""
+    """Record a problem of the background task, or "" for none. Return whether a problem began."""
     claim = claim_of(place)
     if claim is None or claim.problem == problem:
         return False

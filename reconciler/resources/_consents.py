@@ -1,4 +1,4 @@
-"""Uses the consents to create a file system (`formatConsent`), for the types of disks."""
+"""Checks and consumes `formatConsent`, the permission to create a file system on a disk."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -7,7 +7,7 @@ from reconciler.plugin import Place
 from reconciler.ports.disks import ConsentRefused
 from reconciler.ports.driver import Permit, ResourceError
 
-AGAIN_S = 10.0
+RETRY_S = 10.0
 
 
 async def use_consent(
@@ -19,9 +19,9 @@ async def use_consent(
     begun: bool = False,
     disk: str = "",
 ) -> None:
-    """Use up the consent before the first byte is written. Raises `ResourceError`.
+    """Consume the consent before the first byte is written. Raises `ResourceError`.
 
-    So a start that ends in between needs another consent, and no consent ever creates two file
+    An interrupted start therefore needs a new consent, and one consent never creates two file
     systems. `what` names the blank disk or volume. `begun` and `disk` are as in `Consents.use`.
     """
     with _explained(what):
@@ -38,7 +38,7 @@ async def use_consent(
 async def check_consent(
     place: Place, permit: Permit, consent: str | None, what: str, *, disk: str = ""
 ) -> None:
-    """Fail like `use_consent` without using the consent, so that no long scan delays a refusal."""
+    """Fail like `use_consent`, but without consuming it, so that a refusal precedes a long scan."""
     with _explained(what):
         await place.consents.check(
             place.name, place.group, permit.epoch, _given(place, consent, what), disk=disk
@@ -64,15 +64,15 @@ def _explained(what: str) -> Iterator[None]:
 
 
 async def spend_consent(place: Place, permit: Permit, consent: str | None, disk: str = "") -> None:
-    """Record that the consent in the spec of a mounted disk is used up, even if it was not needed.
+    """Mark the consent in the spec of a mounted disk as used, even if it was not needed.
 
-    If the disk is found blank one day, that must count as an accident. This repeats until the store
-    accepts it, or until the upkeep ends.
+    If the disk is later found blank, that is an accident and must not lead to formatting. This
+    retries until the store accepts the write, or until the background task ends.
     """
     while consent is not None:
         try:
             await place.consents.spend(place.name, place.group, permit.epoch, consent, disk=disk)
         except ConsentRefused:
-            await place.clock.sleep(AGAIN_S)
+            await place.clock.sleep(RETRY_S)
         else:
             return

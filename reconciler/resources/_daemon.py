@@ -1,7 +1,7 @@
-"""The base of types that run a daemon of their own, with its state on the group's disk.
+"""Base class of resource types that run a dedicated daemon with its state on the group's disk.
 
-The daemon is held by a runner, so the dead-man and the freeze reach it like any other program. Its
-configuration is made from the spec at each start, under /run.
+A runner supervises the daemon, so the dead-man switch and the freeze apply to it like to any other
+program. Its configuration is generated from the spec at each start, under /run.
 """
 
 import hashlib
@@ -36,15 +36,15 @@ from specs.scalars import Address, Port
 
 TOOL_S = 20.0
 CONNECT_EVERY_S = 0.02
-LONGEST_STATE_DIRECTORY = 70
-"""Daemons put sockets below it, and the path of a socket has at most 107 bytes."""
+MAX_STATE_DIRECTORY = 70
+"""Daemons create sockets in this directory, and a socket path is limited to 107 bytes."""
 
 
 def _plain_path(text: str) -> str:
     if not all(letter.isascii() and (letter.isalnum() or letter in "/._-+") for letter in text):
         raise ValueError("may contain only letters, digits and / . _ - +")
-    if len(text) > LONGEST_STATE_DIRECTORY:
-        raise ValueError(f"may have at most {LONGEST_STATE_DIRECTORY} characters")
+    if len(text) > MAX_STATE_DIRECTORY:
+        raise ValueError(f"may have at most {MAX_STATE_DIRECTORY} characters")
     return text
 
 
@@ -53,12 +53,12 @@ class Daemon(ResourceType):
 
     level: ClassVar[StartLevel] = StartLevel.SHARE
     programs: ClassVar[tuple[str, ...]]
-    """The daemon, and then its tools."""
+    """The daemon's program, followed by its command-line tools."""
 
     listen: Annotated[tuple[Address, ...], Field(min_length=1, max_length=16)] = resource_field(
-        "Addresses of the group that it serves on.", example=["10.77.2.120"]
+        "Addresses of the group that the daemon listens on.", example=["10.77.2.120"]
     )
-    port: Port = resource_field("TCP port that it serves on.", example=445)
+    port: Port = resource_field("TCP port that the daemon listens on.", example=445)
     state_directory: Annotated[OwnPath, AfterValidator(_plain_path)] = resource_field(
         "Directory on the group's disk for everything that must survive a failover. It is created "
         "if it is missing.",
@@ -67,7 +67,7 @@ class Daemon(ResourceType):
 
     @abstractmethod
     def _files(self, run: str, name: str) -> Mapping[str, str]:
-        """Return the configuration, by the names of its files in the directory `run`."""
+        """Return the configuration files' contents, keyed by file name in the directory `run`."""
 
     @abstractmethod
     def _command(self, run: str) -> tuple[str, ...]:
@@ -75,18 +75,18 @@ class Daemon(ResourceType):
 
     @abstractmethod
     async def _set_up(self, place: Place, run: str, permit: Permit) -> None:
-        """Check the configuration before it is written, and make the directories that it names."""
+        """Validate the configuration before it is written, and create the directories it names."""
 
     @abstractmethod
     async def _configure(self, place: Place, run: str, permit: Permit, *, is_new: bool) -> None:
-        """Make the running daemon follow the spec. `is_new` means that it has just started."""
+        """Apply the spec to the running daemon. `is_new` means that it has just started."""
 
     @abstractmethod
     async def _ask(self, host: Host, name: str, timeout_s: float) -> Sample:
-        """Ask the running daemon as a client would."""
+        """Check the running daemon by sending it a client request."""
 
     async def _close(self, place: Place, run: str) -> None:
-        """Let clients go before the daemon is ended. Raises nothing."""
+        """Disconnect clients before the daemon is stopped. Never raises."""
 
     @property
     def has_main_process(self) -> bool:
@@ -104,7 +104,7 @@ class Daemon(ResourceType):
 
     @property
     def binds_address(self) -> bool:
-        """It may listen on an address of its group, which must start first."""
+        """The daemon may listen on an address of its group, so that address must start first."""
         return True
 
     async def observe(self, place: Place) -> Observation:
@@ -172,7 +172,7 @@ class Daemon(ResourceType):
         await end_processes(place, found, self.stop_timeout * 0.4)
 
     async def _unheld(self, place: Place) -> tuple[FoundProcess, ...]:
-        """Return daemons with this resource's configuration. The system's own is not one."""
+        """Return daemons that use this resource's configuration, and not the system's."""
         command = self._command(place.host.daemons.directory(place.name))
         return await place.host.processes.running(command)
 
@@ -183,12 +183,13 @@ class Daemon(ResourceType):
         state = (await site.host.runners.observe(name)).state
         found = Sample(False, f"{self.programs[0]} does not run")
         if state is RunnerState.RUNNING:
-            # The monitor's own time-out must come first: it is a failure, a tool's is unknown.
+            # The monitor's timeout must expire first: it counts as a failure, while a tool's
+            # timeout gives the result unknown.
             found = await self._ask(site.host, name, timeout_s + 1.0)
         return replace(found, changed=lambda: site.host.runners.changed(name, state))
 
     async def _difference(self, place: Place) -> str:
-        """Say how the configuration of the running daemon differs from the spec, or return ""."""
+        """Describe how the running daemon's configuration differs from the spec, or return ""."""
         daemons, run = place.host.daemons, place.host.daemons.directory(place.name)
         if await daemons.read(f"{run}/applied") != self._digest:
             return f"{self.programs[0]} is not configured completely"
@@ -198,7 +199,7 @@ class Daemon(ResourceType):
         return ""
 
     async def _require_place(self, place: Place) -> None:
-        """Refuse a start at which another program, or another machine, would answer instead."""
+        """Refuse to start if another program or machine would answer in place of the daemon."""
         held = {one.address for one in await place.host.network.addresses()}
         if missing := [address for address in self.listen if address not in held]:
             raise ResourceError(
@@ -218,7 +219,7 @@ class Daemon(ResourceType):
             await place.clock.sleep(CONNECT_EVERY_S)
 
     async def _remembered(self, place: Place) -> dict[str, str]:
-        """Return what specs have put into the daemon's own state, to tell it from manual work."""
+        """Return what the specs added to the daemon's state, as opposed to manual changes."""
         text = await place.host.daemons.read(f"{self.state_directory}/clusterctl.json")
         try:
             return dict(json.loads(text or "{}"))

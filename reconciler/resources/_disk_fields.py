@@ -1,4 +1,4 @@
-"""The common fields of disks with a file system, in base classes for their types."""
+"""Base classes with the fields that all disk types with a file system share."""
 
 import re
 from pathlib import PurePosixPath
@@ -21,7 +21,7 @@ _OPTIONS = re.compile(r"^[^\s\0]*$")
 _NO_FILES = {"dev", "proc", "sys"}
 _SYSTEM_FOLDERS = {"bin", "boot", "etc", "lib", "lib64", "root", "run", "sbin", "usr", "var"}
 _SYSTEM = {"/etc/clusterctl", "/run/clusterctl", "/var/lib/clusterctl"}
-"""Directories that a mount would hide from all programs, including the agent's own files."""
+"""A mount on these directories would hide files that all programs need, including the agent."""
 
 SECTOR = 4096
 PEER_TIMEOUT_S = 2.0
@@ -61,18 +61,16 @@ FileSystemKind = Literal["ext4", "xfs", "btrfs"]
 
 
 def is_stable(device: str) -> bool:
-    """Return whether the name means the same disk after a restart, and on every server."""
+    """Return whether the name identifies the same disk after a reboot and on every server."""
     return bool(_STABLE.match(device)) and not _CHANGING.match(device)
 
 
 class MountedDisk(ResourceType):
-    """The mount of a disk with a file system."""
+    """The mount settings of a disk with a file system."""
 
-    mount_options: MountOptions = resource_field(
-        "Options of the mount.", default="", example="noatime"
-    )
+    mount_options: MountOptions = resource_field("Mount options.", default="", example="noatime")
     unmount_grace: Annotated[Duration, Field(ge=0, le=600)] = live_field(
-        "Time for programs that still use the disk to end before they are killed.", default=5.0
+        "Time that programs still using the disk have to exit before they are killed.", default=5.0
     )
 
     @property
@@ -83,22 +81,30 @@ class MountedDisk(ResourceType):
 class Volume(Model):
     """One part of a mirrored disk, with its own file system."""
 
-    name: Name = resource_field("Name of the volume, unique on its disk; it stays.", example="wal")
+    name: Name = resource_field(
+        "Name of the volume. It must be unique on its disk and cannot be changed.", example="wal"
+    )
     size: DiskSize = live_field(
-        "Bytes of the volume. Only the last one can grow, and none can shrink.", example="2GiB"
+        "Size of the volume. Only the last volume can grow, and none can shrink.", example="2GiB"
     )
     mount_point: MountPoint = resource_field(
-        "Directory that the volume is mounted on; it may lie on another volume.",
+        "Directory that the volume is mounted on. It may be inside another volume.",
         example="/srv/db/wal",
     )
     file_system: FileSystemKind | None = resource_field(
-        "Kind of its file system.", default=None, example="xfs", default_text="that of the disk"
+        "File system type of the volume.",
+        default=None,
+        example="xfs",
+        default_text="that of the disk",
     )
     mount_options: MountOptions | None = resource_field(
-        "Options of its mount.", default=None, example="noatime", default_text="those of the disk"
+        "Mount options of the volume.",
+        default=None,
+        example="noatime",
+        default_text="those of the disk",
     )
     check: Literal["never", "always"] | None = live_field(
-        "Whether it is checked before each mount.",
+        "Whether the file system is checked before each mount.",
         default=None,
         example="always",
         default_text="as the disk",
@@ -106,11 +112,11 @@ class Volume(Model):
 
 
 class MirroredDisk(MountedDisk):
-    """The file systems of a mirrored disk, and its mirror."""
+    """The file system and replication settings of a mirrored disk."""
 
     size: DiskSize | None = live_field(
-        "Bytes of the disk, equal on both sides. A larger one is grown to while it is used, with "
-        "its file system; it never shrinks.",
+        "Size of the disk, equal on both sides. If you increase it, the disk and its file system "
+        "grow online. It cannot be decreased.",
         default=None,
         example="256MiB",
         default_text="what the volumes need",
@@ -122,10 +128,10 @@ class MirroredDisk(MountedDisk):
         default_text="`volumes` are given",
     )
     volumes: Annotated[tuple[Volume, ...], Field(max_length=64)] = resource_field(
-        "Instead of one file system on the whole disk: volumes that lie on it one behind the "
-        "other, each from a whole MiB on, and are mirrored in one order. After a failover they "
-        "are of the same moment, also with `mode: async`. They keep their order; new ones come "
-        "last.",
+        "Divides the disk into consecutive volumes, each with its own file system and aligned to "
+        "1 MiB. Writes to all volumes are replicated in one order, so they are consistent with "
+        "each other after a failover, even with `mode: async`. Volumes cannot be reordered; add "
+        "new ones at the end.",
         default=(),
         example=[
             {"name": "data", "size": "10GiB", "mountPoint": "/srv/db/data"},
@@ -133,11 +139,11 @@ class MirroredDisk(MountedDisk):
         ],
         default_text="one file system, mounted on `mountPoint`",
     )
-    file_system: FileSystemKind = resource_field("Kind of the file system.", default="ext4")
+    file_system: FileSystemKind = resource_field("File system type.", default="ext4")
     format_consent: Annotated[str, Field(min_length=1, max_length=100)] | None = live_field(
-        "Any word: file systems may be made where the disk is blank, also when it is given after "
-        "a start has failed. A word is good for one start; a volume that is added later takes "
-        "another one.",
+        "Any word. It permits creating file systems where the disk is blank, and may also be set "
+        "after a start has failed. Each word is valid for one start; a volume that is added later "
+        "needs a new word.",
         default=None,
         example="first-build",
         default_text="never",
@@ -146,38 +152,39 @@ class MirroredDisk(MountedDisk):
         "Whether the file system is checked before each mount.", default="always"
     )
     mode: Literal["sync", "async"] = resource_field(
-        "Whether a write waits for the other side.", default="sync"
+        "Whether a write waits for the secondary (sync) or not (async).", default="sync"
     )
     port: Port = resource_field(
-        "TCP port of the mirror on its servers; each mirror needs its own.", default=7788
+        "TCP port for replication. Each mirror needs its own port.", default=7788
     )
     networks: tuple[Name, ...] = resource_field(
-        "Networks that carry the mirror, best first.",
+        "Networks used for replication, in order of preference.",
         default=(),
         example=["private"],
         default_text="those of its servers, by name",
     )
     peer_timeout: Annotated[Duration, Field(ge=0.2, le=60)] = resource_field(
-        "A side that is silent for longer is left behind; writes wait as long, once. The "
-        "default grows by `stallTolerance`.",
+        "Time without a response after which the mirror continues without the other side. Writes "
+        "are blocked once for up to this long. `stallTolerance` is added to the default.",
         default=PEER_TIMEOUT_S,
     )
     copy_limit: ByteSize = resource_field(
-        "Bytes a second that the background copy may use; 0 is no limit.",
+        "Bandwidth limit of the background copy in bytes per second; 0 means no limit.",
         default=0,
         example="50MiB",
     )
     queue_limit: Annotated[ByteSize, Field(ge=1 << 20)] = resource_field(
-        "Bytes by which an asynchronous mirror may be behind before it falls back to copying "
-        "differences.",
+        "Maximum replication lag of an asynchronous mirror, in bytes. Beyond it, the mirror falls "
+        "back to copying the changed blocks.",
         default=256 << 20,
     )
     encryption: Literal["none", "tls"] = resource_field(
-        "Whether the connection is encrypted, with the cluster's certificates.", default="none"
+        "Whether the replication connection is encrypted with the cluster's certificates.",
+        default="none",
     )
     compression: Literal["none", "zlib"] = resource_field(
-        "Whether copied blocks, and all writes of an asynchronous mirror, are compressed: for "
-        "networks slower than some 50 MiB a second.",
+        "Whether copied blocks, and all writes of an asynchronous mirror, are compressed. Use it "
+        "on networks slower than about 50 MiB per second.",
         default="none",
     )
 
@@ -195,7 +202,7 @@ class MirroredDisk(MountedDisk):
 
     @property
     def disk_size(self) -> int:
-        """The size of the whole disk in bytes, as given or as the volumes need it."""
+        """The size of the whole disk in bytes: `size`, or else the space that the volumes need."""
         return self.size if self.size is not None else needed(self._extents())
 
     def _extents(self) -> tuple[Extent, ...]:
@@ -206,7 +213,7 @@ class MirroredDisk(MountedDisk):
     def disk_volumes(self) -> tuple[DiskVolume, ...]:
         """Return the volumes and where they are mounted.
 
-        An undivided disk has one without a name.
+        A disk without `volumes` has a single unnamed volume.
         """
         if not self.volumes:
             system = self._system(self.file_system, self.mount_options, self.check)
@@ -227,7 +234,7 @@ class MirroredDisk(MountedDisk):
         return FileSystem(kind, options, check, check_timeout_s=limit, mount_timeout_s=limit)
 
     def mount_uses(self) -> tuple[Use, ...]:
-        """Return the directories, for `uses`."""
+        """Return the mount points in the form that `uses` needs."""
         if self.mount_point is not None:
             return (Use("mountPoint", self.mount_point),)
         return tuple(

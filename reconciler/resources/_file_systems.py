@@ -1,7 +1,8 @@
 """The file systems of one mirrored disk.
 
-They are created with a consent, mounted parents first, and unmounted in reverse order. `_mirrored`
-uses this with the file that the engine serves. A disk without `volumes` is one volume.
+They are created only with `formatConsent`, mounted parents first, and unmounted in reverse order.
+`_mirrored` uses this module with the file that the engine exports. A disk without `volumes` is one
+volume.
 """
 
 from collections.abc import Sequence
@@ -23,13 +24,13 @@ from reconciler.resources._scanning import refusal, scan
 from specs.volume_layout import Extent
 
 SERVED = ("/dev/loop", "/dev/drbd")
-"""Devices that an engine serves. Any other device on a mount point is not ours."""
+"""Devices that a mirror engine exports. Any other device on a mount point is not ours."""
 
 _CHECKERS = {"ext4": "e2fsck", "xfs": "xfs_repair"}
 
 
 def needs_of(system: FileSystem) -> tuple[Need, ...]:
-    """Return what a server needs to check and mount such a file system."""
+    """Return the prerequisites for checking and mounting a file system of this type."""
     kernel, checker = Need(LackCode.FILE_SYSTEM, system.kind), _CHECKERS.get(system.kind)
     # xfs checks itself when it is mounted, and is repaired only after that has failed.
     is_used = system.repair or (system.kind == "ext4" and system.check != "never")
@@ -38,9 +39,9 @@ def needs_of(system: FileSystem) -> tuple[Need, ...]:
 
 @dataclass(frozen=True, slots=True)
 class DiskVolume:
-    """One volume: its place on the disk, and its mount point.
+    """One volume: its position on the disk, and its mount point.
 
-    One without a name is the whole disk.
+    An unnamed volume is the whole disk.
     """
 
     extent: Extent
@@ -48,11 +49,11 @@ class DiskVolume:
     system: FileSystem
 
     def label(self, disk: str) -> str:
-        """Return the name for a sentence."""
+        """Return the volume's name as used in messages."""
         return f"volume {self.extent.name}" if self.extent.name else disk
 
     def limit(self, size: int) -> int:
-        """Return the size of its device on a disk of `size` bytes; 0 means up to the end.
+        """Return the size limit of the volume's device on a disk of `size` bytes; 0 means none.
 
         A device's limit cannot be changed while it is mounted. So the last volume has none, and can
         grow with the disk.
@@ -64,8 +65,8 @@ class DiskVolume:
 class FileSystems:
     """All volumes of one disk.
 
-    `consent` is the word that allows to create file systems on blank volumes. `limit_s` is the time
-    that one unmount may take.
+    `consent` is the `formatConsent` that permits creating file systems on blank volumes. `limit_s`
+    is the timeout for one unmount.
     """
 
     volumes: tuple[DiskVolume, ...]
@@ -79,15 +80,15 @@ class FileSystems:
         return last.end if last.name else 0
 
     def _parents_first(self) -> Sequence[DiskVolume]:
-        """Return the volumes so that each comes after the ones above its mount point."""
+        """Return the volumes sorted so that parent mount points come before nested ones."""
         return sorted(self.volumes, key=lambda one: len(PurePosixPath(one.directory).parts))
 
     def needs(self) -> tuple[Need, ...]:
-        """Return what a server needs to mount the volumes."""
+        """Return the prerequisites for mounting the volumes."""
         return tuple(need for volume in self.volumes for need in needs_of(volume.system))
 
     async def mounted(self, place: Place) -> dict[str, str]:
-        """Return the device by directory, for our own mounts that no other mount covers."""
+        """Return the device of each mount point, for our mounts that no other mount hides."""
         found = await self._found(place)
         return {directory: device for directory, device in found.items() if _is_ours(device)}
 
@@ -96,13 +97,13 @@ class FileSystems:
         return {directory: device for directory, device in found.items() if device is not None}
 
     async def refuse_strangers(self, place: Place) -> None:
-        """Raise `ResourceError` if something that is not ours is mounted on a mount point."""
+        """Raise `ResourceError` if a foreign file system is mounted on one of the mount points."""
         for directory, device in (await self._found(place)).items():
             if not _is_ours(device):
                 raise ResourceError(f"{device} is mounted on {directory}", retry=False)
 
     def missing(self, mounted: dict[str, str]) -> str:
-        """Return which volumes are not mounted, or ""."""
+        """Describe which volumes are not mounted, or return ""."""
         lost = [one for one in self.volumes if one.directory not in mounted]
         if lost and not lost[0].extent.name:
             return "it is not mounted"
@@ -112,7 +113,7 @@ class FileSystems:
     async def mount(
         self, place: Place, permit: Permit, plan: MirrorPlan, disk: str, size: int
     ) -> None:
-        """Mount the missing volumes. `disk` is the served file of `size` bytes.
+        """Mount the missing volumes. `disk` is the engine's exported file, of `size` bytes.
 
         Raises `HostError`, `ResourceError` and `PermitExpired`.
         """
@@ -157,7 +158,10 @@ class FileSystems:
             await volumes.detach(disk)
 
     async def unmount(self, place: Place, disk: str, grace_s: float) -> None:
-        """Unmount the served disk in every namespace, and end its users. Raises `HostError`."""
+        """Unmount the disk in every namespace, ending the processes that use it.
+
+        Raises `HostError`.
+        """
         volumes = place.host.volumes
         for mount in await volumes.mounts_of(disk):
             await volumes.unmount(mount.directory, grace_s, self.limit_s)
@@ -168,15 +172,15 @@ class FileSystems:
         await self.release(place, disk, grace_s)
 
     async def release(self, place: Place, disk: str, grace_s: float) -> None:
-        """Free the unmounted disk from other namespaces. Raises `HostError`."""
+        """Remove remaining mounts of the disk from other mount namespaces. Raises `HostError`."""
         directories = [volume.directory for volume in self.volumes]
         await release_disk(place, disk, directories, grace_s, self.limit_s)
 
     async def release_unmounted(self, place: Place, disk: str, grace_s: float) -> None:
-        """Free the volumes that were unmounted by hand, and those below them. Raises `HostError`.
+        """Release manually unmounted volumes, and those nested in them. Raises `HostError`.
 
-        One that lives on in another namespace would be mounted a second time through a new loop
-        device, which destroys it.
+        A file system that is still mounted in another namespace would be mounted a second time
+        through a new loop device, which corrupts it.
         """
         ours = await self.mounted(place)
         lost = [volume.directory for volume in self.volumes if volume.directory not in ours]
@@ -202,8 +206,8 @@ def _is_ours(device: str) -> bool:
 class _Making:
     """Creates the file systems of blank volumes during one activation.
 
-    This needs a consent that was never used. Otherwise a disk that became blank by accident would
-    be emptied on the other side too. One consent is enough for all volumes that are blank now.
+    This needs an unused consent. Otherwise a disk that was wiped by accident would be formatted,
+    which also erases the other side. One consent covers all volumes that are currently blank.
     """
 
     def __init__(
@@ -230,7 +234,8 @@ class _Making:
             await check_consent(place, self._permit, consent, what)
         await self._refuse_data(volume)
         if not self._may:
-            # All long reads come first, so that a start that ends during one keeps its consent.
+            # Do all long reads first, so that a start that is interrupted during one has not
+            # consumed its consent.
             for other in self._systems.volumes:
                 if other.extent.end <= self._size:
                     await self._scan(other)
@@ -241,7 +246,7 @@ class _Making:
         place.events.emit("mirror_formatted", resource=place.name, kind=system.kind, volume=name)
 
     async def _scan(self, volume: DiskVolume) -> Scanned:
-        """Read a volume once, from the served file: its loop device would hide the holes."""
+        """Scan a volume once. Read the exported file, because a loop device hides sparse holes."""
         place, extent = self._place, volume.extent
         if extent not in self._scans:
             what, timeout_s = volume.label(place.name), volume.system.mount_timeout_s

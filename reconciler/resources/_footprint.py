@@ -1,4 +1,4 @@
-"""Reads from a spec where a workload runs outside its runner, and warns of what is out of reach."""
+"""Finds in a spec what a workload runs outside its runner, and warns of what cannot be tracked."""
 
 import re
 import shlex
@@ -60,10 +60,11 @@ _BY_AGENT = {
 
 
 def of_scripts(start: str, stop: str | None, variables: Mapping[str, str]) -> Footprint:
-    """Return what one script starts and the other stops by name.
+    """Return the units, containers and domains that `start` starts and `stop` stops by name.
 
-    What is only started, such as a container engine, may serve others too. Without `stop` (None)
-    the command is the workload itself, and only a container that it runs counts.
+    Something that is started but never stopped, such as a container engine, may be shared with
+    others. If `stop` is None, the command is the workload itself, and only a container that it runs
+    counts.
     """
     started = set(_targets(start, variables, _STARTS if stop is not None else ("run",)))
     if stop is not None:
@@ -74,10 +75,11 @@ def of_scripts(start: str, stop: str | None, variables: Mapping[str, str]) -> Fo
 
 
 def of_calls(start: Sequence[Call], stop: Sequence[Call], *, is_resident: bool = True) -> Footprint:
-    """Return what a start starts and its stop surely stops, and the container that it ends with.
+    """Return what the start calls start and the stop calls always stop, plus a final container.
 
-    A container that is only started in the background may be a dependency that others share. One
-    that ends before the start does is a helper, whose name anything else may use afterwards.
+    The final container is the one that the start runs last, in the foreground. A container that is
+    only started in the background may be a shared dependency. One that exits before the start ends
+    is a helper, whose name may be reused afterwards.
     """
 
     def named(calls: Iterable[Call], verbs: tuple[str, ...]) -> set[tuple[str, str]]:
@@ -99,7 +101,7 @@ def _footprint(targets: set[tuple[str, str]]) -> Footprint:
 
 
 def _unconditional(text: str) -> str:
-    """Return the text without what depends on a condition, such as being a daemon's last user."""
+    """Return the text without conditional commands, such as stopping a daemon if it is unused."""
     kept, depth = [], 0
     for part in re.split(r"((?<![\w./-])(?:then|fi)(?![\w./-]))", _code(text)):
         if part in ("then", "fi"):
@@ -126,7 +128,7 @@ def _targets(
 
 
 def _named(command: Sequence[str], verbs: tuple[str, ...]) -> Iterator[tuple[str, str]]:
-    """Yield (program, name) for what one command does with one of these verbs."""
+    """Yield (program, name) for each object to which the command applies one of these verbs."""
     called, words = command[0].rpartition("/")[2], list(command[1:])
     program = "systemctl" if called == "service" else called
     words = words[1::-1] if called == "service" else words
@@ -148,7 +150,7 @@ def _named(command: Sequence[str], verbs: tuple[str, ...]) -> Iterator[tuple[str
 
 
 def _options(words: list[str], *, is_run: bool) -> tuple[dict[str, str], list[str]]:
-    """Split the arguments of an engine's command. Those after an image are the container's own."""
+    """Parse the arguments of a container engine's command, up to the image name."""
     options, operands, left = dict[str, str](), list[str](), list(words)
     while left and not (is_run and operands):
         word = left.pop(0)
@@ -178,7 +180,7 @@ def _code(text: str) -> str:
 
 
 def of_agent(agent: str, parameters: Mapping[str, str], resource: str) -> Footprint:
-    """Return the pid files and the container that an OCF agent's parameters name."""
+    """Return the PID files and the container that an OCF agent's parameters name."""
     name = agent.removeprefix("heartbeat:")
     files = [
         value
@@ -194,7 +196,7 @@ def of_agent(agent: str, parameters: Mapping[str, str], resource: str) -> Footpr
 
 
 def gaps(text: str, agent: str = "") -> tuple[ReadinessWarning, ...]:
-    """Return a warning for each way in which a script or a known agent leaves its runner."""
+    """Return a warning for each way in which a script or known agent escapes from its runner."""
     code = "\n".join(line[:_MAX_LINE] for line in _code(text).splitlines())
     found = [advice for pattern, advice in _BY_TEXT.items() if re.search(pattern, code)]
     if known := _BY_AGENT.get(agent.removeprefix("heartbeat:")):

@@ -1,7 +1,7 @@
 """Grows a mirrored disk to the size in its spec while it is in use.
 
-The order is: the other side, this side, the loop devices, the file systems. Each step is checked
-again and again, so that the owner of the group finishes what an earlier owner began. `_mirrored`
+The order is: the secondary, the primary, the loop devices, the file systems. Each step is checked
+periodically, so that a new owner of the group finishes what an earlier owner began. `_mirrored`
 calls this while the disk is active.
 """
 
@@ -17,30 +17,33 @@ from reconciler.resources._file_systems import DiskVolume, FileSystems
 from reconciler.resources._scanning import Progress
 from specs.scalars import format_size
 
-LOOK_EVERY_S = 2.0
-PLACE_TRIES, PLACE_PAUSE_S = 40, 0.25
-AGAIN_S = 30.0
-"""Pause after a failed step. A step that only waits for the other side is tried at every look."""
+POLL_INTERVAL_S = 2.0
+PLACE_TRIES, PLACE_BACKOFF_S = 40, 0.25
+RETRY_S = 30.0
+"""Backoff after a failed step.
 
-PATIENCE_S = 10.0
-"""The other side grows some seconds later. This is reported only if it takes longer."""
+A step that only waits for the secondary is retried at every poll.
+"""
+
+REPORT_AFTER_S = 10.0
+"""The secondary normally grows within seconds. Waiting for it is reported only after this time."""
 
 _ADDED = "the added range"
 
 
 class _Waits(Exception):
-    """The growth cannot continue yet. The message is one sentence."""
+    """The resize cannot continue yet. The message gives the reason in one sentence."""
 
 
 class Following:
-    """Grows a side that follows. The serving side may only grow after it."""
+    """Grows the secondary, which must grow before the primary."""
 
     def __init__(self, place: Place) -> None:
         self._place, self._progress = place, Progress(place, _ADDED)
         self._told = ("", "")
 
     async def look(self, name: str, size: int) -> None:
-        """Let the engine grow if that is due, and report a refusal once. Raises `HostError`."""
+        """Ask the engine to grow if needed, and report a refusal once. Raises `HostError`."""
         place = self._place
         view = await place.host.mirrors.view(name)
         if view is None or view.serves or view.header.size >= size:
@@ -49,7 +52,7 @@ class Following:
         try:
             await _ask(place, name, view, size, self._progress)
         except HostError as error:
-            # While it is connected, the serving side waits for it and the replication goes on.
+            # While the secondary is connected, the primary waits for it and replication continues.
             follows = bool(view.details.get("connected"))
             told = ("waits" if follows else "alone", str(error))
             if told != self._told and follows:
@@ -61,7 +64,8 @@ class Following:
 
 async def _ask(place: Place, name: str, view: EngineView, size: int, progress: Progress) -> bool:
     """Ask the engine to grow. Return False while it still reads the added range."""
-    # Engines outlive upgrades. Only a device has `room`, and may have data behind the mirror.
+    # The engine may predate an upgrade. Only a device has `room`, and only a device may hold data
+    # beyond the end of the mirror.
     if view.details.get("room") and not view.details.get("checks_growth"):
         raise HostError(
             "its engine was started before the upgrade, and would not check the added range; "
@@ -77,7 +81,7 @@ async def _ask(place: Place, name: str, view: EngineView, size: int, progress: P
 
 
 async def keep_following(place: Place, plan: Callable[[Place], MirrorPlan]) -> None:
-    """Grow a side that follows whenever its spec says so, for ever."""
+    """Grow the secondary whenever the size in its spec increases. Never returns."""
     told, following = "", Following(place)
     while True:
         try:
@@ -86,12 +90,12 @@ async def keep_following(place: Place, plan: Callable[[Place], MirrorPlan]) -> N
             told = ""
         except (HostError, ResourceError) as error:
             told = _tell(place, str(error), told)
-        await place.clock.sleep(LOOK_EVERY_S)
+        await place.clock.sleep(POLL_INTERVAL_S)
 
 
 @dataclass(slots=True)
 class Growing:
-    """Grows the serving side. `systems` are its mounted file systems."""
+    """Grows the primary. `systems` are its mounted file systems."""
 
     place: Place
     permit: Permit
@@ -104,24 +108,24 @@ class Growing:
         self._progress = Progress(self.place, _ADDED)
 
     async def keep(self) -> None:
-        """Run for ever."""
+        """Check periodically whether the disk must grow. Never returns."""
         told, since = "", self.place.clock.now()
         while True:
-            pause, now = LOOK_EVERY_S, self.place.clock.now()
+            pause, now = POLL_INTERVAL_S, self.place.clock.now()
             try:
                 await self.look()
                 told, since = "", now
             except PermitExpired:
                 pass
             except _Waits as reason:
-                if now - since >= PATIENCE_S:
+                if now - since >= REPORT_AFTER_S:
                     told = _tell(self.place, str(reason), told)
             except Exception as error:  # noqa: BLE001 - another task answers the engine
-                told, pause = _tell(self.place, str(error) or repr(error), told), AGAIN_S
+                told, pause = _tell(self.place, str(error) or repr(error), told), RETRY_S
             await self.place.clock.sleep(pause)
 
     async def look(self) -> None:
-        """Do every step that is due and possible now."""
+        """Carry out every resize step that is needed and currently possible."""
         mirrors = self.place.host.mirrors
         view = await mirrors.view(self.place.name)
         if not self.permit.is_valid() or view is None or not view.serves or view.over:
@@ -160,12 +164,12 @@ class Growing:
                         break
                     tries = 0
                     patience.extend(last.system.mount_timeout_s)
-                    await place.clock.sleep(PLACE_PAUSE_S)
+                    await place.clock.sleep(PLACE_BACKOFF_S)
             except _Waits as reason:
                 if all_fit:
                     break
                 told = _tell(place, str(reason), told)
-                await place.clock.sleep(PLACE_PAUSE_S)
+                await place.clock.sleep(PLACE_BACKOFF_S)
             except HostError as error:
                 _tell(place, str(error), told)
                 break
@@ -210,7 +214,7 @@ class Growing:
 
 
 def _tell(place: Place, reason: str, told: str) -> str:
-    """Report a reason once."""
+    """Report why the disk cannot grow, once for each reason."""
     if reason != told:
         place.events.emit("mirror_growth_waits", resource=place.name, reason=reason)
     return reason

@@ -1,4 +1,4 @@
-"""What a virtual machine is made of: its fields, and the arguments that they mean to QEMU."""
+"""The hardware fields of a virtual machine, and their translation to QEMU arguments."""
 
 from typing import Annotated, Literal
 
@@ -21,16 +21,16 @@ PRESS_EVERY_S = 5.0
 """A guest that is still booting does not notice its power button."""
 
 GRACE_SHARE = 0.8
-"""The part of `stopTimeout` in which the guest may shut down. The rest is for ending QEMU."""
+"""Fraction of `stopTimeout` in which the guest may shut down. The rest is for ending QEMU."""
 
 NO_KVM = "this server has no usable KVM"
 
 END_SHARE = 0.1
-"""The part of `stopTimeout` in which QEMU may write what it has cached, before it is killed."""
+"""Fraction of `stopTimeout` in which QEMU may flush its caches before it is killed."""
 
 
 def image_need(path: str) -> Need:
-    """Return what a server must have for a disk at this path."""
+    """Return the prerequisite for a disk image at this path."""
     return Need(LackCode.DEVICE if path.startswith("/dev/") else LackCode.FILE, path)
 
 
@@ -46,11 +46,11 @@ class Disk(Model):
         "Format of the image.", default="raw", example="qcow2"
     )
     cache: Literal["none", "writeback", "writethrough"] = resource_field(
-        "Whether this server's memory caches the image. Only `none` is safe for an "
-        "image that several servers see.",
+        "Whether the host's page cache is used for the image. Only `none` is safe for an image "
+        "that several servers can access.",
         default="none",
     )
-    read_only: bool = resource_field("Whether the guest may only read it.", default=False)
+    read_only: bool = resource_field("Whether the disk is read-only for the guest.", default=False)
 
     def arguments(self, number: int) -> list[str]:
         """Return QEMU's arguments for this disk."""
@@ -68,7 +68,7 @@ class Disk(Model):
 
 
 class Hardware(ResourceType):
-    """The parts of a virtual machine."""
+    """The virtual hardware of a machine."""
 
     memory: Annotated[ByteSize, Field(ge=1 << 20)] | None = resource_field(
         "Memory of the guest.",
@@ -77,14 +77,14 @@ class Hardware(ResourceType):
         default_text="required without `domain`",
     )
     cpus: Annotated[int, Field(ge=1, le=1024)] = resource_field(
-        "Processors of the guest.", default=1, example=2
+        "Number of virtual CPUs.", default=1, example=2
     )
     cpu: Annotated[str, Field(pattern=r"^[A-Za-z0-9][-A-Za-z0-9_.,+=]*$")] = resource_field(
-        "Model of the processors, as QEMU names it. `max` has all that this server offers.",
+        "CPU model, as QEMU names it. `max` enables all features that this server offers.",
         default="max",
     )
     machine: Annotated[str, Field(pattern=r"^[a-z0-9][-A-Za-z0-9_.,=]*$")] = resource_field(
-        "Kind of the machine, as QEMU names it.", default="q35", example="pc-q35-7.2"
+        "Machine type, as QEMU names it.", default="q35", example="pc-q35-7.2"
     )
     disks: tuple[Disk, ...] = resource_field(
         "Disks of the guest, in order: /dev/vda, /dev/vdb ...",
@@ -92,18 +92,18 @@ class Hardware(ResourceType):
         example=[{"image": "/srv/data/mail.qcow2", "format": "qcow2"}],
     )
     arguments: Annotated[tuple[Argument, ...], Field(max_length=1024)] = resource_field(
-        "More arguments for QEMU, such as those of a network card.",
+        "Additional QEMU arguments, for example for a network card.",
         default=(),
         example=["-nic", "bridge,br=br0,model=virtio-net-pci"],
     )
     accelerator: Literal["auto", "kvm", "tcg"] = resource_field(
-        "What runs the guest. auto: KVM where it can be used, else TCG. kvm: a server "
-        "without it does not start the machine.",
+        "QEMU accelerator. auto: KVM where available, otherwise TCG. kvm: the machine does not "
+        "start on a server without KVM.",
         default="auto",
     )
-    program: Argument = resource_field("QEMU's program.", default="qemu-system-x86_64")
+    program: Argument = resource_field("The QEMU executable.", default="qemu-system-x86_64")
     user: Annotated[str, Field(min_length=1)] | None = resource_field(
-        "User, by name or number, that QEMU runs as. The images must be theirs.",
+        "User, by name or number, that QEMU runs as. This user must own the images.",
         default=None,
         example="vms",
         default_text="the agent's user",
@@ -129,7 +129,10 @@ class Hardware(ResourceType):
         )
 
     def command_line(self, name: str, accelerator: str) -> tuple[str, ...]:
-        """Return QEMU's command. Its sockets are relative, because their paths must be short."""
+        """Return QEMU's command line.
+
+        Socket paths are relative, because their length is limited.
+        """
         words = [self.program, "-name", name, "-nodefaults", "-no-user-config"]
         words += ["-display", "none", "-machine", self.machine, "-accel", accelerator]
         words += ["-cpu", self.cpu, "-smp", str(self.cpus), "-m", f"{(self.memory or 0) // 1024}k"]

@@ -1,8 +1,9 @@
-"""Drives a `virtual-machine` that is a domain of libvirt.
+"""Controls a `virtual-machine` that is a libvirt domain.
 
-People and other programs use the same daemon, so a domain may be started, paused or migrated at any
-time. Invariants: a guest begins to run only under a permit; paused memory is resumed only if the
-last owner has just sent it; a domain that is known to run on another server is not booted here.
+Administrators and other programs use the same daemon, so a domain may be started, paused or
+migrated at any time. Invariants: a guest starts running only under a permit; a paused guest is
+resumed only if the previous owner has just migrated it here; a domain that is known to run on
+another server is not booted here.
 """
 
 import asyncio
@@ -31,11 +32,11 @@ from reconciler.resources._stopping import (
     report_kill,
 )
 
-LOOK_EVERY_S = 5.0
-AGAIN_S = 0.1
+POLL_INTERVAL_S = 5.0
+RETRY_S = 0.1
 SETTLE_S = 30.0
-"""How long a domain that a migration has brought is left alone: what this server knows of the owner
-may be from before that migration."""
+"""Grace period for a domain that has just migrated here, since the known owner may be outdated.
+"""
 
 _ALIVE = (DomainState.RUNNING, DomainState.BUSY)
 _LEFT = (DomainState.MOVED, DomainState.UNDEFINED)
@@ -54,7 +55,7 @@ _STATES = {
 
 @dataclass(frozen=True, slots=True)
 class LibvirtMachine:
-    """One domain at its place. The methods are those of `ResourceType`."""
+    """A libvirt domain with its resource context. The methods are those of `ResourceType`."""
 
     place: Place
     domain: str
@@ -86,7 +87,8 @@ class LibvirtMachine:
                 return ResourceState.FAILED, f"its QEMU has ended; {error}"
             return ResourceState.UNKNOWN, f"its QEMU runs on; {error}"
         if state in _LEFT:
-            # Any other state would be repaired, with a second guest on the same disks.
+            # Any other state would trigger a repair, which would start a second guest on the same
+            # disks.
             text = "somebody has migrated it away: migrate it back, or let its group follow with "
             return ResourceState.UNKNOWN, f"{text}clusterctl move {self.place.group} --to SERVER"
         return _STATES[state]
@@ -131,7 +133,7 @@ class LibvirtMachine:
     # -- start ---------------------------------------------------------------------------------
 
     async def prepare(self) -> None:
-        """Do nothing: the checks are for a boot, and must not hold up a guest that is there."""
+        """Do nothing: the checks apply to a boot, and must not delay a running guest."""
 
     async def activate(self, permit: Permit) -> None:
         domains, claim = self._domains, self._claim()
@@ -153,9 +155,9 @@ class LibvirtMachine:
             await domains.resume(self.domain, permit)
 
     async def _settled(self) -> DomainState:
-        """Return the state once libvirt has finished its job. The start's time-out ends this."""
+        """Return the state once libvirt has finished its job. The start timeout limits the wait."""
         while (state := (await self._domains.look(self.domain)).state) is DomainState.BUSY:
-            await self.place.clock.sleep(AGAIN_S)
+            await self.place.clock.sleep(RETRY_S)
         return state
 
     async def _create(self, permit: Permit) -> None:
@@ -184,7 +186,7 @@ class LibvirtMachine:
         self._domains.disclaim(self.place.name)
 
     async def _shut_down(self, domain: str) -> None:
-        """Ask the guest until its QEMU has ended. A paused guest can't react."""
+        """Request a shutdown repeatedly until QEMU has exited. A paused guest cannot respond."""
         while self._domains.pid(domain) is not None:
             with suppress(HostError):  # a daemon that restarts is no reason to kill the guest
                 if (await self._domains.look(domain)).state not in _ALIVE:
@@ -220,7 +222,7 @@ class LibvirtMachine:
     # -- on the other servers ------------------------------------------------------------------
 
     async def follow(self) -> None:
-        """End a second guest beside the owner's, and a copy that nobody is going to resume."""
+        """On a standby, end a duplicate of the owner's guest or an abandoned migration copy."""
         place, since = self.place, None
         while True:
             try:
@@ -232,9 +234,9 @@ class LibvirtMachine:
                     booted = view.state is DomainState.RUNNING and not view.arrived
                     if booted or place.clock.now() - since >= SETTLE_S:
                         await self._end_stray(view)
-                await self._wait(self.domain, LOOK_EVERY_S)
+                await self._wait(self.domain, POLL_INTERVAL_S)
             except HostError:
-                await place.clock.sleep(LOOK_EVERY_S)  # `readiness` reports it
+                await place.clock.sleep(POLL_INTERVAL_S)  # `readiness` reports it
 
     async def find_stray(self) -> Stray | None:
         if not await self._runs_unclaimed():
@@ -258,7 +260,7 @@ class LibvirtMachine:
             await self._end_stray(view)
 
     async def _stray(self) -> DomainView | None:
-        """Return the domain if it is on this server, and should not be."""
+        """Return the domain if it is running on this server although it should not be."""
         if self._domains.pid(self.domain) is None or self._claim() is not None:
             return None
         view, now = await self._domains.look(self.domain), self.place.circumstances()
@@ -269,7 +271,8 @@ class LibvirtMachine:
         return view if is_second or is_stale else None
 
     async def _end_stray(self, view: DomainView) -> None:
-        # No shutdown: whatever this guest still writes, it writes over the data of the other.
+        # Skip the graceful shutdown: any further write of this guest would overwrite the other
+        # guest's data.
         await self._domains.end(self.domain, 0.0)
         self.place.events.emit(
             "stray_machine_ended",

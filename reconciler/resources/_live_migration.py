@@ -1,11 +1,11 @@
-"""Both halves of a live migration: the server that sends a machine, and the one that receives it.
+"""Live migration of a virtual machine, on both the source and the destination server.
 
-The receiving server starts the same machine without letting its guest run. The sending one copies
-the memory until little is left, pauses the guest, and sends the rest. Then its QEMU ends. The other
-one runs on only after its server got the group.
+The destination starts the same machine with its guest paused. The source copies the memory until
+little is left, pauses the guest, sends the rest, and then exits. The guest resumes on the
+destination only after that server owns the group.
 
-The copy is encrypted, and both ends show the certificate of their server: only the server that owns
-the group can send, and only the one that gets it can receive.
+The transfer is encrypted, and both ends present their server certificate: only the group's owner
+can send, and only the next owner can receive.
 """
 
 import asyncio
@@ -26,18 +26,22 @@ from specs.document import Model
 from specs.scalars import ByteSize, Duration, Name, Port
 
 KILL = StopPlan(signal=signal.SIGKILL, grace_s=0.0)
-"""A machine that was copied, or that only receives, has nothing to write any more."""
+"""A QEMU that has sent its guest away, or is only receiving one, has nothing to flush."""
 
 RECEIVER_WAIT_S = 30.0
-"""How long the other server has to get ready, while the guest runs on here. An agent of an older
-version never does."""
+"""Timeout for the destination to become ready, while the guest keeps running here.
+
+An older agent never becomes ready.
+"""
 
 FIRST_DOWNTIME_MS = 1
-PATIENT_PASSES = 3
-"""QEMU pauses a guest as soon as the rest fits into the downtime, although one more pass would
-leave almost nothing of a calm guest. So `downtime` is allowed only after these passes."""
+LOW_DOWNTIME_PASSES = 3
+"""QEMU pauses a guest once the rest fits into the downtime, even if another pass would shrink it.
 
-AGAIN_S = 0.1
+So the full `downtime` applies only after this many passes.
+"""
+
+RETRY_S = 0.1
 TELL_EVERY_S = 1.0
 UNLIMITED = 1 << 50
 SENDER = "sender"
@@ -56,41 +60,44 @@ def _encrypted(uri: str) -> str:
 
 
 class Migration(Model):
-    """How a virtual machine is copied to another server while it runs."""
+    """Settings for the live migration of a virtual machine."""
 
     port: Port = live_field(
-        "TCP port of the receiving server; each machine needs its own.", default=49152
+        "TCP port on the destination server. Each machine needs its own port.", default=49152
     )
     network: Name | None = live_field(
-        "Network that carries the memory of the guest, encrypted.",
+        "Network over which the guest's memory is sent, encrypted.",
         default=None,
         example="private",
         default_text="the first that both servers have, by name",
     )
     downtime: Annotated[Duration, Field(ge=0.001, le=60)] = live_field(
-        "Time for which the guest may be paused while the rest of its memory is sent. "
-        "The change of its server adds some 50 ms.",
+        "Maximum time for which the guest is paused while the last of its memory is sent. The "
+        "change of ownership adds about 50 ms.",
         default=0.03,
         example="30ms",
     )
     bandwidth: ByteSize = live_field(
-        "Bytes a second that the copy may use; 0 is no limit.", default=0, example="100MiB"
+        "Bandwidth limit of the migration in bytes per second; 0 means no limit.",
+        default=0,
+        example="100MiB",
     )
     timeout: Annotated[Duration, Field(ge=1, le=86400)] = live_field(
-        "Time that the copy may take. Then the machine is stopped and started instead.",
+        "Timeout for the migration. When it expires, the machine is stopped and started on the "
+        "destination instead.",
         default=600.0,
         example="10m",
     )
     uri: Annotated[str, AfterValidator(_encrypted)] | None = live_field(
-        "For a `domain`: how libvirt reaches the libvirt of the next server, over TLS or SSH. "
-        "`{server}` stands for its name, `{address}` for its address in `network`.",
+        "For a `domain`: the libvirt URI of the destination server, over TLS or SSH. `{server}` "
+        "is replaced by its name, `{address}` by its address in `network`.",
         default=None,
         example="qemu+ssh://{server}/system",
         default_text=LIBVIRT_URI,
     )
     tunnel: bool = live_field(
-        "For a `domain`: whether the memory goes through the connection to `uri`. That is slower, "
-        "but needs no `port`, and no certificates for QEMU.",
+        "For a `domain`: whether the memory is tunnelled through the connection to `uri`. This is "
+        "slower, but needs no `port` and no certificates for QEMU.",
         default=False,
     )
 
@@ -102,14 +109,14 @@ class Migration(Model):
         return Route(target, uri, receiver, self.downtime, self.bandwidth)
 
     def address(self, place: Place, source: str, target: str) -> str:
-        """Return where `target` receives machines of `source`, as QEMU writes it.
+        """Return the address, in QEMU's syntax, at which `target` receives from `source`.
 
         Raises `HostError`.
         """
         return f"tcp:{self.host(place, source, target)}:{self.port}"
 
     def host(self, place: Place, source: str, target: str) -> str:
-        """Return the address of `target`, as a URI has it. Raises `HostError`."""
+        """Return the address of `target` in URI syntax. Raises `HostError`."""
         servers = place.servers()
         theirs = servers.get(target, {})
         common = sorted(set(servers.get(source, {})) & set(theirs))
@@ -124,10 +131,11 @@ class Migration(Model):
 async def send(place: Place, plan: Migration, to: str, tell: Callable[[str], None]) -> None:
     """Copy the running machine to another server. Return once it has arrived there completely.
 
-    Its guest is paused then. Raises `HostError` if it did not arrive: then it runs on here.
+    The guest is paused at that point. Raises `HostError` if the migration failed; the guest then
+    keeps running here.
     """
     machines, name = place.host.virtual_machines, place.name
-    # The return path tells this side that the other one has understood everything.
+    # The return path lets the destination confirm that it has loaded the whole state.
     wanted = _on("return-path", "auto-converge", "events")
     await machines.ask(name, "migrate-set-capabilities", wanted)
     limits = {"downtime-limit": FIRST_DOWNTIME_MS}
@@ -139,7 +147,7 @@ async def send(place: Place, plan: Migration, to: str, tell: Callable[[str], Non
         await machines.ask(name, "migrate-set-parameters", peer)
         async with asyncio.timeout(plan.timeout):
             await _connect(place, plan.host(place, place.server, to).strip("[]"), plan.port)
-            # Not earlier: each try to connect has events of its own.
+            # Do this only now, because each connection attempt emits its own events.
             async with machines.listen(name) as next_event:
                 await _until_copied(
                     place, plan, next_event, lambda done: tell(f"{done} copied to {to}")
@@ -154,18 +162,18 @@ async def send(place: Place, plan: Migration, to: str, tell: Callable[[str], Non
 
 
 async def _connect(place: Place, host: str, port: int) -> None:
-    """Begin the copy as soon as the other server waits for it."""
+    """Start the migration as soon as the destination is listening."""
     deadline = place.clock.now() + RECEIVER_WAIT_S
     reasons: dict[str, None] = {}  # in order, each one once
     while reason := await _begin(place, host, port):
         reasons[reason] = None
         if place.clock.now() > deadline:
             raise HostError(f"the other server is not ready: {'; '.join(reasons)}")
-        await place.clock.sleep(AGAIN_S)
+        await place.clock.sleep(RETRY_S)
 
 
 async def _begin(place: Place, host: str, port: int) -> str:
-    """Try once to begin the copy. Return why it has not begun, or ""."""
+    """Try once to start the migration. Return the reason for a failure, or ""."""
     machines = place.host.virtual_machines
     try:
         uri = await machines.connect(place.name, host, port)
@@ -173,7 +181,7 @@ async def _begin(place: Place, host: str, port: int) -> str:
         return str(error)
     await machines.ask(place.name, "migrate", {"uri": uri})
     while (found := await _progress(place)).get("status") == "setup":
-        await place.clock.sleep(AGAIN_S / 10)
+        await place.clock.sleep(RETRY_S / 10)
     if found.get("status") not in NOT_BEGUN:
         return ""
     return str(found.get("error-desc", "no reason was given"))
@@ -182,13 +190,13 @@ async def _begin(place: Place, host: str, port: int) -> str:
 async def _until_copied(
     place: Place, plan: Migration, next_event: NextEvent, tell: Callable[[str], None]
 ) -> None:
-    """Return at the moment when the copy is complete: its guest is paused."""
+    """Wait until the migration is complete. The guest is paused at that point."""
     while True:
         found = await _progress(place)
         status, memory = found.get("status"), found.get("ram", {})
         if total := int(memory.get("total", 0)):
             tell(f"{100 - 100 * int(memory['remaining']) // total} % of its memory is")
-        if status == "active" and memory.get("dirty-sync-count", 0) > PATIENT_PASSES:
+        if status == "active" and memory.get("dirty-sync-count", 0) > LOW_DOWNTIME_PASSES:
             allowed = {"downtime-limit": round(plan.downtime * 1000)}
             await place.host.virtual_machines.ask(place.name, "migrate-set-parameters", allowed)
         with suppress(TimeoutError):
@@ -209,7 +217,7 @@ async def _progress(place: Place) -> Mapping[str, Any]:
 
 
 async def receive(place: Place, plan: Migration, owner: str) -> None:
-    """Let the machine that was started for it wait for its memory, which only `owner` may send."""
+    """Make the destination QEMU listen for the migration, accepting only `owner` as the source."""
     machines, name = place.host.virtual_machines, place.name
     # Without `late-block-activate` QEMU would lock the images before its server has the group.
     await machines.ask(name, "migrate-set-capabilities", _on("return-path", "late-block-activate"))

@@ -1,7 +1,7 @@
-"""The serving side of a mirror: promotes it, mounts it, and answers its engine's questions.
+"""The primary of a mirror: promotes it, mounts it, and handles its engine's requests.
 
-`mirror-disk` and `hybrid-disk` share this on the owner. The store's record decides which side may
-serve, and each commit compares the ownership of the group.
+`mirror-disk` and `hybrid-disk` both use this on the owner. The mirror's record in the store decides
+which side may be primary, and each commit is conditional on the ownership of the group.
 """
 
 import asyncio
@@ -37,7 +37,7 @@ from reconciler.resources._file_systems import FileSystems
 from reconciler.resources._growing import Growing
 
 OWN_ENGINE = (Need(LackCode.DEVICE, "/dev/fuse"),)
-"""What the engine that comes with clusterctl needs from a server."""
+"""The prerequisites of the built-in mirror engine."""
 
 RETRY_S = 0.05
 RECORD_TRIES = 20
@@ -102,10 +102,10 @@ def serving_side(spec: MirroredDisk, plan: Callable[[Place], MirrorPlan]) -> "Se
 
 @dataclass(frozen=True, slots=True)
 class ServingSide:
-    """One mirror with its file systems, as its spec wants it.
+    """The primary of one mirror and its file systems, as described by the spec.
 
-    `plan` raises `ResourceError`. `grace_s` is the time in seconds that users of the disk have to
-    end.
+    `plan` raises `ResourceError`. `grace_s` is the time in seconds that processes using the disk
+    have to exit.
     """
 
     plan: Callable[[Place], MirrorPlan]
@@ -136,10 +136,10 @@ class ServingSide:
     async def activate(
         self, place: Place, permit: Permit, make_ready: Callable[[], Awaitable[None]]
     ) -> None:
-        """Serve and mount the disk.
+        """Promote this side to primary and mount the disk.
 
-        `make_ready` returns once the engine runs. It is called only if the engine does not serve at
-        this epoch yet.
+        `make_ready` returns once the engine runs. It is called only if the engine is not yet
+        primary at this epoch.
         """
         view = await place.host.mirrors.view(place.name)
         while self._serves_another(place, view):
@@ -166,7 +166,7 @@ class ServingSide:
             raise
 
     def _serves_another(self, place: Place, view: EngineView | None) -> bool:
-        """Return whether the mirror that had this name before has not stopped yet."""
+        """Return whether an earlier mirror with the same name is still active."""
         if view is None or not view.serves or view.disk is None:
             return False
         try:
@@ -211,7 +211,7 @@ class ServingSide:
             permit.check()
 
     def _misfit(self, view: EngineView, plan: MirrorPlan) -> str | None:
-        """Return why the engine's disk is not the one that the spec describes, or None."""
+        """Return how the engine's disk conflicts with the spec, or None if it matches."""
         if view.disk not in (None, plan.data):
             return f"its engine uses {view.disk}, not {plan.data}"
         starts = {volume.extent.offset: volume.extent.name for volume in self.systems.volumes}
@@ -228,7 +228,7 @@ class ServingSide:
     async def _note_new(self, place: Place, permit: Permit) -> None:
         """Record a new disk before its very first start.
 
-        So a consent can still be given later, while the disk is blank.
+        This allows `formatConsent` to be set later, as long as the disk is blank.
         """
         try:
             await place.consents.begin(place.name, place.group, permit.epoch)
@@ -264,7 +264,7 @@ class ServingSide:
         await self.systems.mount(place, permit, self.plan(place), view.path, view.header.size)
 
     async def deactivate(self, place: Place, epoch: int) -> None:
-        """End the service of this epoch or an earlier one. The engine keeps running, to follow."""
+        """Demote a primary of this or an earlier epoch. The engine keeps running as a secondary."""
         view = await place.host.mirrors.view(place.name)
         if view is not None and view.serves and view.epoch > epoch:
             return
@@ -293,11 +293,11 @@ class ServingSide:
         await self._stop(place, view.epoch, deadline - place.clock.now())
 
     async def _stop(self, place: Place, epoch: int, left_s: float) -> None:
-        """Stop the engine's service.
+        """Tell the engine to stop being primary.
 
         An asynchronous mirror may still have to send its last writes. If they do not arrive in
-        time, the record names only this side, so a planned move does not take place. If that cannot
-        be stored now, the release does it (`decide.mirrors.tail`).
+        time, the record names only this side as current, which prevents a planned move. If that
+        cannot be stored now, it is stored when the group is released (`decide.mirrors.tail`).
         """
         plan = self.plan(place)
         owes = plan.asynchronous
@@ -324,23 +324,23 @@ class ServingSide:
             place.events.emit("mirror_tail_at_risk", resource=place.name, reason=reason)
 
     async def _is_stuck(self, place: Place) -> bool:
-        """Return whether the disk no longer answers, so that it cannot be unmounted in order."""
+        """Return whether the disk is unresponsive, so that it cannot be unmounted cleanly."""
         view = await place.host.mirrors.view(place.name)
         return view is None or not view.serves or view.suspended or bool(view.over)
 
     # -- the engine's questions --------------------------------------------------------------------
 
     async def keep(self, place: Place, permit: Permit) -> None:
-        """Run for ever: answer the engine, let the disk grow, and record its used consent."""
+        """Handle the engine's requests, grow the disk, and mark the consent used. Never returns."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._answer(place))
             tasks.create_task(Growing(place, permit, self.plan, self.systems).keep())
             tasks.create_task(spend_consent(place, permit, self.systems.consent))
 
     async def _answer(self, place: Place) -> None:
-        """Answer the engine's questions for ever.
+        """Handle the engine's requests. Never returns.
 
-        Each answer compares the ownership in its transaction, so no permit is needed.
+        Each transaction is conditional on the ownership, so no permit is needed.
         """
         while True:
             await self._attend(place)
@@ -348,7 +348,7 @@ class ServingSide:
 
     @asynccontextmanager
     async def _attending(self, place: Place) -> AsyncIterator[None]:
-        """Answer the engine's questions meanwhile: the peer may be lost at any moment."""
+        """Handle the engine's requests in the background, as the peer may be lost at any time."""
         task = asyncio.create_task(self._attend(place))
         try:
             yield

@@ -1,4 +1,4 @@
-"""What the exit codes of OCF resource agents mean, and for which servers."""
+"""Interprets the exit codes of OCF resource agents, including which servers a failure affects."""
 
 import re
 
@@ -24,15 +24,17 @@ _MEANINGS = {
 _REFUSALS = (2, 3, 4, 5, 6)
 _EXIT_REASON = "ocf-exit-reason:"
 _STAMP = re.compile(r"^[A-Z][a-z]{2} +[0-9]+ [0-9:]{8} ")
-"""The date with which the library of the agents begins a message."""
+"""The timestamp that the OCF shell library puts before each message."""
 
-_MOST_OVERDUE = 2
-"""Monitors in a row that may take too long before the resource has failed: one may have met a busy
-server."""
+_MAX_OVERDUE = 2
+"""Limit of consecutive monitor timeouts before the resource fails.
+
+A single timeout may just mean that the server is busy.
+"""
 
 
 def is_refusal(code: int | None) -> bool:
-    """Return whether the agent did not even try, so that another try on this server is in vain."""
+    """Return whether the agent refused the action, so that a retry on this server is pointless."""
     return code in _REFUSALS
 
 
@@ -46,7 +48,7 @@ def explained(code: int | None, output: str) -> str:
 
 
 def reason_in(output: str) -> str:
-    """Return what the agent gave as its reason, else its last words, or ""."""
+    """Return the agent's exit reason, or else its last output, or ""."""
     lines = [_STAMP.sub("", line.strip()) for line in output.splitlines() if line.strip()]
     told = [line.partition(_EXIT_REASON)[2].strip() for line in lines if _EXIT_REASON in line]
     last = next((line for line in reversed(told) if line), lines[-1] if lines else "")
@@ -54,14 +56,14 @@ def reason_in(output: str) -> str:
 
 
 def is_running(said: Sample) -> bool:
-    """Return whether a monitor has clearly said that the resource runs."""
+    """Return whether a monitor action clearly reported the resource as running."""
     return said.exit_code in _RUNS or said.exit_code == 191
 
 
 def heard_of(said: Sample, epoch: int, before: Heard | None) -> Heard:
-    """Judge the answer of a monitor about a resource that should run.
+    """Evaluate the result of a monitor action for a resource that should be running.
 
-    Without an answer the resource counts as running for a while: the server may be busy.
+    Without a result the resource still counts as running for a while, since the server may be busy.
     """
     if before is not None and before.epoch != epoch:
         before = None
@@ -69,7 +71,7 @@ def heard_of(said: Sample, epoch: int, before: Heard | None) -> Heard:
         return before or Heard(epoch, True, f"its monitor could not run: {said.reason}")
     if said.exit_code is None:
         overdue = (before.overdue if before is not None else 0) + 1
-        return Heard(epoch, overdue < _MOST_OVERDUE, f"its monitor: {said.reason}", overdue)
+        return Heard(epoch, overdue < _MAX_OVERDUE, f"its monitor: {said.reason}", overdue)
     if said.exit_code == SUCCESS:
         return Heard(epoch, True)
     text = f"its monitor: {explained(said.exit_code, said.output)}"

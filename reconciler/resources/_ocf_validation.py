@@ -1,6 +1,7 @@
 """Decides when an OCF agent's `validate-all` means that the resource cannot start on a server.
 
-Other cluster managers do not ask a standby, so agents often assume that their group runs.
+Other cluster managers do not validate on a standby, so agents often assume that their group is
+running locally.
 """
 
 import re
@@ -15,8 +16,10 @@ _NO_ADDRESS = "Cannot assign requested address"
 STAND_INS: Mapping[str, Mapping[str, str]] = {
     "heartbeat:nginx": {"status10url": "http://localhost/"},
 }
-"""Values for parameters whose default the agent refuses, though it starts with it. They are only
-for `validate-all`, which then goes on to its real checks."""
+"""Substitutes for parameter defaults that fail `validate-all` although the agent starts with them.
+
+They are used only for `validate-all`, so that it reaches its real checks.
+"""
 
 
 def is_below_any(values: Iterable[str], directories: Sequence[str]) -> bool:
@@ -30,8 +33,10 @@ def is_below_any(values: Iterable[str], directories: Sequence[str]) -> bool:
 def refuses(
     said: Sample, *, is_offered: bool, mount_points: Sequence[str], addresses: Sequence[str]
 ) -> bool:
-    """Return whether the answer is a refusal that would still hold once the group's disks and
-    addresses are here. An agent whose metadata do not offer the action may just not know it."""
+    """Return whether validation would still fail with the group's disks and addresses present.
+
+    An agent whose metadata does not list `validate-all` may simply not implement it.
+    """
     if said.exit_code in (None, SUCCESS, NOT_IMPLEMENTED):
         return False
     if not is_offered and said.exit_code != _NOT_INSTALLED:

@@ -1,4 +1,4 @@
-"""Tells a port that another program has taken from one that the resource itself uses."""
+"""Distinguishes a port that another program occupies from one that the resource itself uses."""
 
 from collections.abc import Sequence
 
@@ -10,7 +10,7 @@ from reconciler.ports.inventory import Need, StartCheck
 async def look_for_with_ports(
     place: Place, runners: Runners, needs: Sequence[Need], ports: Sequence[Need]
 ) -> StartCheck:
-    """Look for `needs`, and for `ports` unless the resource runs here or starts meanwhile."""
+    """Check `needs`, and that `ports` are free unless the resource runs or is starting here."""
 
     async def is_absent() -> bool:
         return (await runners.observe(place.name)).state is RunnerState.ABSENT

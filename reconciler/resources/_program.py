@@ -1,4 +1,4 @@
-"""What all types that run programs share: their fields, exit codes, and the end of the output."""
+"""Fields, exit code handling and output helpers shared by resource types that run programs."""
 
 import signal
 from typing import Annotated
@@ -16,7 +16,9 @@ from specs.scalars import ByteSize
 class Program(ResourceType):
     """Where and how a program is executed."""
 
-    cwd: Directory = resource_field("Directory that it starts in.", default="/", example="/srv")
+    cwd: Directory = resource_field(
+        "Working directory of the program.", default="/", example="/srv"
+    )
     env: dict[VariableName, Argument] = resource_field(
         "Environment variables. Nothing is inherited from the agent.",
         default_factory=dict,
@@ -24,11 +26,12 @@ class Program(ResourceType):
         example={"LANG": "C.UTF-8"},
     )
     log_limit: Annotated[ByteSize, Field(ge=4096, le=2**30)] = resource_field(
-        "Size of a log file; one or more older ones are kept beside it.", default=2**20
+        "Maximum size of a log file before it is rotated. At least one older file is kept.",
+        default=2**20,
     )
 
     def _needs_program(self, name: str, code: LackCode = LackCode.PROGRAM) -> Need:
-        """Return the need for a program that is found as at the start."""
+        """Return the prerequisite for a program, resolved in the same way as at the start."""
         return Need(code, name, self.env.get("PATH", DEFAULT_PATH), self.cwd, compared=True)
 
 

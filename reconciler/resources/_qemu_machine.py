@@ -1,4 +1,4 @@
-"""Drives a `virtual-machine` whose QEMU the cluster starts itself, under a runner."""
+"""Controls a `virtual-machine` whose QEMU the cluster starts itself, under a runner."""
 
 import asyncio
 import signal
@@ -32,12 +32,12 @@ from reconciler.resources._stopping import (
 )
 from specs.program import DEFAULT_PATH
 
-LOOK_EVERY_S = 0.02
+POLL_INTERVAL_S = 0.02
 FOLLOW_EVERY_S = 0.5
 
 
 class QemuMachine:
-    """One QEMU at its place. The methods are those of `ResourceType`."""
+    """A QEMU process with its resource context. The methods are those of `ResourceType`."""
 
     def __init__(self, place: Place, hardware: Hardware, migration: Migration | None) -> None:
         self.place, self.hardware, self.migration = place, hardware, migration
@@ -93,7 +93,7 @@ class QemuMachine:
         await self._until("running")
 
     async def _resume(self, permit: Permit) -> None:
-        """Let the guest go on that was copied here. Without effect on one that runs already."""
+        """Resume the guest that was migrated here. Do nothing if it is already running."""
         while True:
             try:
                 await self._machines.ask(self._name, "cont", permit=permit)
@@ -101,7 +101,7 @@ class QemuMachine:
                 view = await self._runners.observe(self._name)
                 if view.state is not RunnerState.RUNNING:
                     raise ResourceError(f"{error}{last_words(self.place)}") from error
-                await self.place.clock.sleep(LOOK_EVERY_S)
+                await self.place.clock.sleep(POLL_INTERVAL_S)
             else:
                 break
         with suppress(HostError):
@@ -116,22 +116,22 @@ class QemuMachine:
             view = await self._runners.observe(self._name)
             if view.state is not RunnerState.RUNNING:
                 raise ResourceError(f"{_judge(view)[1]}{last_words(self.place)}")
-            await self.place.clock.sleep(LOOK_EVERY_S)
+            await self.place.clock.sleep(POLL_INTERVAL_S)
 
     async def migrate(self, epoch: int, to: str, tell: Callable[[str], None]) -> bool:
         view = await self._runners.observe(self._name)
         if self.migration is None or view.epoch != epoch:
             return False
         await send(self.place, self.migration, to, tell)
-        # Its guest is paused and its images are closed. Freeing its memory takes the longer the
-        # more it has, and the guest must not wait for that. `follow` removes the runner.
+        # The guest is paused and its images are closed. Freeing a large memory takes long, and must
+        # not add to the downtime. `follow` removes the runner.
         view = await self._runners.observe(self._name)
         if view.state is RunnerState.RUNNING and view.pid is not None:
             self._machines.discard(self._name, epoch, view.pid)
         return True
 
     async def follow(self) -> None:
-        """Wait for the machine wherever it is about to be copied to."""
+        """Start a receiving QEMU if the machine is about to be migrated to this server."""
         told = ""
         while True:
             now = self.place.circumstances()
@@ -158,7 +158,8 @@ class QemuMachine:
         if view.state is RunnerState.RUNNING and view.epoch is not None and view.epoch >= epoch:
             return
         await self._runners.stop(self._name, epoch, KILL)
-        # No right to run: it only waits, and no longer than its server is to get the group.
+        # This QEMU gets no right to run: it only waits, and only while this server is the group's
+        # destination.
         permit = Permit(epoch, lambda: self.place.circumstances().receives == epoch)
         workload = await self._workload("-incoming", "defer", "-S")
         await self._runners.start(self._name, workload, permit)
@@ -170,7 +171,7 @@ class QemuMachine:
             raise
 
     async def _forget(self) -> None:
-        """Remove a QEMU of a group that is elsewhere: it has ended, or waits for a copy in vain."""
+        """Remove an exited or needlessly waiting QEMU of a group that runs elsewhere."""
         view = await self._runners.observe(self._name)
         if view.epoch is None:
             return
@@ -236,7 +237,7 @@ class QemuMachine:
 
 
 async def _event(place: Place) -> None:
-    """Return at QEMU's next event. The runner tells when it has ended, so this does not."""
+    """Wait for QEMU's next event. Its exit is reported by the runner, not here."""
     try:
         async with place.host.virtual_machines.listen(place.name) as next_event:
             await next_event()

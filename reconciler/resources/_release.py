@@ -30,10 +30,10 @@ async def release_disk(
 async def release_share(
     place: Place, directory: str, source: str, limit_s: float, *, exclusive: bool
 ) -> None:
-    """Remove the copies that the unmount of a network file system has left.
+    """Remove the copies of an unmounted network file system from other mount namespaces.
 
-    If one stays, only an exclusive share raises `HostError`: any other is not worth a reset, and
-    gets only a part of the stop's timeout `limit_s`.
+    If a copy remains, only an exclusive share raises `HostError`. Any other share does not justify
+    resetting the server, and gets only a part of the stop timeout `limit_s`.
     """
     limit_s *= 0.7 if exclusive else 0.15
     mounts, known = place.host.remote_mounts, source if exclusive else ""
@@ -51,7 +51,7 @@ async def release_share(
 async def separate_mount(place: Place, source: str) -> Stray | None:
     """Look for a writable mount of an exclusive share whose resource does not run here.
 
-    It may be an administrator's, so it is never unmounted, and holds up no failover.
+    An administrator may have mounted it, so it is never unmounted and never blocks a failover.
     """
     where = await place.host.remote_mounts.writable_mount(source)
     return Stray(f"{source} is mounted on {where}", certain=False) if where else None

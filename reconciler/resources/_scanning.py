@@ -1,6 +1,6 @@
-"""Reads everything that mkfs may overwrite, for the types of disks.
+"""Scans the range of a disk that mkfs may overwrite, to verify that it is blank.
 
-A scan counts only within one start, which holds the disk throughout. It is never resumed, because
+A scan is valid only within one start, which holds the disk throughout. It is never resumed, because
 another server may have written in between. Its progress extends the start timeout instead.
 """
 
@@ -16,7 +16,7 @@ FIRST_EVENT_S, EVENT_EVERY_S = 5.0, 300.0
 
 @dataclass(slots=True)
 class Progress:
-    """Shows how far the scan of `what` is: in the status during a start, and in a few events."""
+    """Reports the progress of the scan of `what`, in the status and in occasional events."""
 
     place: Place
     what: str
@@ -35,7 +35,7 @@ class Progress:
 async def scan(
     place: Place, what: str, disk: str, timeout_s: float, begin: int = 0, end: int | None = None
 ) -> Scanned:
-    """Read a range up to its first data, and leave the start `timeout_s`. Raises `HostError`."""
+    """Scan a range until data is found, leaving `timeout_s` for the start. Raises `HostError`."""
     offset, progress = begin, Progress(place, what)
     while True:
         found = await place.host.volumes.scan(disk, offset, end)

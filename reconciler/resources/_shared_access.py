@@ -1,7 +1,8 @@
-"""This server's right to a disk that several servers see: claims, reserves, checks and releases it.
+"""Claims, reserves, checks and releases a shared disk for this server.
 
-`shared-disk` and `hybrid-disk` share this. Everything that a resource uses here is saved as a claim
-before its first step, and forgotten after everything was seen gone.
+`shared-disk` and `hybrid-disk` both use this. Everything that a resource uses on this server is
+saved as a claim before the first step. The claim is removed only after all of it is confirmed to be
+released.
 """
 
 from contextlib import suppress
@@ -13,15 +14,15 @@ from reconciler.ports.driver import Permit, PermitExpired, ResourceError
 from reconciler.ports.host import DiskGone, HostError
 from reconciler.resources._release import release_disk
 
-LOOK_EVERY_S = 10.0
+POLL_INTERVAL_S = 10.0
 
 
 @dataclass(frozen=True, slots=True)
 class SharedAccess:
-    """One disk, a device or a file, as a spec names it.
+    """Access to one shared disk, which is a device or a file named in a spec.
 
-    `key` names the resource in reservations. `grace_s` is the time that users of the disk have to
-    end, `limit_s` the time that one unmount may take.
+    `key` identifies the resource in reservations. `grace_s` is the time that processes using the
+    disk have to exit, and `limit_s` is the timeout for one unmount.
     """
 
     key: str
@@ -32,13 +33,13 @@ class SharedAccess:
     limit_s: float
 
     async def lost(self, place: Place, claim: Claim) -> str:
-        """Return why the disk no longer keeps others out, or "" if it does or never did."""
+        """Return why the disk's reservation was lost, or "" if it is held or there was none."""
         if not claim.reserved:
             return ""
         return await place.host.disks.reserved(claim.device, self.key, claim.epoch)
 
     async def look(self, place: Place, *, ours: bool) -> DiskView | None:
-        """Look at a device; return None for a file.
+        """Inspect the device; return None for a file.
 
         Raises `ResourceError` if the disk is used here in any other way.
         """
@@ -57,17 +58,17 @@ class SharedAccess:
         return found
 
     async def take(self, place: Place, permit: Permit, *, ours: bool = False) -> DiskView | None:
-        """Make the disk refuse other servers, if it can. Call `claim` first.
+        """Reserve the disk against other servers, if it supports that. Call `claim` first.
 
-        Nothing is read or written before that.
+        Nothing is read or written before the reservation.
         """
         disks, reserved = place.host.disks, ""
         if self.is_device and self.reserve:
             reserved = await disks.reserve(self.disk, self.key, permit)
         view = await self.look(place, ours=ours)
         if view is not None:
-            # Use the node from now on, not the name, which may be a link that leads elsewhere
-            # later.
+            # Use the device node from now on, because the name may be a symlink whose target
+            # changes later.
             if reserved and reserved != view.node:
                 raise HostError(f"{self.disk} was {reserved} a moment ago, and is {view.node} now")
             claim = disks.claims().get(place.name)
@@ -78,8 +79,8 @@ class SharedAccess:
     async def let_go(self, place: Place, claim: Claim) -> None:
         """Release the disk after this server has stopped using it.
 
-        Raises `HostError` if something still uses it. It also does if that is unknown and no
-        reservation keeps this server from writing.
+        Raises `HostError` if the disk is still in use, or if that is unknown and no reservation
+        prevents this server from writing.
         """
         node, problem = claim.node or claim.device, ""
         try:
@@ -108,20 +109,20 @@ class SharedAccess:
         view = await place.host.disks.look(device)
         if not view.taken:
             return view
-        # After an error the disk still counts as taken, as it was last seen.
+        # After an error, assume the last known state: the disk is still reserved.
         with suppress(HostError):
             await release_disk(place, view.node, (directory,), self.grace_s, self.limit_s)
             view = await place.host.disks.look(device)
         return view
 
     async def keep(self, place: Place, permit: Permit) -> None:
-        """Shut out old owners that have come back, from time to time.
+        """Periodically revoke the access of previous owners that have come back.
 
-        Return at once without a reservation.
+        Return at once if the disk uses no reservation.
         """
         told = ""
         while self.is_device and self.reserve:
-            await place.clock.sleep(LOOK_EVERY_S)
+            await place.clock.sleep(POLL_INTERVAL_S)
             if not permit.is_valid():
                 continue
             try:

@@ -1,7 +1,8 @@
-"""Follows a shell script into the local scripts that it calls, without running any.
+"""Statically analyses a shell script and the local scripts that it calls.
 
-A command is `sure` if it runs whenever the script does its work. Only those may lead to a stop:
-one wrapper often serves several workloads, and chooses between them.
+A command is `sure` if it runs unconditionally whenever the script succeeds. Only such commands may
+cause the cluster to stop something, because one wrapper often serves several workloads and chooses
+between them.
 """
 
 import asyncio
@@ -24,9 +25,9 @@ MAX_STATEMENTS = 5000
 _MAX_NESTING = 20
 _MAX_WORD = 4096
 _TURN = 100
-"""After this many statements, the agent's other tasks may run."""
+"""Yield to the agent's other tasks after this many statements."""
 UNKNOWN = "$?"
-"""Stands for a value that only the running script knows."""
+"""Placeholder for a value that is known only at run time."""
 
 _SYSTEM = ("/bin", "/sbin", "/usr/bin", "/usr/sbin")
 _SHELLS = ("sh", "bash", "dash", "ksh", "zsh")
@@ -62,7 +63,7 @@ _Statement = tuple[str, ...]
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A command with its variables replaced. `script` is "" in the text that was given."""
+    """A command with its variables expanded. `script` is "" for the top-level script."""
 
     words: tuple[str, ...]
     sure: bool
@@ -71,8 +72,11 @@ class Call:
 
 @dataclass(slots=True)
 class Calls:
-    """`texts` are the scripts that were read, by path. `unread` are those that a limit or an error
-    has hidden, and `looked` the paths that the result depends on."""
+    """The result of analysing a script.
+
+    `texts` are the scripts that were read, by path. `unread` are those skipped because of a limit
+    or an error, and `looked` are the paths that the result depends on.
+    """
 
     commands: list[Call] = field(default_factory=list)
     texts: dict[str, str] = field(default_factory=dict)
@@ -170,7 +174,8 @@ class _Walk:
                 if leaves and is_reached:
                     shell.may_have_ended |= head != "return"
                     break
-                # An exit with an error is a failed start or stop, and no choice of a workload.
+                # An exit with an error means that the start or stop failed; it does not select a
+                # workload.
                 shell.may_have_ended |= leaves and not re.fullmatch(r"[1-9]\d*", "".join(rest))
             is_chained = head == "&&"
         self._nesting -= 1
@@ -246,8 +251,10 @@ class _Walk:
     async def _find(
         self, name: str, shell: _Shell, variables: Mapping[str, str]
     ) -> tuple[str, str | None]:
-        """Return the path and text of a called script. A bare name in a system directory is a tool
-        of the distribution, and is not read."""
+        """Return the path and text of a called script.
+
+        A bare name in a system directory is a tool of the distribution, and is not read.
+        """
         found, path = self.found, name
         search = variables.get("PATH", DEFAULT_PATH).split(":")
         for place in [""] if "/" in name else [one for one in search if one not in _SYSTEM]:
@@ -276,12 +283,12 @@ class _Walk:
 
 
 def is_remote(variables: Mapping[str, str]) -> bool:
-    """Return whether clients with these variables may speak to another engine than the agent's."""
+    """Return whether these variables may point a client to another container engine than ours."""
     return any(map(variables.get, REMOTE_ENGINE))
 
 
 def assignments(text: str) -> dict[str, str]:
-    """Return the variables of an `EnvironmentFile=`."""
+    """Parse the variable assignments of a systemd `EnvironmentFile=`."""
     found = (_ASSIGNMENT.fullmatch(line.strip()) for line in text.splitlines())
     return {match[1]: match[2].strip("\"'") for match in found if match}
 
@@ -306,7 +313,7 @@ def _launched(words: list[str], variables: dict[str, str]) -> tuple[list[str], b
 
 
 def _choose(block: _Block, patterns: list[str]) -> None:
-    """Enter a branch of a `case`: surely, maybe, or not at all."""
+    """Record whether a branch of a `case` is taken always, possibly or never."""
     word = block.word
     if word is not None and "$" in word + "".join(patterns):
         block.word, block.sure, block.skipped = UNKNOWN, False, False

@@ -24,7 +24,7 @@ _PLAIN = re.compile(r"[A-Za-z0-9_./+-]+")
 
 
 def programs_of(text: str) -> tuple[str, ...] | None:
-    """Return every program that this script can call, or None if reading it cannot tell."""
+    """Return every program that the script can call, or None if its text does not reveal that."""
     first, _, body = text.partition("\n")
     if first.startswith("#!") and not any(word in first for word in _SHELLS):
         return None
@@ -38,7 +38,7 @@ def programs_of(text: str) -> tuple[str, ...] | None:
 
 
 def surely_called(text: str) -> tuple[str, ...]:
-    """Return the programs that this script calls in any case; () if some depend on a condition."""
+    """Return the programs that the script always calls, or () if any call is conditional."""
     found = programs_of(text) or ()
     if "||" in text or "&&" in text or _CONDITIONS.intersection(found):
         return ()

@@ -34,7 +34,7 @@ async def end_processes(
 
 
 async def track(place: Place, footprint: Footprint, also: Sequence[FoundProcess] = ()) -> None:
-    """Put what runs outside the runner within reach of freeze and dead-man."""
+    """Register processes outside the runner, so that freeze and dead-man switch cover them."""
     try:
         await place.host.processes.track(place.name, footprint | await of_clients(place), also)
     except HostError as error:
@@ -42,14 +42,14 @@ async def track(place: Place, footprint: Footprint, also: Sequence[FoundProcess]
 
 
 async def keep_tracking(place: Place, footprint: Footprint) -> None:
-    """Track it until cancelled, because somebody may restart it by hand."""
+    """Keep tracking the workload until cancelled, because it may be restarted manually."""
     while footprint != Footprint() or place.host.processes.has_container_engine():
         await track(place, footprint)
         await place.clock.sleep(TRACK_INTERVAL_S)
 
 
 async def end_outside(place: Place, footprint: Footprint, grace_s: float) -> None:
-    """End what the workload's own stop has left, such as the members of an umbrella unit."""
+    """End what the workload's own stop left running, such as members of an umbrella unit."""
     host = place.host
     for unit in footprint.units:
         if await host.units.active_parts(unit) and await host.units.stop(unit, None):

@@ -1,4 +1,4 @@
-"""Stray checks that several types share: by address, and by command line."""
+"""Checks for stray instances that several types share: by address, and by command line."""
 
 from collections.abc import Sequence
 
@@ -25,8 +25,11 @@ async def _copies(place: Place, address: str, *, on_loopback: bool) -> list[Held
 
 
 async def find_address(place: Place, address: str, *, on_loopback: bool) -> Stray | None:
-    """Look for a copy of the address. Behind a load balancer with direct routing, every server has
-    a floating address on its loopback interface on purpose."""
+    """Check whether the address is configured on this standby.
+
+    Behind a load balancer with direct routing, every server has the floating address on its
+    loopback interface on purpose.
+    """
     found = await _copies(place, address, on_loopback=on_loopback)
     return Stray(f"{address} is on {found[0].interface}") if found else None
 
@@ -38,8 +41,10 @@ async def remove_address(place: Place, address: str, permit: Permit, *, on_loopb
 
 
 async def find_footprint(place: Place, footprint: Footprint) -> Stray | None:
-    """Look for the units, containers and domains that a script names. They are only reported: on a
-    standby, a name in a script is too little evidence for a stop."""
+    """Check for running units, containers and domains that a script names.
+
+    They are only reported: on a standby, a name in a script is too little evidence for a stop.
+    """
     for unit in footprint.units:
         if parts := await place.host.units.active_parts(unit):
             return Stray(f"active: {', '.join(parts)}", certain=False, named=True)
@@ -51,9 +56,10 @@ async def find_footprint(place: Place, footprint: Footprint) -> Stray | None:
 
 
 async def hidden_mount(place: Place, device: str, directory: str) -> Stray | None:
-    """Look for a file system that is still alive here, although it was unmounted by hand.
+    """Check for a file system that was unmounted manually but is mounted in another namespace.
 
-    Only a copy on the resource's own directory is certain: a local disk may have the same name.
+    Only a mount on the resource's own directory is conclusive, because a local disk may have the
+    same name.
     """
     volumes, disk = place.host.volumes, device_path(device)
     if not disk.startswith("/") or await volumes.mounts_of(disk):
@@ -79,7 +85,7 @@ def stray_of(found: Sequence[FoundProcess], *, certain: bool = True) -> Stray | 
 
 
 def undetected(why: str, alternative: str) -> StartCheck:
-    """Warn that standbys cannot find a stray of this resource."""
+    """Warn that standbys cannot detect a stray instance of this resource."""
     text = f"an instance started by hand on a standby is not detected, because {why}; {alternative}"
     return StartCheck(
         warnings=(ReadinessWarning(code="not-covered", text=text, needs_action=False),)

@@ -31,11 +31,12 @@ from reconciler.resources._claimed import claim_of, note_problem
 FAILURES = (StoreError, ArchiveError, HostError)
 RESCAN_S = 60.0
 """The kernel reports no write through a hard link elsewhere, or by another machine."""
-FIRST_RETRY_S, LONGEST_RETRY_S = 0.05, 2.0
+FIRST_RETRY_S, MAX_RETRY_S = 0.05, 2.0
 REPORTED_AFTER_S = 1.0
 """An editor that saves a file may leave it missing or open for a moment."""
 BYTES_PER_S, BURST_BYTES, VERSION_BYTES = 32 << 10, 8 << 20, 32 << 10
-"""The store keeps every write for a while, so a file that changes without end must not fill it."""
+"""Write rate limits. The store keeps old writes, so a constantly changing file could fill it.
+"""
 
 
 def archive_of(place: Place) -> ConfigArchive:
@@ -69,7 +70,10 @@ def conflict_warnings(conflicts: Conflicts) -> list[str]:
 async def update_baseline(
     place: Place, scan: Scan, archive: ConfigArchive, *, is_owner: bool
 ) -> None:
-    """A full disk must not stop a start. Without a baseline, local changes become conflicts."""
+    """Save the baseline if possible: a full disk must not prevent a start.
+
+    Without a baseline, local changes are treated as conflicts.
+    """
     files, version = place.host.config_files, await archive.newest()
     number = max((one.number for one in archive.head.versions), default=0)
     with suppress(HostError):
@@ -86,10 +90,10 @@ async def record_clean_stop(place: Place, selections: tuple[Selection, ...]) -> 
 
 
 class Synchroniser:
-    """The owner's side at one epoch. Its methods raise one of `FAILURES`.
+    """Synchronises files on the owner during one epoch. Its methods raise one of `FAILURES`.
 
-    `restored` is what the last restore left for a person to resolve. The claim holds a copy, so
-    that a restarted agent does not publish the outdated keys of a file that was refused.
+    `restored` holds what the last restore left for an operator to resolve. The claim holds a copy,
+    so that a restarted agent does not publish the outdated keys of a file that was refused.
     """
 
     def __init__(
@@ -109,7 +113,7 @@ class Synchroniser:
         self.restored = RestoreResult.model_validate_json(held or "{}")
 
     async def restore(self, permit: Permit, *, only_refused: bool = False) -> None:
-        """Bring the files up to the newest version. Raises `PermitExpired`, too."""
+        """Update the files to the newest version. May also raise `PermitExpired`."""
         archive, name, events = self._archive, self._place.name, self._place.events
         await archive.refresh()
         is_chosen, servers = archive.head.pending, {self._place.server, *self._place.servers()}
@@ -173,7 +177,10 @@ class Synchroniser:
         return self._last
 
     async def follow(self, permit: Permit) -> None:
-        """Publish each change, and carry out each restore that a person asks for. Never returns."""
+        """Publish each change, and carry out each restore that an operator requests.
+
+        Never returns.
+        """
         try:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self._follow_store())
@@ -204,17 +211,17 @@ class Synchroniser:
             is_young = failing_since is not None and clock.now() - failing_since < REPORTED_AFTER_S
             if not is_young:
                 self._report(problem)
-            pause = min(pause * 2, LONGEST_RETRY_S) if problem else FIRST_RETRY_S / 2
+            pause = min(pause * 2, MAX_RETRY_S) if problem else FIRST_RETRY_S / 2
             with suppress(TimeoutError):
                 async with asyncio.timeout(pause if again or is_young else RESCAN_S):
                     await self._wake.wait()
             owed = self._paid_until - clock.now() - BURST_BYTES / BYTES_PER_S
-            if owed > LONGEST_RETRY_S:
+            if owed > MAX_RETRY_S:
                 self._report("the files change so much that publishing is slowed down")
             await clock.sleep(max(owed, 0.0))
 
     async def _step(self, permit: Permit) -> tuple[str, bool]:
-        """Return what is not in the store, and whether it may pass without a change of a file."""
+        """Synchronise once. Return what is unpublished, and whether a retry alone may fix that."""
         try:
             await self._archive.refresh()
             if self._archive.head.pending or self.restored.refused:

@@ -1,17 +1,17 @@
-"""Explains why the cluster cannot manage a unit of systemd, or cannot cover all of it."""
+"""Explains why the cluster cannot manage a systemd unit, or cannot track all that it runs."""
 
 from reconciler.decide.records.readiness import ReadinessWarning
 from reconciler.ports.units import Gap, Obstacle, UnitGap, UnitObstacle
 
 
 def gap_warning(gap: UnitGap) -> ReadinessWarning:
-    """Return the warning for a gap. `status` shows only those that a server's setup can fix."""
+    """Return the warning for a coverage gap. `status` shows only those fixable on the server."""
     fixable = gap.code in (Gap.NOT_A_MEMBER, Gap.EMPTY, Gap.ENABLED, Gap.UPHELD)
     return ReadinessWarning(code=gap.code, text=_gap_text(gap), needs_action=fixable)
 
 
 def named_container(unit: str, names: list[str]) -> ReadinessWarning:
-    """Return the warning for a unit whose containers the cluster reaches."""
+    """Return the warning for a unit that runs named containers, which the cluster can track."""
     text = (
         f"{unit} runs a container, which is stopped, frozen and killed by its name "
         f"({', '.join(names)}); give it no restart policy, or its engine starts it again"
@@ -46,7 +46,7 @@ def _gap_text(gap: UnitGap) -> str:
 
 
 def refusal(unit: str, found: UnitObstacle, server: str) -> str:
-    """Return why the cluster cannot manage the unit, with the command that helps."""
+    """Return why the cluster cannot manage the unit, with the command that fixes it."""
     other = found.unit
     match found.code:
         case Obstacle.NO_SYSTEMD:

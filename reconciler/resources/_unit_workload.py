@@ -26,8 +26,10 @@ async def footprint_of(place: Place, review: UnitReview) -> Footprint:
 
 
 def spelled_out(review: UnitReview) -> Footprint:
-    """Return the containers whose names are in the units themselves. A name from a script or a
-    variable may depend on files that only the owner has."""
+    """Return the containers that are named literally in the unit files.
+
+    A name from a script or a variable may depend on files that only the owner has.
+    """
     found = Footprint()
     for one in review.commands:
         start, stop = ([Call(words, sure=True) for words in each] for each in (one.start, one.stop))
@@ -42,7 +44,7 @@ def spelled_in(review: UnitReview, footprint: Footprint) -> Footprint:
 
 
 async def coverage(place: Place, review: UnitReview) -> StartCheck:
-    """Return the warnings for the gaps of the units, and of the scripts that they call."""
+    """Return warnings about what the units, and the scripts they call, run without tracking."""
     found, names = StartCheck(), dict[str, list[str]]()
     for commands in review.commands:
         launch = await _launch(place, commands)
@@ -84,7 +86,7 @@ async def _launch(place: Place, commands: UnitCommands) -> Launch:
 
 
 def _text(commands: tuple[tuple[str, ...], ...]) -> str:
-    """Return the commands as a script in which the shell replaces what systemd would."""
+    """Convert the unit's commands to a shell script with equivalent variable expansion."""
     return "\n".join(" ".join(map(_quoted, words)) for words in commands)
 
 

@@ -1,4 +1,4 @@
-"""Finds what a resource starts from behind wrapper scripts, to reach it or to warn of it."""
+"""Finds what a resource starts through wrapper scripts, in order to track it or warn of it."""
 
 import re
 import shlex
@@ -17,8 +17,11 @@ _STAYS = re.compile(r"(?m)^.*--(cgroups[= ](split|disabled)|keep-unit).*$")
 
 @dataclass(frozen=True, slots=True)
 class Launch:
-    """The shell texts that start and stop a workload. An OCF agent gets the action as an argument
-    (`by_action`). The podman of another user than root has containers that the agent cannot see."""
+    """The shell scripts that start and stop a workload.
+
+    An OCF agent gets the action as an argument (`by_action`). The agent cannot see the podman
+    containers of users other than root.
+    """
 
     start: str
     stop: str | None = None
@@ -38,7 +41,7 @@ class Launch:
         return await calls_of(text, arguments, variables, self.directory, read, place.mount_points)
 
     async def footprint(self, place: Place, direct: Footprint | None = None) -> Footprint:
-        """Return what surely belongs to the workload, with what its own text names (`direct`)."""
+        """Return what certainly belongs to the workload, including what it names (`direct`)."""
         start, stop = await self.calls(place, "start"), await self.calls(place, "stop")
         found = of_calls(start.commands, stop.commands, is_resident=self.is_resident)
         foreign = place.other_groups_units()
@@ -46,7 +49,7 @@ class Launch:
         return self.visible(found | (direct or Footprint()))
 
     def visible(self, found: Footprint) -> Footprint:
-        """Leave out the containers for which the agent's engine may have others of that name."""
+        """Omit containers whose names may refer to different containers in the agent's engine."""
         hidden = ["podman"] if self.user not in (None, "", "root", "0") else []
         hidden += ["docker", "podman"] if is_remote(self.variables) else []
         kept = tuple(one for one in found.containers if one[0] not in hidden)
@@ -55,7 +58,7 @@ class Launch:
     async def check(
         self, place: Place, known: tuple[ReadinessWarning, ...] = (), *, clients: bool = True
     ) -> StartCheck:
-        """Add to the `known` warnings those for the called scripts and the running clients."""
+        """Add warnings about called scripts and running container clients to the `known` ones."""
         calls = await self.calls(place, "start")
         texts = dict(calls.texts)
         for call in calls.commands:
@@ -81,7 +84,8 @@ class Launch:
 async def of_clients(place: Place) -> Footprint:
     """Return the containers that the resource's own processes run in the foreground right now.
 
-    That needs no text, so it also finds those of a compiled program, or behind a condition.
+    This needs no script analysis, so it also finds containers that a compiled program or a
+    conditional command runs.
     """
     found = Footprint()
     for words in await place.host.processes.container_clients(place.name):

@@ -1,4 +1,4 @@
-"""A program that runs where its group runs: a server process, or a command that is run once."""
+"""Runs a program on the group's owner: a long-running process, or a one-shot command."""
 
 import asyncio
 import re
@@ -41,7 +41,7 @@ _BACKGROUND = (
 
 CONNECT_EVERY_S = 0.02
 GRACE_SHARE = 0.6
-"""The part of `stopTimeout` in which a program may end by itself. The rest is for killing it."""
+"""Fraction of `stopTimeout` in which a program may exit by itself. The rest is for killing it."""
 
 
 def _signal_name(text: str) -> str:
@@ -56,29 +56,29 @@ _ABSOLUTE_PATH = re.compile(r"(?:^|[\s=>])/(?!dev/)\w")
 
 
 class Readiness(Model):
-    """When a program counts as started."""
+    """The condition under which a program counts as started."""
 
     port: Port = live_field(
-        "TCP port that accepts connections once the program serves.", example=8080
+        "TCP port that accepts connections once the program is ready.", example=8080
     )
     address: Address = live_field(
-        "Address of this server that the port is tried on.", default="127.0.0.1"
+        "Local address on which the port is checked.", default="127.0.0.1"
     )
 
 
 class Application(Program):
-    """A program with its own runner, which outlives the agent and ends all its processes.
+    """A program supervised by a runner, which survives agent restarts and tracks all its children.
 
-    With `mode: resident` the program stays. If it ends, its resource has failed, which is noticed
-    at once. With `mode: one-shot` the start waits for the program's exit code, and the resource is
-    active after a success.
+    With `mode: resident` the program keeps running. If it exits, the resource fails immediately.
+    With `mode: one-shot` the start waits for the program to exit, and the resource is active if the
+    exit code means success.
 
     To stop it, `stopCommand` runs (if there is one), then `stopSignal` is sent. Everything that
     still runs after 60 % of `stopTimeout` is killed, with all its children. For a one-shot program
     a failing `stopCommand` is a failed stop.
 
-    The program finds `CLUSTER_GROUP`, `CLUSTER_RESOURCE`, `CLUSTER_SERVER` and `CLUSTER_EPOCH` in
-    its environment. The epoch grows with each start in the cluster, so that storage can refuse
+    The program gets `CLUSTER_GROUP`, `CLUSTER_RESOURCE`, `CLUSTER_SERVER` and `CLUSTER_EPOCH` in
+    its environment. The epoch increases with each start in the cluster, so that storage can refuse
     writes of an earlier owner. The program's output is kept in `output.log` in its directory under
     the run directory, or with `runtime: unit` in the journal of `clusterctl-application-NAME`.
 
@@ -101,15 +101,16 @@ class Application(Program):
 
     type: Literal["application"] = type_field("application", aliases, impact="resource")
     command: Command = resource_field(
-        "Program and arguments. No shell reads them.",
+        "Program and arguments. They are not passed through a shell.",
         example=["python3", "-m", "http.server", "8080"],
     )
     mode: Literal["resident", "one-shot"] = resource_field(
-        "Whether the program stays, or ends and leaves an exit code.", default="resident"
+        "Whether the program keeps running (resident) or runs to completion (one-shot).",
+        default="resident",
     )
     runtime: Literal["runner", "unit"] = resource_field(
-        "What keeps the program: a runner of the cluster, or a unit of systemd that exists for "
-        "this run only. systemctl shows the program then, and its output is in the journal.",
+        "What supervises the program: a runner of the cluster, or a transient systemd unit. With "
+        "a unit, systemctl shows the program and its output goes to the journal.",
         default="runner",
         example="unit",
     )
@@ -135,17 +136,18 @@ class Application(Program):
         default_text="only the signal",
     )
     stop_signal: Annotated[str, AfterValidator(_signal_name)] = live_field(
-        "Signal that asks it to stop: first the program, then what it left running.",
+        "Signal that stops the program. It is sent to the program first, then to its remaining "
+        "processes.",
         default="SIGTERM",
     )
     start_grace: Annotated[Duration, Field(le=3600)] = live_field(
-        "A resident program that ends within this time after its start has failed to start. The "
-        "start takes at least as long.",
+        "If a resident program exits within this time, its start has failed. A start takes at "
+        "least this long.",
         default=0.0,
         example="1s",
     )
     started_when: Readiness | None = live_field(
-        "What a resident program must do before its start counts as successful.",
+        "Condition that a resident program must meet before its start counts as successful.",
         default=None,
         example={"port": 8080},
         default_text="executing the program is enough",
@@ -230,7 +232,7 @@ class Application(Program):
     async def _end(self, place: Place, epoch: int) -> None:
         plan, attached = self._plan(), await of_clients(place)
         await stop_runner(place, self._runners(place), epoch, plan)
-        # What ran before the cluster's first start may be all that serves.
+        # An instance that ran before the cluster's first start may be the only one in service.
         is_ours = place.elsewhere().is_proven
         if is_ours:
             await end_processes(place, await self._instances(place), plan.grace_s, plan.signal)
@@ -249,7 +251,7 @@ class Application(Program):
         return await self._launch.footprint(place, direct)
 
     async def keep(self, place: Place, permit: Permit) -> None:  # noqa: ARG002 - it starts nothing
-        """Track its container, and an instance that somebody starts in place of the runner's."""
+        """Track the program's container, and any manually started replacement instance."""
         footprint = await self._footprint(place)
         while True:
             with suppress(HostError):  # `observe` reports it
@@ -282,7 +284,7 @@ class Application(Program):
 
     @property
     def _own_container(self) -> Footprint:
-        """The container, if the command itself is docker or podman."""
+        """Return the container that the command runs, if the command itself is docker or podman."""
         launch, command = self._launch, Call(tuple(self.command), sure=True)
         return launch.visible(of_calls([command], [], is_resident=launch.is_resident))
 
@@ -290,7 +292,7 @@ class Application(Program):
         return () if self.mode == "one-shot" else await place.host.processes.running(self.command)
 
     def _is_instance(self, found: FoundProcess) -> bool:
-        """Return whether more than a command like `sleep 600` ties the process to the resource."""
+        """Return whether more than a generic command (`sleep 600`) identifies the process."""
         if (self.user or "0") not in found.user or self.env.items() - found.environment.items():
             return False  # another instance of the same program, such as one for staging
         program, *arguments = self.command
@@ -360,7 +362,7 @@ class Application(Program):
             raise ResourceError(reason or "the program was stopped")
 
     async def _undo(self, place: Place, epoch: int) -> None:
-        """Run the stop command in a new runner, because the one that should have run it is dead."""
+        """Run the stop command in a new runner, because the original runner has died."""
         runners = self._runners(place)
         await runners.stop(place.name, epoch, StopPlan(grace_s=0.0))
         undo = self._workload(place, epoch).with_command(self.stop_command or ())

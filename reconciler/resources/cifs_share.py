@@ -1,4 +1,4 @@
-"""Folders of a group, shared with Windows and other SMB clients by a Samba of the group's own."""
+"""Shares a group's folders with Windows and other SMB clients, using a dedicated Samba."""
 
 import ipaddress
 import re
@@ -77,14 +77,15 @@ class Share(Model):
     """One shared folder."""
 
     name: Annotated[str, AfterValidator(_share_name)] = live_field(
-        "Name that clients use. One that ends with $ is not listed.", example="documents"
+        "Share name that clients use. A name that ends with $ is hidden from listings.",
+        example="documents",
     )
     path: Annotated[OwnPath, AfterValidator(_literal)] = live_field(
         "Folder on the group's disk. It is created if it is missing.",
         example="/var/lib/office/documents",
     )
     owner: Account | None = live_field(
-        "User who gets the folder when it is created.",
+        "User who owns the folder when it is created.",
         default=None,
         example="anna",
         default_text="root",
@@ -93,22 +94,24 @@ class Share(Model):
         "Text that clients show beside the name.", default="", example="Letters and offers"
     )
     read_only: bool = live_field("Whether clients may only read.", default=False)
-    guests: bool = live_field("Whether clients need no password.", default=False)
+    guests: bool = live_field("Whether clients may connect without a password.", default=False)
     valid_users: tuple[Annotated[str, Field(pattern=r"^@?\w([\w .\\-]*\w)?$")], ...] = live_field(
         "Users and @groups that may connect.",
         default=(),
         example=["anna", "@sales"],
         default_text="all users",
     )
-    max_connections: int = live_field("Most clients at a time; 0 is no limit.", default=0, ge=0)
+    max_connections: int = live_field(
+        "Maximum number of simultaneous clients; 0 means no limit.", default=0, ge=0
+    )
     settings: Settings = live_field(
-        "More lines for its section of smb.conf.",
+        "Additional lines for the share's section of smb.conf.",
         default_factory=dict,
         example={"create mask": "0660"},
     )
 
     def section(self) -> str:
-        """Return its part of smb.conf."""
+        """Return the share's section of smb.conf."""
         own = {
             "path": self.path,
             "comment": self.comment,
@@ -149,31 +152,32 @@ class CifsShare(Daemon):
     programs: ClassVar[tuple[str, ...]] = ("smbd", "smbcontrol", "smbpasswd", "testparm")
 
     type: Literal["cifs-share"] = type_field("cifs-share", aliases, impact="resource")
-    port: Port = resource_field("TCP port that it serves on.", default=445)
+    port: Port = resource_field("TCP port that smbd listens on.", default=445)
     shares: Annotated[tuple[Share, ...], Field(min_length=1, max_length=200)] = live_field(
-        "The shared folders. Clients of one that is changed or removed are disconnected from it.",
+        "The shared folders. Changing or removing a share disconnects its clients.",
         example=[{"name": "documents", "path": "/var/lib/office/documents"}],
     )
     users: Annotated[dict[Account, SecretSource], Field(max_length=50)] = live_field(
-        "Users of the system that get an account, and where their passwords are. These are read at "
-        "each start and each change. Accounts that were made with smbpasswd stay as they are.",
+        "System users that get a Samba account, each with the source of its password. Passwords "
+        "are read at each start and each change. Accounts created with smbpasswd are left "
+        "unchanged.",
         default_factory=dict,
         example={"anna": {"file": "/etc/clusterctl/secrets/anna"}},
     )
     server_name: NetbiosName | None = resource_field(
-        "Name that the server gives itself.",
+        "Name under which the SMB server identifies itself.",
         default=None,
         example="OFFICE",
         default_text="the first 15 characters of the resource's name",
     )
-    workgroup: NetbiosName = resource_field("Its workgroup.", default="WORKGROUP")
+    workgroup: NetbiosName = resource_field("Workgroup of the SMB server.", default="WORKGROUP")
     sync_writes: bool = live_field(
         "Whether each write is on the disk before it is acknowledged. Without it, a crash loses "
         "what clients have not flushed.",
         default=True,
     )
     settings: Settings = live_field(
-        "More lines for the global section of smb.conf.",
+        "Additional lines for the global section of smb.conf.",
         default_factory=dict,
         example={"server smb encrypt": "required"},
     )
@@ -206,7 +210,7 @@ class CifsShare(Daemon):
             "smb ports": self.port,
             "private dir": f"{self.state_directory}/private",
             "state directory": self.state_directory,
-            # Locks and open files end with their server.
+            # Locks and open files do not survive a failover.
             **dict.fromkeys(("lock directory", "cache directory", "pid directory"), run),
             "ncalrpc dir": f"{run}/rpc",
             "log file": f"{run}/log",
@@ -232,7 +236,8 @@ class CifsShare(Daemon):
             permit.check()
             await daemons.make_directory(share.path, 0o755, share.owner)
         if self.settings or any(share.settings for share in self.shares):
-            # smbd ignores what it does not know, and that may have been a restriction.
+            # smbd ignores unknown settings, and a misspelled one may have been an access
+            # restriction.
             await daemons.write(f"{run}/checked.conf", self._files(run, place.name)["smb.conf"])
             code, output = await daemons.run(("testparm", "-s", f"{run}/checked.conf"), TOOL_S)
             complaint = _COMPLAINT.search(output.partition("Loaded services file")[0])

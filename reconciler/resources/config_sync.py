@@ -52,23 +52,24 @@ _EACH_SERVERS_OWN = (
 
 
 class SyncedPath(Model):
-    """A file, a folder with everything in it, or single keys of a file."""
+    """A file, a folder with all its contents, or individual keys of a file."""
 
     path: OwnPath = live_field("The file or folder.", example="/etc/shop")
     exclude: Annotated[tuple[Line, ...], Field(max_length=50)] = live_field(
-        "Patterns of names, or of paths inside the folder, that each server keeps for itself.",
+        "Patterns of names, or of paths inside the folder, that are not synchronised.",
         default=(),
         example=["*.log", "conf.d/local.conf"],
     )
     keys: Annotated[tuple[Line, ...], Field(max_length=50)] = live_field(
-        "Only these keys of the file: SECTION/NAME in INI, a path of names in YAML and JSON, with "
-        "~1 for a slash inside a name. The rest of the file stays each server's own.",
+        "Synchronise only these keys of the file: SECTION/NAME in INI, a path of names in YAML "
+        "and JSON, with ~1 for a slash inside a name. The rest of the file stays local to each "
+        "server.",
         default=(),
         example=["mysqld/max_connections"],
         default_text="the whole file",
     )
     format: Format | None = live_field(
-        "Format of the files. One that is not valid in it is not published.",
+        "Format of the files. A file that is not valid in this format is not published.",
         default=None,
         example="ini",
         default_text="with `keys` by the file's suffix; else files are not checked",
@@ -119,10 +120,11 @@ class ConfigSync(Claimed):
     """Files, folders and single keys, kept in the store and restored where the group starts.
 
     Edit them on the server that runs the group: each change becomes a version, with owner, mode and
-    extended attributes. The first version is what the first server has. A start writes the newest
-    version before the workload runs. A file that has changed only on that server, as by a package
-    update, is kept and published. If it has also changed in the store, the start saves a copy,
-    replaces it and warns. `clusterctl config` lists, compares and restores versions.
+    extended attributes. The first version is taken from the first server that runs the group. A
+    start writes the newest version before the workload runs. A file that has changed only on that
+    server, for example by a package update, is kept and published. If it has also changed in the
+    store, the start saves a copy, replaces the file and warns. `clusterctl config` lists, compares
+    and restores versions.
 
     A file that is being written, is not valid in its `format`, or is larger than 1MiB stays as it
     was published last. One resource holds at most 1000 files and 4MiB; beyond that, new files
@@ -146,7 +148,8 @@ class ConfigSync(Claimed):
 
     type: Literal["config-sync"] = type_field("config-sync", aliases, impact="resource")
     paths: Annotated[tuple[SyncedPath, ...], Field(min_length=1, max_length=200)] = live_field(
-        "What is synchronised. A path that is added is taken from the server that runs the group.",
+        "Paths to synchronise. The initial content of a new path is taken from the server that "
+        "runs the group.",
         example=[{"path": "/etc/shop"}],
     )
     versions: int = live_field(
@@ -211,7 +214,8 @@ class ConfigSync(Claimed):
                 await files.restore(permit)
                 break
             except (Unavailable, Indeterminate, Overtaken):
-                # The store may be electing its leader. Permit and start time-out end this.
+                # The store may be electing its leader. The permit and the start timeout limit the
+                # retries.
                 await place.clock.sleep(RETRY_S)
                 permit.check()
             except FAILURES as error:
@@ -225,7 +229,10 @@ class ConfigSync(Claimed):
         await self._synchroniser(place, permit.epoch).follow(permit)
 
     async def deactivate(self, place: Place, epoch: int) -> None:
-        """Publish what the workload wrote when it ended. Failing to is not worth a server."""
+        """Publish the workload's last changes.
+
+        An error must not fail the stop and reset the server.
+        """
         claim = claim_of(place)
         if claim is None or claim.epoch > epoch:
             return

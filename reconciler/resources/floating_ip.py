@@ -1,4 +1,4 @@
-"""An IP address that is always where its group runs, so that clients do not notice a move."""
+"""An IP address that moves with its group, so that clients keep using the same address."""
 
 import asyncio
 import ipaddress
@@ -24,25 +24,29 @@ from specs.scalars import Duration, parse_address, parse_interface_address
 _T = TypeVar("_T")
 
 FIRST_ANNOUNCEMENTS_S = (0.05, 0.2)
-"""Pauses before the second and the third announcement. The activation sends the first one."""
+"""Delays before the second and the third announcement. The activation sends the first one."""
 NEXT_ANNOUNCEMENTS_S = (0.05, 0.2, 0.75)
-"""The same pauses when neighbours are back. A switch may need a moment after its port is up."""
-SHORTEST_PAUSE_S = 0.05
-"""Neighbours get no more announcements than this, however often a link goes up and down."""
+"""The same delays after neighbours become reachable again.
 
-SUBNET_PATIENCE_S = 5.0
-"""A server whose network is being restarted has no addresses for a moment."""
+A switch may need a moment after its port is up.
+"""
+MIN_INTERVAL_S = 0.05
+"""Minimum interval between announcements, however often a link goes up and down."""
+
+SUBNET_TIMEOUT_S = 5.0
+"""Time to wait for the subnet: a server has no addresses for a moment while its network restarts.
+"""
 
 
 class FloatingIp(ResourceType):
     """An IPv4 or IPv6 address on an interface of the server that runs the group.
 
-    Before the address is added, the network is asked whether another machine uses it. If one
-    answers, the start fails and names its MAC address.
+    Before the address is added, the cluster checks whether another machine uses it. If one answers,
+    the start fails and reports that machine's MAC address.
 
-    Neighbours are informed at once, after 50 ms and 250 ms, and then periodically, because a client
-    that misses an announcement keeps using the old server for a long time. They are also informed
-    as soon as the link, or another server, is back after an interruption.
+    The address is announced to neighbours at once, after 50 ms and 250 ms, and then periodically,
+    because a client that misses an announcement keeps using the old server for a long time. It is
+    also announced as soon as the link, or another server, is back after an interruption.
 
     An address that somebody configured by hand is never taken over or removed. While the server's
     network is restarted, the address is missing, and comes back with the network. If that takes
@@ -73,7 +77,7 @@ class FloatingIp(ResourceType):
         format="address",
     )
     interface: str | None = resource_field(
-        "Interface that carries the address, the same name on every server.",
+        "Interface that carries the address. It must have the same name on every server.",
         default=None,
         min_length=1,
         max_length=15,
@@ -82,10 +86,11 @@ class FloatingIp(ResourceType):
         default_text="the interface whose subnet holds the address",
     )
     announce_every: Annotated[Duration, Field(ge=1, le=3600)] = live_field(
-        "Time between two announcements while the address is held.", default=30.0
+        "Interval between announcements of the address to neighbours.", default=30.0
     )
     probe_window: Annotated[Duration, Field(ge=0.005, le=5)] = live_field(
-        "Time that another user of the address has to answer before the start.", default=0.03
+        "Time to wait before the start for a response from another machine that uses the address.",
+        default=0.03,
     )
     move_if_cut_off: bool = live_field(
         "Move the group when the address's link is down, or its server is cut off on that network. "
@@ -218,7 +223,7 @@ class FloatingIp(ResourceType):
                     back.set()
             except HostError:
                 pass  # the next announcement fails too, and reports it
-            await place.clock.sleep(SHORTEST_PAUSE_S)
+            await place.clock.sleep(MIN_INTERVAL_S)
 
     async def _announce_again_and_again(
         self, place: Place, permit: Permit, back: asyncio.Event
@@ -243,7 +248,7 @@ class FloatingIp(ResourceType):
                 failing = True
 
     async def _carried_by(self, place: Place) -> str | None:
-        """Return the interface that has the address now, if the address is ours."""
+        """Return the interface that currently has the address, if this resource added it."""
         ours = self._ours(await place.host.network.addresses(), place)
         return next((held.interface for held in ours if held.address == self.plain), None)
 
@@ -291,16 +296,16 @@ class FloatingIp(ResourceType):
 
 
 def _deadline(place: Place) -> float:
-    """Return until when a start waits for the network. A cut-off group has been moved by then."""
-    return place.clock.now() + max(SUBNET_PATIENCE_S, place.circumstances().stall_tolerance + 1)
+    """Return the deadline for a start to wait for the network. A cut-off group moves before it."""
+    return place.clock.now() + max(SUBNET_TIMEOUT_S, place.circumstances().stall_tolerance + 1)
 
 
 async def _awaited(place: Place, find: Callable[[], Awaitable[_T | None]]) -> _T | None:
-    """Return what depends on the server's own address, which is gone while its network restarts."""
+    """Retry a lookup that needs the server's own address, which a network restart removes."""
     if (found := await find()) is None:
         deadline = _deadline(place)
         while (found := await find()) is None and place.clock.now() < deadline:
-            await place.clock.sleep(SHORTEST_PAUSE_S)
+            await place.clock.sleep(MIN_INTERVAL_S)
     return found
 
 
@@ -315,7 +320,7 @@ async def _despite_link_loss(place: Place, interface: str, step: Callable[[], Aw
             has_carrier = (await place.host.network.carriers()).get(interface, True)
             if place.clock.now() >= deadline or (has_carrier and is_first):
                 raise
-        await place.clock.sleep(SHORTEST_PAUSE_S)
+        await place.clock.sleep(MIN_INTERVAL_S)
 
 
 def _where(held: list[HeldAddress]) -> str:

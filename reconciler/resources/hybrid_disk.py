@@ -42,14 +42,14 @@ class SharedSide(Model):
         "Server group whose servers all see the disk.", example="left"
     )
     device: AbsolutePath | None = resource_field(
-        "The disk by a name that is the same on every server of the group and after each boot: "
-        "/dev/disk/by-id/..., a logical volume.",
+        "Device path that is the same on every server of the server group and across reboots, "
+        "such as /dev/disk/by-id/... or a logical volume.",
         default=None,
         example="/dev/disk/by-id/wwn-0x6001405a3f1e22bd",
         default_text="`file` is given",
     )
     file: AbsolutePath | None = resource_field(
-        "Instead of a device: a file that all servers of the group see.",
+        "File to use instead of a device. All servers of the server group must have access to it.",
         default=None,
         example="/srv/shared/data.img",
         default_text="`device` is given",
@@ -77,13 +77,13 @@ class HybridDisk(MirroredDisk):
     The servers of each group share a disk.
 
     In each server group only one server at a time, the *current* one, uses the shared disk. In the
-    owner's group that is the owner; in the other group it is a server that follows the mirror. The
-    cluster assigns that role with a group of its own, which is named like this one with `-standby`
-    added. It is placed, fenced, moved and shown like every other group.
+    owner's server group that is the owner; in the other one it is the server that runs the mirror's
+    secondary. The cluster assigns that role through an additional group, which is named like this
+    one with `-standby` added. It is placed, fenced, moved and shown like every other group.
 
     Within a server group the disk is handed over like a `shared-disk`. The mirror's metadata is on
-    the disk itself, so the mirror continues. Between the groups the following side takes over like
-    a `mirror-disk`: with everything that was acknowledged, or not at all.
+    the disk itself, so replication continues. Between server groups the secondary takes over as
+    with a `mirror-disk`: with all acknowledged writes, or not at all.
 
     The disks need 64 MiB more than `size`, for the mirror itself. They are never created, and the
     first MiB of each must be zeros before the first start. With `reservation: scsi` each disk keeps
@@ -110,15 +110,15 @@ class HybridDisk(MirroredDisk):
 
     type: Literal["hybrid-disk"] = type_field("hybrid-disk", aliases, impact="resource")
     sides: Annotated[tuple[SharedSide, ...], Field(min_length=2, max_length=2)] = resource_field(
-        "The two server groups, those of the group, and the disk of each."
+        "The group's two server groups, each with its shared disk."
     )
     reservation: Literal["scsi", "nvme", "none"] = resource_field(
-        "What keeps a second server of a server group from writing, besides fencing: a SCSI-3 "
-        "persistent reservation, a reservation of an NVMe namespace, or nothing.",
+        "How other servers of a server group are prevented from writing, in addition to fencing: "
+        "a SCSI-3 persistent reservation, an NVMe reservation, or nothing.",
         default="scsi",
     )
     standby_of: Name | None = resource_field(
-        "Set by the cluster for the side that follows; not for specs.", default=None
+        "Set by the cluster for the secondary. Do not set it in specs.", default=None
     )
 
     @model_validator(mode="after")
@@ -230,7 +230,7 @@ class HybridDisk(MirroredDisk):
             if found.state is ResourceState.INACTIVE and await self._holds(place, claim):
                 return Observation(ResourceState.PARTIAL, "it holds its disk", claim.epoch)
         elif self._is_served_here(place):
-            # Serving includes everything that following is for.
+            # The primary role already includes everything that the secondary role does.
             return Observation(ACTIVE, "this server serves the disk", claim.epoch)
         else:
             found = await self._observe_following(place, claim)
@@ -254,7 +254,7 @@ class HybridDisk(MirroredDisk):
         return claim.reserved and not await self._access(place).lost(place, claim)
 
     async def prepare(self, place: Place) -> None:
-        """Only look at the disk.
+        """Inspect the disk without opening it for the engine.
 
         The engine must not open it before this server is the current one.
         """
@@ -277,9 +277,9 @@ class HybridDisk(MirroredDisk):
             await self._take(place, permit)
 
     async def _take(self, place: Place, permit: Permit) -> None:
-        """Take the disk, then start the engine.
+        """Reserve the disk, then start the engine.
 
-        An engine that follows here continues at the new epoch.
+        An engine that already runs here as secondary continues at the new epoch.
         """
         access, name = self._access(place), self._mirror(place)
         ours = await place.host.mirrors.view(name) is not None
@@ -307,7 +307,7 @@ class HybridDisk(MirroredDisk):
     async def _leave(self, place: Place, claim: Claim) -> None:
         """End the engine, then release the disk for the next server of the server group.
 
-        While this server serves the disk, both belong to the serving role and stay.
+        While this server is primary, the engine and the disk belong to that role and are kept.
         """
         disks = place.host.disks
         if not self._is_served_here(place):

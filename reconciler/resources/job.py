@@ -1,8 +1,9 @@
 """A command that runs on a schedule, where its group runs.
 
-A runner has the job's name: that of its last run, or of a program that does nothing. So a run is
-frozen, killed and adopted like every other program of the group. While its schedule is kept, the
-job is active without a runner, too: a run that cannot start must not fail the group.
+A runner with the job's name holds either its last run or an idle placeholder program. A run is
+therefore frozen, killed and adopted like every other program of the group. While its scheduler
+runs, the job is active even without a runner, because a run that cannot start must not fail the
+group.
 """
 
 import asyncio
@@ -29,9 +30,9 @@ from specs.program import DEFAULT_PATH, Command, ExitCodes
 from specs.scalars import Duration, format_duration
 from specs.schedule import Schedule
 
-LOOK_S = 1.0
-LONGEST_SLEEP_S = 30.0
-"""The wall clock may be set while a job waits for its tick."""
+POLL_INTERVAL_S = 1.0
+MAX_SLEEP_S = 30.0
+"""The wall clock may be adjusted while a job waits for its next scheduled time."""
 
 GRACE_SHARE = 0.6
 OUTPUT_LIMIT = 2000
@@ -41,13 +42,13 @@ IDLE = Workload(("true",), {"PATH": DEFAULT_PATH})
 class Job(Program):
     """A command that runs on a schedule, on the server that runs its group.
 
-    Each tick of the schedule runs at most once in the whole cluster: it is noted in the store
-    before the command starts. A run that fails, or that a stop or a crash interrupts, is shown in
-    `status` and not repeated. It never makes the group fail or move.
+    Each scheduled time (tick) runs at most once in the whole cluster, because it is recorded in the
+    store before the command starts. A run that fails, or that a stop or a crash interrupts, is
+    shown in `status` and not repeated. It never makes the group fail or move.
 
-    No run begins while the last one goes on, the group is offline or paused, or the store is out of
-    reach. Afterwards the latest tick is made up for if it is at most `catchUp` ago. Earlier ones
-    are skipped.
+    No run starts while the previous one is still running, the group is offline or paused, or the
+    store is unreachable. Afterwards the most recent missed tick is run if it is at most `catchUp`
+    old. Earlier ones are skipped.
 
     A job starts after the other resources of its group, and stops before them: a run gets SIGTERM,
     and is killed after 60 % of `stopTimeout`. The command finds `CLUSTER_GROUP`,
@@ -70,11 +71,13 @@ class Job(Program):
 
     type: Literal["job"] = type_field("job", impact="resource")
     schedule: Schedule = live_field(
-        "When it runs, as OnCalendar= of systemd. In UTC, unless a time zone follows.",
+        "Schedule in the syntax of systemd's OnCalendar=. Times are in UTC unless a time zone is "
+        "given.",
         example="Mon..Fri 02:30 Europe/Berlin",
     )
     command: Command = live_field(
-        "Program and arguments. No shell reads them.", example=["python3", "/srv/report.py"]
+        "Program and arguments. They are not passed through a shell.",
+        example=["python3", "/srv/report.py"],
     )
     user: Annotated[str, Field(min_length=1)] | None = live_field(
         "User, by name or number, that the command runs as.",
@@ -83,10 +86,11 @@ class Job(Program):
         default_text="the agent's user",
     )
     catch_up: Annotated[Duration, Field(ge=1)] = live_field(
-        "How long after its tick a run may still begin.", default=3600.0
+        "Maximum delay after its scheduled time at which a missed run is still started.",
+        default=3600.0,
     )
     timeout: Annotated[Duration, Field(ge=1)] | None = live_field(
-        "A run that takes longer is killed, and has failed.",
+        "Timeout for one run. A run that exceeds it is killed and counts as failed.",
         default=None,
         example="30m",
         default_text="no limit",
@@ -133,8 +137,10 @@ class Job(Program):
 
 
 class _Scheduler:
-    """Runs one job at one epoch. All that it knows is in the record and in the runner, so the next
-    agent goes on where this one ended."""
+    """Schedules one job during one epoch.
+
+    All its state is in the job's record and in the runner, so a restarted agent can continue.
+    """
 
     def __init__(self, job: Job, place: Place, records: JobRecords, permit: Permit) -> None:
         self._job, self._place, self._records, self._permit = job, place, records, permit
@@ -147,30 +153,30 @@ class _Scheduler:
             try:
                 pause_s = await self._step()
             except HostError as error:
-                name, pause_s = self._place.name, LONGEST_SLEEP_S
+                name, pause_s = self._place.name, MAX_SLEEP_S
                 self._place.events.emit("resource_upkeep_failed", resource=name, reason=str(error))
             await self._clock.sleep(pause_s)
 
     async def _step(self) -> float:
-        """Do the next thing. Return how long to sleep then."""
+        """Perform the next scheduling step. Return the seconds to sleep afterwards."""
         place, schedule, wall = self._place, self._job.schedule, self._clock.wall()
         record = self._records.read(place.name)
         if record is None or (record.schedule, record.group) != (schedule, place.group):
             known = record or JobRecord(resource=place.name, group="", schedule="", through_wall=0)
             new = rescheduled(known, schedule, wall)
-            return 0.0 if await self._store(record, new, group=place.group) else LOOK_S
+            return 0.0 if await self._store(record, new, group=place.group) else POLL_INTERVAL_S
         if record.last is not None and record.last.outcome is RunOutcome.RUNNING:
-            return 0.0 if await self._follow(record, record.last) else LOOK_S
+            return 0.0 if await self._follow(record, record.last) else POLL_INTERVAL_S
         oldest = max(wall - self._job.catch_up, self._records.restored_wall())
         step = next_step(record, wall, oldest)
         if step is None:
             left_s = record.next_wall - wall
-            return left_s if 0 < left_s < LONGEST_SLEEP_S else LONGEST_SLEEP_S
+            return left_s if 0 < left_s < MAX_SLEEP_S else MAX_SLEEP_S
         if not self._permit.is_valid() or self._records.is_paused(place.group):
-            return LOOK_S
+            return POLL_INTERVAL_S
         last = record.last if step.tick is None else self._new_run(step.tick)
         if not await self._store(record, step.record, last=last):
-            return LOOK_S
+            return POLL_INTERVAL_S
         if step.skipped:
             self._emit("job_missed", ticks=step.skipped)
         if step.tick is not None:
@@ -201,7 +207,7 @@ class _Scheduler:
             self._pid = (await self._runners.observe(name)).pid
 
     async def _follow(self, record: JobRecord, run: JobRun) -> bool:
-        """Wait a moment for the end of a run, or store it. Return False if the store refused."""
+        """Wait briefly for a run to end, or store its result. Return False if the store refused."""
         name, limit = self._place.name, self._job.timeout
         view = await self._runners.observe(name)
         pid = run.pid or self._pid
@@ -217,7 +223,7 @@ class _Scheduler:
         if is_ours and run.pid is None:
             return await self._store(record, record, last=run.model_copy(update={"pid": pid}))
         with suppress(TimeoutError):
-            async with asyncio.timeout(LOOK_S):
+            async with asyncio.timeout(POLL_INTERVAL_S):
                 await self._runners.changed(name, RunnerState.RUNNING)
         return True
 

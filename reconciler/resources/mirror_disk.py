@@ -1,6 +1,7 @@
-"""A disk that two servers have. Each write is on both before it is acknowledged.
+"""A disk that is replicated between two servers.
 
-So the other server can take over with everything that was acknowledged.
+In synchronous mode each write is on both servers before it is acknowledged, so the other server can
+take over with all acknowledged writes.
 """
 
 import re
@@ -25,9 +26,9 @@ from specs.declaration import resource_field
 from specs.resource import Mirror, Use
 from specs.scalars import Name
 
-LOOK_EVERY_S = 2.0
-ANEW_S = 60.0
-"""After this time, a side whose disk failed is tried once more."""
+POLL_INTERVAL_S = 2.0
+RETRY_S = 60.0
+"""Delay before a side whose disk failed is retried."""
 
 _DRBD = (
     Need(LackCode.KERNEL_MODULE, "drbd"),
@@ -49,23 +50,23 @@ class MirrorDisk(MirroredDisk):
     """A file system on a disk that is mirrored to the group's other server.
 
     Each of the two servers has a file or device of exactly `size` bytes. The server that runs the
-    group mounts the disk. The other one follows, and has no access to it.
+    group is the primary and mounts the disk. The other one is the secondary and cannot access it.
 
-    With `mode: sync` a write is answered when both sides have it, and a flush when both sides have
-    flushed. With `mode: async` the local disk answers it. The other side follows in the order of
-    the writes, and may lack the last ones when it has to take over.
+    With `mode: sync` a write is acknowledged when both sides have it, and a flush when both sides
+    have flushed. With `mode: async` only the local disk must acknowledge it. The secondary applies
+    the writes in order, and may lack the last ones when it has to take over.
 
-    When the other side is lost, no write is answered until the cluster's store records that only
-    this side is current. A side that is not current is never mounted. When the other side comes
-    back, only the difference is copied, while the disk is in use. After a split brain (which needs
-    an operator's override) an operator must give up one side.
+    When the secondary is lost, no write is acknowledged until the cluster's store records that only
+    the primary is current. A side that is not current is never mounted. When the secondary comes
+    back, only the changed blocks are copied, while the disk is in use. After a split brain (which
+    only an operator's override can cause) an operator must discard one side.
 
     If one disk already holds a file system, it is copied to the blank one. If both hold data, an
     operator must discard one side.
 
     The file system is created only if `formatConsent` is given, once, and only on a blank disk.
-    With `volumes` the disk is divided into several file systems. After a failover all of them are
-    from the same moment, in either mode.
+    With `volumes` the disk is divided into several file systems. After a failover they are
+    consistent with each other, in either mode.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -87,35 +88,36 @@ class MirrorDisk(MirroredDisk):
 
     type: Literal["mirror-disk"] = type_field("mirror-disk", aliases, impact="resource")
     file: AbsolutePath | None = resource_field(
-        "File with the data, the same path on both servers; made when it is missing.",
+        "File that holds the data, at the same path on both servers. It is created if it is "
+        "missing.",
         default=None,
         example="/var/lib/clusterctl/data.img",
         default_text="`device` is given",
     )
     device: Annotated[AbsolutePath, AfterValidator(_stable_device)] | None = resource_field(
-        "Block device with the data, by a name that stays.",
+        "Block device that holds the data, given by a persistent name.",
         default=None,
         example="/dev/vg0/data",
         default_text="`file` is given",
     )
     devices: dict[Name, Annotated[AbsolutePath, AfterValidator(_stable_device)]] | None = (
         resource_field(
-            "The block device of each of both servers, where their names differ.",
+            "Block device for each of the two servers, if the names differ.",
             default=None,
             example={"n1": "/dev/disk/by-id/wwn-0x50a1", "n2": "/dev/disk/by-id/wwn-0x50b7"},
             default_text="`file` or `device` is given",
         )
     )
     metadata_file: AbsolutePath | None = resource_field(
-        "File or device for what the mirror knows of itself (some MiB), best on another disk than "
-        "the data.",
+        "File or device for the mirror's metadata (a few MiB), preferably on a different disk "
+        "from the data.",
         default=None,
         example="/var/lib/clusterctl/data.mirror",
         default_text=f"a file named after the resource in {STATE_DIRECTORY}",
     )
     engine: Literal["own", "drbd"] = resource_field(
-        "What mirrors the disk: the engine that comes with clusterctl, or DRBD (8.4 or 9), whose "
-        "kernel module and programs must be on both servers.",
+        "Replication engine: the one built into clusterctl, or DRBD (8.4 or 9), whose kernel "
+        "module and tools must be installed on both servers.",
         default="own",
     )
 
@@ -179,8 +181,9 @@ class MirrorDisk(MirroredDisk):
                 if reason := await self._failure(place):
                     now = place.clock.now()
                     failed_at = now if failed_at is None else failed_at
-                    if now - failed_at >= ANEW_S:
-                        # If the disk works again, it gets a copy of what it never acknowledged.
+                    if now - failed_at >= RETRY_S:
+                        # If the disk works again, the writes that it never acknowledged are copied
+                        # to it.
                         failed_at = None
                         await place.host.mirrors.quit(place.name)
                     raise HostError(reason)
@@ -192,12 +195,12 @@ class MirrorDisk(MirroredDisk):
                 if str(error) != told:
                     told = str(error)
                     place.events.emit("mirror_not_following", resource=place.name, reason=told)
-            await place.clock.sleep(LOOK_EVERY_S)
+            await place.clock.sleep(POLL_INTERVAL_S)
 
     async def _failure(self, place: Place) -> str:
-        """Return why the disk of a following side failed, or "".
+        """Return why the secondary's disk failed, or "".
 
-        Its engine refuses everything since then.
+        After such a failure the engine refuses all requests.
         """
         view = await place.host.mirrors.view(place.name)
         return view.over if view is not None and not view.serves else ""

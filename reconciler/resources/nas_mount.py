@@ -1,4 +1,4 @@
-"""A file system of another machine, mounted where the group runs."""
+"""A network file system that is mounted where the group runs."""
 
 import re
 from contextlib import suppress
@@ -34,7 +34,7 @@ from specs.program import DEFAULT_PATH, VariableName
 from specs.resource import ResourceSpec, Use
 
 CONNECT_S = 3.0
-LOOK_EVERY_S = 10.0
+POLL_INTERVAL_S = 10.0
 _SOURCES = {
     "nfs": (r"(?:\[([^\]]+)\]|([^:/\s]+)):/.*", "SERVER:/PATH", 2049),
     "cifs": (r"//(?:\[([^\]]+)\]|([^/\s]+))/.+", "//SERVER/SHARE", 445),
@@ -52,18 +52,17 @@ _REFUSED_OPTIONS = {
 class NasMount(Claimed):
     """An NFS export, a CIFS share or a FUSE file system, mounted where the group runs.
 
-    Everything that may hang runs in a child with a deadline. A mount that has become stale, or
-    whose FUSE program has died, is mounted again. What somebody else has mounted on the directory
-    is never taken over or unmounted.
+    Every operation that may hang runs in a child process with a timeout. A mount that has become
+    stale, or whose FUSE program has died, is mounted again. A file system that somebody else has
+    mounted on the directory is never taken over or unmounted.
 
-    The stop writes everything back, ends the programs that still use the directory, and unmounts
-    it. If the file server does not answer, the mount is forced off, and at last detached lazily.
-    What was not written back is then lost, or arrives late. Set `exclusive` where that would damage
-    the data.
+    The stop flushes all data, ends the programs that still use the directory, and unmounts it. If
+    the file server does not answer, the unmount is forced, and as a last resort done lazily.
+    Unflushed data is then lost, or arrives late. Set `exclusive` if that would corrupt the data.
 
-    Copies of the mount in other mount namespaces are removed too. If one stays, the stop of an
+    Copies of the mount in other mount namespaces are removed too. If one remains, the stop of an
     `exclusive` share fails. A separate writable mount of such a share is reported as a possible
-    stray instance. It stays mounted, unless it cannot be told from a copy.
+    stray instance. It stays mounted, unless it cannot be distinguished from a copy.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -90,27 +89,28 @@ class NasMount(Claimed):
         example="10.77.2.50:/export/pictures",
     )
     mount_point: OwnPath = resource_field(
-        "Directory that it is mounted on. It is created if it is missing.", example="/srv/pictures"
+        "Directory that the file system is mounted on. It is created if it is missing.",
+        example="/srv/pictures",
     )
     options: Line = resource_field(
-        "Options of the mount, separated by commas.", default="", example="vers=4.2,noatime"
+        "Mount options, separated by commas.", default="", example="vers=4.2,noatime"
     )
     user: Annotated[Line, Field(pattern=r"^[^,%]+$")] | None = resource_field(
         "User on the CIFS server.", default=None, example="shop", default_text="a guest"
     )
     password: SecretSource | None = live_field(
-        "Where the password of that user is.",
+        "Source of that user's password.",
         default=None,
         example={"file": "/etc/clusterctl/secrets/nas"},
     )
     secret_env: dict[VariableName, SecretSource] = live_field(
-        "Environment variables of a FUSE program, and where their values are.",
+        "Secret environment variables for a FUSE program, each with the source of its value.",
         default_factory=dict,
         example={"AWS_SECRET_ACCESS_KEY": {"file": "/etc/clusterctl/secrets/bucket"}},
     )
     exclusive: bool = live_field(
-        "Whether a late write of the previous server would damage the data, as in a database. Then "
-        "a mount that cannot be written back fails its stop, which resets the server.",
+        "Whether a late write from the previous owner would corrupt the data, as with a database. "
+        "If true, a mount that cannot be flushed fails its stop, which resets the server.",
         default=False,
     )
 
@@ -219,7 +219,7 @@ class NasMount(Claimed):
         await host.claims.drop(place.name)
 
     async def find_stray(self, place: Place) -> Stray | None:
-        """Only an `exclusive` share is a stray: any other may be mounted on many servers."""
+        """Report a stray mount only for an `exclusive` share. Others may be mounted anywhere."""
         if not self.exclusive:
             return None
         source = place.host.remote_mounts.mounted(self.mount_point) or ""
@@ -242,9 +242,11 @@ class NasMount(Claimed):
 
     async def keep(self, place: Place, permit: Permit) -> None:  # noqa: ARG002 - it only looks
         while True:
-            await place.clock.sleep(LOOK_EVERY_S)
+            await place.clock.sleep(POLL_INTERVAL_S)
             with suppress(HostError):  # not being able to look says nothing of the mount
-                answer, reason = await place.host.remote_mounts.ask(self.mount_point, LOOK_EVERY_S)
+                answer, reason = await place.host.remote_mounts.ask(
+                    self.mount_point, POLL_INTERVAL_S
+                )
                 note_problem(place, reason if answer is MountAnswer.DEAD else "")
 
     async def health(self, site: Site, name: str, timeout_s: float) -> Sample:  # noqa: ARG002
@@ -267,7 +269,7 @@ class NasMount(Claimed):
         permit.check()
 
     async def _obstacle(self, place: Place) -> str:
-        """Say why a mount would fail or hang now, or return ""."""
+        """Return why a mount would currently fail or hang, or ""."""
         other = place.host.remote_mounts.mounted(self.mount_point)
         if other is not None and claim_of(place) is None:
             return f"somebody else has mounted {other} on {self.mount_point}"

@@ -1,4 +1,4 @@
-"""Any OCF resource agent, as it was written for other cluster managers."""
+"""Runs OCF resource agents written for other cluster managers, unmodified."""
 
 import asyncio
 import ipaddress
@@ -47,17 +47,20 @@ from specs.resource import ResourceSpec, Use
 from specs.scalars import Duration
 
 TIMEOUT_S = 20.0
-"""For an action whose metadata name none."""
+"""Default timeout for an action that has none in the agent's metadata."""
 
 MONITOR_EVERY_S = 10.0
-SHORTEST_INTERVAL_S = 1.0
+MIN_INTERVAL_S = 1.0
 
 OWN_SHARE = 0.8
-"""The part of `stopTimeout` for the agent's own stop. The rest is for seeing that it worked, and
-for ending the processes that it left. By default the agent gets all that its metadata advise."""
+"""Fraction of `stopTimeout` for the agent's stop action.
+
+The rest is for verifying the stop and ending leftover processes. By default the agent gets the full
+timeout from its metadata.
+"""
 
 GRACE_SHARE = 0.1
-LOOK_AGAIN_S = 0.5
+RECHECK_S = 0.5
 
 _LEVELS: dict[str, int] = {
     **dict.fromkeys(("IPaddr", "IPaddr2", "IPsrcaddr", "IPv6addr", "Route"), StartLevel.ADDRESS),
@@ -70,14 +73,14 @@ _LEVELS: dict[str, int] = {
     **dict.fromkeys(("exportfs", "iSCSILogicalUnit", "nvmet-namespace"), StartLevel.SHARE + 2),
     **dict.fromkeys(("nvmet-port",), StartLevel.SHARE + 4),
 }
-"""Agents that others build on. All others start last."""
+"""Start levels of the agents that others depend on. All other agents start last."""
 
 
 _ONE_PER_SERVER = ("heartbeat:nfsserver", "heartbeat:nginx", "heartbeat:apache")
-"""Agents whose monitor may find the server's one daemon, whichever resource started it."""
+"""Agents whose monitor may find the server's single daemon, whichever resource started it."""
 
 _USERS = {"heartbeat:pgsql": "pgdba", "heartbeat:mysql": "user"}
-"""The parameter with the user who owns the data, and so needs the same number on every server."""
+"""For each agent, the parameter naming the data's owner, who needs the same UID on every server."""
 
 _MAY_BE_SHARED = re.compile(
     r"(?!heartbeat:)|heartbeat:(Dummy|dummypy|symlink|dnsupdate|sfex|scsi2reservation|vmware"
@@ -87,7 +90,7 @@ _MAY_BE_SHARED = re.compile(
 
 _ADVISED = "by the agent's metadata"
 _RELOADS = ("reload-agent", "reload")
-"""The action that takes new parameters, as newer and older agents call it."""
+"""The action that applies changed parameters, under its newer and its older name."""
 
 
 _ADDRESSES = {
@@ -95,11 +98,11 @@ _ADDRESSES = {
     "heartbeat:IPaddr2": "ip",
     "heartbeat:IPv6addr": "ipv6addr",
 }
-"""Agents that set up an address, and the parameter that has it."""
+"""Agents that configure an IP address, each with the parameter that holds the address."""
 
 
 def _as_text(value: Any) -> Any:
-    """Take numbers and truths, too: every parameter is text to the agent."""
+    """Accept numbers and booleans too, since the agent receives every parameter as text."""
     if isinstance(value, bool):
         return "true" if value else "false"
     return str(value) if isinstance(value, int) else value
@@ -132,39 +135,40 @@ class Ocf(ResourceType):
     """An OCF resource agent, such as those of the Debian package resource-agents.
 
     The agent runs unmodified, from `/usr/lib/ocf/resource.d/PROVIDER/NAME` on each server. It needs
-    no other cluster manager. Its own metadata say which parameters it has, and the time-outs and
-    the interval of its monitor.
+    no other cluster manager. Its metadata defines its parameters, its timeouts and its monitor
+    interval.
 
-    A resource has failed when its monitor says so, or takes longer than its time-out twice in a
-    row. Processes that the agent leaves running belong to the resource, and are ended when it
-    stops. So are the processes of its pid file, container or libvirt domain. Mounts, addresses and
-    kernel servers only the agent itself can end, and `apply` warns of the last two.
-    So a server that has lost the cluster must be fenced before another one takes over: see
+    The resource has failed when its monitor action reports a failure, or times out twice in a row.
+    Processes that the agent leaves running belong to the resource, and are ended when it stops. So
+    are the processes of its PID file, container or libvirt domain. Only the agent itself can remove
+    mounts, addresses and in-kernel servers, and `apply` warns of the last two. A server that has
+    lost contact with the cluster must therefore be fenced before another one takes over: see
     `writesSharedData`.
 
-    The exit codes of the agent decide what comes next. After 1 the start is tried again, as the
-    group says; after 2, 3, 4 and 5 only another server can help. After 6 (wrong parameters) no
-    server can: the rest of the group runs, and the resource is tried again from time to time.
+    The agent's exit code determines the recovery. After 1 the start is retried as configured for
+    the group. After 2, 3, 4 or 5 it can succeed only on another server. After 6 (wrong parameters)
+    it can succeed on no server: the rest of the group runs, and the resource is retried
+    periodically.
 
-    Every server asks the agent's `validate-all`, and is not ready if that fails. A complaint about
-    an address of the group, or a path on a disk that the cluster mounts, does not count.
+    Every server runs the agent's `validate-all`, and is not ready if that fails. An error about an
+    address of the group, or about a path on a disk that the cluster mounts, is ignored.
 
     A changed parameter restarts the resource, unless the agent can reload it: `explain` says which.
 
-    Before the cluster starts a resource for the first time, every server looks whether it runs
-    there already, started by hand or by another cluster manager. Then only that server may start
-    it, which keeps it running. The address of `IPaddr`, `IPaddr2` or `IPv6addr` is refused while
-    another machine answers for it.
+    Before the cluster starts a resource for the first time, every server checks whether it is
+    already running there, started manually or by another cluster manager. If so, only that server
+    may start it, which keeps it running. The address of `IPaddr`, `IPaddr2` or `IPv6addr` is
+    refused while another machine answers for it.
 
-    If the agent is removed while its resource runs, a copy that the cluster kept still watches and
-    stops the resource.
+    If the agent is uninstalled while its resource runs, the cluster uses a saved copy to monitor
+    and stop the resource.
 
     Secrets are written as `{file: PATH}` or `{env: NAME}`, and read on the server that runs the
     agent. They reach it in its environment only.
 
-    Agents start in the order of what they do: addresses, disks, file systems, shares, everything
-    else. In a group with `exportfs` or `iSCSILogicalUnit`, addresses start after those and stop
-    before them, unless a share binds to an address. `dependsOn` replaces that.
+    Agents start in this order: addresses, disks, file systems, shares, everything else. In a group
+    with `exportfs` or `iSCSILogicalUnit`, addresses start after those and stop before them, unless
+    a share binds to an address. `dependsOn` overrides this order.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -190,50 +194,50 @@ class Ocf(ResourceType):
         example={"ip": "10.77.2.100", "password": {"file": "/etc/app/password"}},
     )
     start_timeout: Annotated[Duration, Field(ge=0.1, le=86400)] | None = field(  # type: ignore[assignment]
-        "Time that one start may take.",
+        "Timeout for one start.",
         default=None,
         impact="none",
         example="60s",
         default_text=_ADVISED,
     )
     stop_timeout: Annotated[Duration, Field(ge=0.1, le=86400)] | None = field(  # type: ignore[assignment]
-        "Time that one stop may take; a stop that takes longer has failed.",
+        "Timeout for one stop. A stop that exceeds it has failed.",
         default=None,
         impact="none",
         example="60s",
         default_text=_ADVISED,
     )
     monitor_interval: Annotated[Duration, Field(ge=1, le=86400)] | None = field(
-        "Time between two monitors.",
+        "Interval between monitor actions.",
         default=None,
         impact="none",
         example="10s",
         default_text=_ADVISED,
     )
     monitor_timeout: Annotated[Duration, Field(ge=0.5, le=3600)] | None = field(
-        "Time that one monitor may take; then it is killed.",
+        "Timeout for one monitor action, after which it is killed.",
         default=None,
         impact="none",
         example="20s",
         default_text=_ADVISED,
     )
     monitor_depth: int = field(
-        "How thoroughly the monitor looks: one of the depths in the agent's metadata.",
+        "Check level of the monitor action: one of the depths in the agent's metadata.",
         default=0,
         impact="none",
         ge=0,
         le=100,
     )
     check_parameters: bool = field(
-        "Whether a server counts as unready when the agent's `validate-all` fails there. false is "
-        "for an agent that refuses parameters with which it starts.",
+        "Whether a server counts as not ready when the agent's `validate-all` fails there. Set it "
+        "to false for an agent that rejects parameters with which it can start.",
         default=True,
         impact="none",
     )
     writes_shared_data: bool = field(
-        "Whether data could be damaged if two servers ran it at once. Then its group takes neither "
-        "of the proofs `expired` and `none`. false: it has no data, or only its own on each "
-        "server.",
+        "Whether data could be corrupted if two servers ran the resource at once. If true, its "
+        "group cannot use the proofs `expired` and `none`. Set it to false if the resource has no "
+        "data, or only local data on each server.",
         default=True,
         impact="none",
     )
@@ -244,12 +248,12 @@ class Ocf(ResourceType):
 
     @property
     def level(self) -> int:  # type: ignore[override]
-        """Return its place in the order, by what the agent does."""
+        """Return the start level, which depends on the kind of agent."""
         return _LEVELS.get(self.agent.partition(":")[2], StartLevel.WORKLOAD)
 
     @property
     def precedes_addresses(self) -> bool:
-        """Clients wait for a server that is absent, but get errors from one without its export."""
+        """Whether it starts before addresses: clients fail if a server lacks their export."""
         return self.agent.endswith((":exportfs", ":iSCSILogicalUnit"))
 
     @property
@@ -272,9 +276,9 @@ class Ocf(ResourceType):
             return ()  # the agent itself refuses it
 
     async def readiness(self, place: Place) -> StartCheck:
-        """Look for the agent, whether the resource runs already, and if not, at its parameters.
+        """Check that the agent exists, whether the resource runs, and if not, its parameters.
 
-        These say nothing on a server that lacks the disk with the files that they name.
+        The parameters cannot be validated on a server that lacks the disk with the files they name.
         """
         found = await place.host.agents.find(self.agent)
         if not found.lacks:
@@ -286,7 +290,7 @@ class Ocf(ResourceType):
             if user:
                 users = await place.look_for(Need(LackCode.USER, user, compared=True))
                 found += replace(users, lacks=())  # `validate-all` reports a missing one
-        if not found.lacks and await self._runs_unasked(place):
+        if not found.lacks and await self._runs_unmanaged(place):
             return replace(found, runs=True)
         if found.lacks or not self.check_parameters:
             return found
@@ -304,7 +308,8 @@ class Ocf(ResourceType):
             is_offered = metadata.action("validate-all") is not None
         except HostError:
             is_offered = True
-        # An agent's complaint about its own address, such as that no interface fits it, counts.
+        # An error about the agent's own address, such as that no interface matches it, is not
+        # ignored.
         addresses = [one for one in place.group_addresses if one not in self.used_addresses()]
         if not refuses(
             said, is_offered=is_offered, mount_points=place.mount_points, addresses=addresses
@@ -313,7 +318,7 @@ class Ocf(ResourceType):
         detail = explained(said.exit_code, said.output)
         return StartCheck((Lack(code=LackCode.REFUSED, name=self.agent, detail=detail),))
 
-    async def _runs_unasked(self, place: Place) -> bool:
+    async def _runs_unmanaged(self, place: Place) -> bool:
         """Return whether the resource runs here although the cluster has not started it."""
         runners, is_new = place.host.runners, place.elsewhere().is_new
         if not is_new or (await runners.observe(place.name)).state is not RunnerState.ABSENT:
@@ -324,13 +329,16 @@ class Ocf(ResourceType):
         return is_running(said) and is_absent
 
     async def _custom_text(self, place: Place) -> str:
-        """Return the script of an agent that is not from the package, whose agents are known."""
+        """Return the script of a custom agent.
+
+        The packaged agents are known and need no analysis.
+        """
         if self.agent.startswith("heartbeat:"):
             return ""
         return await _read(place, f"{ROOT}/resource.d/{self.agent.replace(':', '/')}")
 
     async def _settings(self, place: Place) -> dict[str, str]:
-        """Return the parameters that are no secrets, with the defaults of the metadata."""
+        """Return the non-secret parameters, with defaults from the metadata filled in."""
         given = {name: value for name, value in self.parameters.items() if isinstance(value, str)}
         try:
             known = (await place.host.agents.metadata(self.agent)).parameters
@@ -365,7 +373,10 @@ class Ocf(ResourceType):
         return self.stop_timeout or await self._advised(place, "stop") / OWN_SHARE
 
     async def _advised(self, place: Place, action: str, depth: int = 0) -> float:
-        """Return the time-out in the metadata; that of an agent that is gone is not known."""
+        """Return the timeout that the metadata advises.
+
+        It is unknown if the agent was uninstalled.
+        """
         try:
             found = (await place.host.agents.metadata(self.agent)).action(action, depth)
         except HostError:
@@ -380,8 +391,8 @@ class Ocf(ResourceType):
         heard = place.host.agents.heard(place.name)
         if state is ResourceState.ACTIVE and heard is not None and heard.epoch == view.epoch:
             return _seen(heard)
-        # If an earlier agent of the cluster has started it, the next monitor will tell. Asking for
-        # all resources at once would keep a busy server from anything else.
+        # If an earlier cluster agent process started it, the next monitor action shows its state.
+        # Checking all resources at once would overload a busy server.
         return Observation(state, reason, view.epoch)
 
     async def refresh_observation(self, place: Place, permit: Permit) -> bool:
@@ -402,7 +413,7 @@ class Ocf(ResourceType):
         return await self._other_mount(place)
 
     async def _other_mount(self, place: Place) -> Stray | None:
-        """Look for what the agent `Filesystem` cannot see: it reads only one mount table."""
+        """Find mounts in other namespaces, which the agent `Filesystem` cannot see."""
         directory, share = ocf_mount(self.parameters)
         if not self.agent.endswith(":Filesystem") or not self.one_writer:
             return None
@@ -450,8 +461,7 @@ class Ocf(ResourceType):
             await keep_tracking(place, await self._footprint(place))
 
     async def _keep_monitoring(self, place: Place, permit: Permit) -> None:
-        """Run the monitor at its interval. What it says while the group stands still does not
-        count."""
+        """Run the monitor action periodically, ignoring results from while the group is frozen."""
         every = self.monitor_interval or await self._interval(place)
         # The monitors of many resources that started together are spread over the interval.
         pause = every * (zlib.crc32(place.name.encode()) % 1000 + 1) / 1000
@@ -471,16 +481,19 @@ class Ocf(ResourceType):
         except HostError:
             return MONITOR_EVERY_S
         advised = found.interval_s if found is not None else 0.0
-        return max(SHORTEST_INTERVAL_S, advised) if advised else MONITOR_EVERY_S
+        return max(MIN_INTERVAL_S, advised) if advised else MONITOR_EVERY_S
 
     async def _monitor(self, place: Place, epoch: int) -> Heard:
-        """Ask the agent about a resource that should run."""
+        """Run the monitor action for a resource that should be running."""
         interval = self.monitor_interval or await self._interval(place)
         said = await self._ask(place, interval)
         return heard_of(said, epoch, place.host.agents.heard(place.name))
 
     async def _ask(self, place: Place, interval_s: float = 0.0) -> Sample:
-        """Run one monitor. Without an interval it is a probe: the resource may well not run."""
+        """Run one monitor action.
+
+        Without an interval it is a probe: the resource may be stopped.
+        """
         limit, depth = self.monitor_timeout, self.monitor_depth if interval_s else 0
         if limit is None:
             limit = await self._advised(place, "monitor", depth)
@@ -521,10 +534,13 @@ class Ocf(ResourceType):
         except HostError as error:
             raise ResourceError(str(error), retry=False) from error
         await see_it_nowhere_else(place)
-        await self._see_address_unused(place)
+        await self._require_address_unused(place)
 
-    async def _see_address_unused(self, place: Place) -> None:
-        """Raise `ResourceError` if another machine has the address. The agents would take it."""
+    async def _require_address_unused(self, place: Place) -> None:
+        """Raise `ResourceError` if another machine uses the address.
+
+        OCF agents would take it anyway.
+        """
         network = place.host.network
         for address in self.used_addresses():
             interface = await network.interface_for(address)
@@ -537,7 +553,7 @@ class Ocf(ResourceType):
         view = await runners.observe(place.name)
         if view.epoch is not None and view.epoch > permit.epoch:
             raise ResourceError(f"it runs at the newer epoch {view.epoch} already", retry=False)
-        if view.epoch != permit.epoch or not await self._goes_on(place, view):
+        if view.epoch != permit.epoch or not await self._is_started(place, view):
             if view.state is not RunnerState.ABSENT:
                 permit.check()
                 await self._end(place, permit.epoch, view)
@@ -559,13 +575,14 @@ class Ocf(ResourceType):
         if heard is None or heard.epoch != permit.epoch:
             place.host.agents.note(place.name, Heard(permit.epoch, True))
 
-    async def _goes_on(self, place: Place, view: RunnerView) -> bool:
-        """Return whether a start at this epoch is under way, or was done and still serves."""
+    async def _is_started(self, place: Place, view: RunnerView) -> bool:
+        """Return whether a start at this epoch is in progress, or complete and still active."""
         if view.state is RunnerState.RUNNING:
             return True
         if _judge(view)[0] is not ResourceState.ACTIVE:
             return False
-        # A mount is not adopted unchecked: what starts next would write to the directory below it.
+        # Check a mount before adopting it. If it is missing, later resources would write to the
+        # bare mount point.
         is_mount = self.level == StartLevel.DISK
         if is_mount or (await self.observe(place)).state is not ResourceState.ACTIVE:
             # Somebody may have started it since the last monitor, as at the end of a pause.
@@ -573,7 +590,7 @@ class Ocf(ResourceType):
         return (await self.observe(place)).state is ResourceState.ACTIVE
 
     async def adapt(self, place: Place, new: ResourceSpec, permit: Permit) -> bool:
-        """Reload it if only parameters have changed that the agent can reload."""
+        """Reload the resource if the agent can reload all the changed parameters."""
         if not isinstance(new, Ocf) or (new.agent, new.group) != (self.agent, self.group):
             return False
         metadata = await place.host.agents.metadata(self.agent)
@@ -609,7 +626,7 @@ class Ocf(ResourceType):
     async def _end(self, place: Place, epoch: int, view: RunnerView) -> None:
         """Stop the resource.
 
-        The record of its start goes last, so that an interrupted stop begins again.
+        The start record is removed last, so that an interrupted stop is repeated.
         """
         async with place.host.agents.turn("stop"), AsyncExitStack() as mounts:
             if _judge(view)[0] is not ResourceState.ACTIVE:
@@ -623,14 +640,15 @@ class Ocf(ResourceType):
                     releasing_ocf_mount(place, self.parameters, limit, exclusive=self.one_writer)
                 )
             said = await place.host.agents.run(self._call(place, "stop", limit * OWN_SHARE))
-            # An agent that refused the start for what is missing refuses the stop, too.
+            # An agent that refused the start because of a missing prerequisite refuses the stop
+            # too.
             refused = is_refusal(view.exit_code) and is_refusal(said.exit_code)
             if said.exit_code != SUCCESS and not refused:
                 told = explained(said.exit_code, said.output) if said.exit_code else said.reason
                 raise ResourceError(f"its agent could not stop it: {told}")
             while is_running(await self._ask(place)):
-                # The time-out of the stop ends this.
-                await place.clock.sleep(LOOK_AGAIN_S)
+                # The stop timeout limits this wait.
+                await place.clock.sleep(RECHECK_S)
             await mounts.aclose()
             await end_outside(place, await self._footprint(place), limit)
             place.host.agents.note(place.name, None)
@@ -659,7 +677,7 @@ def _seen(heard: Heard) -> Observation:
 
 
 def _judge(view: RunnerView) -> tuple[ResourceState, str]:
-    """Return the state that follows from the record of the start."""
+    """Derive the resource's state from its start record."""
     match view.state:
         case RunnerState.ABSENT:
             return ResourceState.INACTIVE, ""

@@ -1,4 +1,4 @@
-"""Print queues of a group, served by a CUPS of the group's own."""
+"""Print queues of a group, served by a dedicated CUPS instance."""
 
 import json
 import re
@@ -35,7 +35,8 @@ SystemGroup root
 SyncOnClose Yes
 FileDevice Yes
 """
-"""The cache ends with each run: its list of jobs may be older than the spool after a crash."""
+"""The cache is discarded after each run: after a crash its job list may be older than the spool.
+"""
 
 _SERVER = """\
 # Made from resource/{name}: change it there.
@@ -117,7 +118,7 @@ Word = Annotated[str, Field(pattern=r"^[A-Za-z0-9_.,:/+-]{1,255}$")]
 
 
 class Printer(Model):
-    """One queue."""
+    """One print queue."""
 
     name: str = live_field(
         "Name that clients print to.",
@@ -138,7 +139,7 @@ class Printer(Model):
         "PPD file to use instead of a model.", default=None, example="/usr/share/ppd/laser.ppd"
     )
     description: Line = live_field("Text that clients show.", default="", example="Invoices")
-    location: Line = live_field("Where the printer stands.", default="", example="Room 12")
+    location: Line = live_field("Location of the printer.", default="", example="Room 12")
     options: dict[Word, Word] = live_field(
         "Options as for `lpadmin -o`.", default_factory=dict, example={"media-default": "a4"}
     )
@@ -156,7 +157,7 @@ class Printer(Model):
         return ["-m", self.model or "raw"]
 
     def arguments(self, run: str, before: "Printer | None") -> list[str]:
-        """Return what lpadmin needs to make it, out of the printer that it was `before`."""
+        """Return the lpadmin arguments that turn the printer `before` into this one."""
         words = ["-p", self.name, "-v", self.device, "-D", self.description, "-L", self.location]
         if before is None or before.driver(run) != self.driver(run):
             words += self.driver(run)
@@ -170,9 +171,10 @@ class Printer(Model):
 class PrintSpool(Daemon):
     """Print queues, served on the group's addresses by a cupsd that belongs to the group.
 
-    A job is in `stateDirectory` before its client gets its number, so waiting jobs survive a
-    failover. One that was being printed starts again. Printers change without a restart; removing
-    one cancels its jobs. A paused printer stays paused, and one that was added by hand stays.
+    A job is saved in `stateDirectory` before its client gets the job number, so queued jobs survive
+    a failover. A job that was being printed starts again. Printers can be changed without a
+    restart; removing one cancels its jobs. A paused printer stays paused, and a manually added one
+    is kept.
 
     The tools of CUPS take `-h /run/clusterctl-daemons/NAME/cups.sock`. Only root on the group's
     server may administer it.
@@ -195,9 +197,9 @@ class PrintSpool(Daemon):
     programs: ClassVar[tuple[str, ...]] = ("cupsd", "lpadmin", "lpstat")
 
     type: Literal["print-spool"] = type_field("print-spool", aliases, impact="resource")
-    port: Port = resource_field("TCP port that it serves on.", default=631)
+    port: Port = resource_field("TCP port that cupsd listens on.", default=631)
     printers: Annotated[tuple[Printer, ...], Field(min_length=1, max_length=200)] = live_field(
-        "The queues.", example=[{"name": "invoices", "device": "socket://10.77.2.60"}]
+        "The print queues.", example=[{"name": "invoices", "device": "socket://10.77.2.60"}]
     )
     allow: tuple[Cidr, ...] = resource_field(
         "Networks whose clients may print.",
@@ -206,7 +208,7 @@ class PrintSpool(Daemon):
         default_text="the networks that the server is in",
     )
     max_jobs: int = resource_field(
-        "Most jobs that may wait; more are refused.", default=500, ge=1, le=100_000
+        "Maximum number of queued jobs. Further jobs are refused.", default=500, ge=1, le=100_000
     )
 
     @model_validator(mode="after")
@@ -308,6 +310,6 @@ def _has(devices: Mapping[str, str], printer: Printer) -> bool:
 
 
 def _bracketed(text: str) -> str:
-    """Return an address or a network as cupsd.conf takes it."""
+    """Format an address or a network for cupsd.conf."""
     address, slash, length = text.partition("/")
     return f"[{address}]{slash}{length}" if ":" in address else text

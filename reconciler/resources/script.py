@@ -1,4 +1,4 @@
-"""Scripts that start and stop something where its group runs."""
+"""Starts and stops a workload on the group's owner with user-supplied scripts."""
 
 import zlib
 from contextlib import suppress
@@ -38,14 +38,16 @@ _IS_THERE = ("/bin/sh", "-c", 'command -v -- "$1" >/dev/null || exit 127', "sh")
 _NOT_FOUND = 127
 
 OWN_SHARE = 0.9
-"""The part of `stopTimeout` for the stop script. The rest is for killing it and the processes it
-left."""
+"""Fraction of `stopTimeout` for the stop script.
+
+The rest is for killing it and leftover processes.
+"""
 
 GRACE_SHARE = 0.6
-"""The part of that rest in which processes may end by themselves."""
+"""Fraction of the remaining time in which processes may exit by themselves."""
 
 RESIDENT_STOP_SHARE = 0.5
-"""The part of `stopTimeout` for the stop script of a resident script, before that is signalled."""
+"""Fraction of `stopTimeout` for the stop script, before a resident start script is signalled."""
 
 
 class Script(Program):
@@ -56,12 +58,12 @@ class Script(Program):
     them, so keep secrets in files on the servers. They run as the agent's user (root), without
     standard input. Use `runuser` to run parts of them as another user.
 
-    With `mode: sync` (the default) the start script does its work and ends. If its exit code is in
+    With `mode: sync` (the default) the start script does its work and exits. If its exit code is in
     `successExitCodes`, the resource is active. Processes that it leaves running belong to the
     resource, and are ended when it stops. So do units, containers and libvirt domains that the
     start script starts and the stop script stops by name; `apply` warns of the limits. With `mode:
-    resident` the start script stays and is the service. If it ends, the resource has failed, which
-    is noticed at once.
+    resident` the start script keeps running as the service. If it exits, the resource fails
+    immediately.
 
     The stop script runs before any process is signalled. For a `sync` script it is a failed stop if
     the stop script fails or needs more than 90 % of `stopTimeout`. A server that cannot stop a
@@ -74,9 +76,9 @@ class Script(Program):
     `stoppedExitCodes` that it does not. Any other code means that this is unknown, and then nothing
     is done. Standby servers call it too, and run the stop script to end a stray instance.
 
-    Scripts must tolerate being run again: a start that was interrupted by the agent's end
-    continues, and a stop begins again. A script that takes too long is killed, with everything that
-    it started.
+    Scripts must be idempotent: after an agent restart, an interrupted start continues and an
+    interrupted stop is repeated. A script that times out is killed, with everything that it
+    started.
 
     The scripts find these variables in their environment: `CLUSTER_NAME`, `CLUSTER_GROUP`,
     `CLUSTER_RESOURCE`, `CLUSTER_SERVER`, `CLUSTER_OWNER`, `CLUSTER_PREVIOUS_OWNER`,
@@ -117,22 +119,24 @@ class Script(Program):
 
     type: Literal["script"] = type_field("script", impact="resource")
     start: ScriptText = resource_field(
-        "Starts it, or is it (resident).", example={"file": "start.sh"}
+        "Script that starts the workload. With `mode: resident` it is the workload itself.",
+        example={"file": "start.sh"},
     )
     stop: QuietScript | None = live_field(
-        "Stops it.",
+        "Script that stops the workload.",
         default=None,
         example={"file": "stop.sh"},
         default_text="its processes are ended",
     )
     status: QuietScript | None = live_field(
-        "Tells whether it runs, changes nothing.",
+        "Script that reports whether the workload runs. It must not change anything.",
         default=None,
         example={"file": "status.sh"},
         default_text="the start's end tells",
     )
     mode: Literal["sync", "resident"] = resource_field(
-        "Whether the start script ends, or stays and is the service.", default="sync"
+        "Whether the start script exits (sync) or keeps running as the service (resident).",
+        default="sync",
     )
     success_exit_codes: ExitCodes = live_field(
         "Exit codes of the start script that mean success.", default=(0,)
@@ -141,28 +145,28 @@ class Script(Program):
         "Exit codes of the stop script that mean success.", default=(0,)
     )
     stopped_exit_codes: ExitCodes = live_field(
-        "Exit codes of the status script that mean that it does not run.", default=(3,)
+        "Exit codes of the status script that mean that the workload is not running.", default=(3,)
     )
     status_timeout: Annotated[Duration, Field(ge=0.5, le=60)] = live_field(
-        "Time that the status script has; without an answer the state is unknown.", default=4.0
+        "Timeout for the status script. If it expires, the state is unknown.", default=4.0
     )
     standby_start: QuietScript | None = live_field(
-        "Runs on the group's other servers after the group came online.",
+        "Script that runs on the group's other servers after the group came online.",
         default=None,
         example={"file": "standby.sh"},
         default_text="nothing runs there",
     )
     standby_stop: QuietScript | None = live_field(
-        "Runs on the group's other servers when the group stops.",
+        "Script that runs on the group's other servers when the group stops.",
         default=None,
         example={"file": "standby.sh"},
         default_text="nothing runs there",
     )
     standby_timeout: Annotated[Duration, Field(ge=1, le=3600)] = live_field(
-        "Time that a standby script has before it is killed.", default=60.0, example="60s"
+        "Timeout for a standby script, after which it is killed.", default=60.0, example="60s"
     )
     log_files: Annotated[int, Field(ge=1, le=100)] = resource_field(
-        "Older log files that are kept beside each.", default=1
+        "Number of rotated files that are kept for each log.", default=1
     )
 
     @model_validator(mode="after")
@@ -173,7 +177,7 @@ class Script(Program):
 
     @property
     def observe_timeout(self) -> float:
-        """The status script's time, and some more to kill it."""
+        """The timeout of the status script, plus time to kill it."""
         return self.status_timeout + 3.0 if self.status else super().observe_timeout
 
     @property
@@ -201,7 +205,7 @@ class Script(Program):
         return Observation(state, reason, view.epoch)
 
     def _judge(self, view: RunnerView) -> tuple[ResourceState, str]:
-        """Return the state that follows from the record of the start script."""
+        """Derive the resource's state from the record of the start script."""
         sync = self.mode == "sync"
         match view.state:
             case RunnerState.ABSENT:
@@ -233,7 +237,7 @@ class Script(Program):
         return None, f"its status script: {said.reason}{last_line(said.output)}"
 
     async def find_stray(self, place: Place) -> Stray | None:
-        """Ask the status script, unless `standbyStart` runs something here on purpose."""
+        """Run the status script on a standby, unless `standbyStart` runs something here."""
         if self.standby_start is not None:
             return None
         if self.status is None:
@@ -304,7 +308,7 @@ class Script(Program):
         view = await place.host.runners.observe(place.name)
         if view.epoch is not None and view.epoch > permit.epoch:
             raise ResourceError(f"it runs at the newer epoch {view.epoch} already", retry=False)
-        if view.epoch == permit.epoch and await self._goes_on(place, view):
+        if view.epoch == permit.epoch and await self._is_started(place, view):
             with suppress(HostError):  # a changed spec may have another stop script
                 await self._place_all(place)
         else:
@@ -321,8 +325,8 @@ class Script(Program):
         await place.host.runners.kill(place.name, epoch)
         return f"; its script and all that it started were killed{last_words(place)}"
 
-    async def _goes_on(self, place: Place, view: RunnerView) -> bool:
-        """Return whether a start at this epoch is done or under way, maybe by an earlier agent."""
+    async def _is_started(self, place: Place, view: RunnerView) -> bool:
+        """Return whether a start at this epoch is done or in progress, even by an earlier agent."""
         if self.mode == "sync" and view.state is RunnerState.RUNNING:
             return True
         if self._judge(view)[0] is not ResourceState.ACTIVE:
@@ -382,7 +386,7 @@ class Script(Program):
     async def _end(self, place: Place, epoch: int, view: RunnerView) -> None:
         """Stop the resource.
 
-        The record of its start goes last, so that an interrupted stop begins again.
+        The start record is removed last, so that an interrupted stop is repeated.
         """
         runners = place.host.runners
         # A start script that still runs must not interfere with the stop script.
@@ -450,7 +454,7 @@ class Script(Program):
         return True
 
     def _serves(self, view: RunnerView) -> bool:
-        """Return whether the start script is done, or is the service and still runs."""
+        """Return whether the start script has completed, or is resident and still running."""
         return self._judge(view)[0] is ResourceState.ACTIVE
 
     async def _run(

@@ -46,8 +46,8 @@ from specs.unit import unit_name
 PAUSE_S = 600.0
 """How long a service that somebody stopped is left alone with `byHand: pause`."""
 
-LOOK_EVERY_S = 10.0
-"""How often a server looks at the service of a group that runs elsewhere, besides at changes."""
+POLL_INTERVAL_S = 10.0
+"""Polling interval for the service of a group that runs elsewhere. Changes also trigger a check."""
 
 UNIT_DIRECTORIES = (
     "/etc/systemd/system",
@@ -57,7 +57,10 @@ UNIT_DIRECTORIES = (
 """These change when a unit is installed, masked, enabled or disabled."""
 
 ABSENT_S = 2.0
-"""How long a stop waits for systemd if the service does not run. A failed stop costs the server."""
+"""Time that a stop waits for systemd if the service is not running.
+
+A failed stop resets the server.
+"""
 
 ANSWER_S = 30.0
 """The timeout of a start or stop until systemd has answered. From then on the unit's applies."""
@@ -76,28 +79,28 @@ class Service(ResourceType):
     """A service that systemd manages, such as `nginx.service` or `app@blue.service`.
 
     Run `systemctl disable nginx` on every server first, or the service would also run where its
-    group does not. An enabled unit is refused at the very first start; later it is a warning. The
-    cluster starts the service through systemd and restarts it itself: while the service belongs to
-    the cluster, `Restart=` in its unit has no effect. A service that already runs when the cluster
-    starts it is restarted.
+    group does not. An enabled unit is refused at the very first start; later it causes a warning.
+    The cluster starts the service through systemd and handles restarts itself: while it manages the
+    service, `Restart=` in the unit has no effect. A service that is already running when the
+    cluster starts it is restarted.
 
     The service includes the units that are `PartOf=` it or bound to it, and the sockets, timers and
     paths that would start them. All are stopped, frozen and killed together. An umbrella unit such
-    as `postgresql.service` is up only while its members are. So is a container that a unit runs
-    under a fixed name. `apply` warns of other workloads that run outside these units.
+    as `postgresql.service` is up only while its members are. A container that a unit runs under a
+    fixed name is included too. `apply` warns of other workloads that run outside these units.
 
-    The service has started when systemd reports its unit as active, so `Type=notify` or a port in
-    a monitor tells most. It has stopped when none of its processes is left. Both timeouts are the
-    unit's own by default, and `EXTEND_TIMEOUT_USEC` extends them. What outlasts the stop timeout is
-    killed, with the event `resource_killed`.
+    The service has started when systemd reports its unit as active; use `Type=notify` or a port
+    monitor to know that it is really ready. It has stopped when none of its processes is left. Both
+    timeouts default to the unit's own, and `EXTEND_TIMEOUT_USEC` extends them. Processes that
+    outlast the stop timeout are killed, with the event `resource_killed`.
 
-    The service finds `CLUSTER_GROUP`, `CLUSTER_RESOURCE`, `CLUSTER_SERVER` and `CLUSTER_EPOCH` in
-    its environment. The epoch grows with each start in the cluster.
+    The service gets `CLUSTER_GROUP`, `CLUSTER_RESOURCE`, `CLUSTER_SERVER` and `CLUSTER_EPOCH` in
+    its environment. The epoch increases with each start in the cluster.
 
-    A `systemctl restart` by hand changes nothing for the cluster. After a `systemctl stop` the
-    service is left alone as `byHand` says, and so are the group's monitors. `systemctl start` ends
-    that. A unit that failed is restarted at once, and one that a package upgrade stopped is started
-    when the package manager has finished.
+    The cluster does not react to a manual `systemctl restart`. After a `systemctl stop`, `byHand`
+    determines how long the service stays stopped; the group's monitors take no action meanwhile.
+    `systemctl start` ends that period. A unit that failed is restarted at once, and one that a
+    package upgrade stopped is started when the package manager has finished.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -119,14 +122,14 @@ class Service(ResourceType):
         example="nginx.service",
     )
     by_hand: Literal["revert", "pause", "follow"] = live_field(
-        "What is done when somebody stops the service with systemctl. revert: it is started again "
-        "at once; pause: it is left stopped for 10 minutes, and shown in status; follow: it is "
-        "left stopped until somebody starts it. Each ends when the group or its agent starts "
-        "again. A service that ended by itself is restarted at once.",
+        "Reaction when somebody stops the service with systemctl. revert: it is started again at "
+        "once; pause: it is left stopped for 10 minutes, and shown in status; follow: it is left "
+        "stopped until somebody starts it. Starting the group or its agent again ends the wait. A "
+        "service that exited by itself is restarted at once.",
         default="pause",
     )
     start_timeout: Annotated[Duration, Field(ge=0.1, le=86400)] | None = live_field(  # type: ignore[assignment]
-        "Time that one start may take, unless the service reports progress to systemd.",
+        "Timeout for one start. It is extended while the service reports progress to systemd.",
         default=None,
         example="5m",
         default_text="the unit's TimeoutStartSec; 1h if it has none",
@@ -204,7 +207,7 @@ class Service(ResourceType):
             case UnitState.ACTIVE:
                 return ResourceState.ACTIVE, ""
             case UnitState.BUSY:
-                # Somebody restarts it, or it ends: what becomes of it is seen in a moment.
+                # The service is being restarted or is exiting. The outcome will be known shortly.
                 return ResourceState.UNKNOWN, f"systemd is busy with {unit} ({view.doing or 'end'})"
             case _ if view.upgrade is not Upgrade.NONE:
                 return ResourceState.INACTIVE, f"a package upgrade stopped {unit}"
@@ -246,11 +249,11 @@ class Service(ResourceType):
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._keep_members(place))
             while (footprint := await self._footprint(place, self.unit)) is None:
-                await place.clock.sleep(LOOK_EVERY_S)
+                await place.clock.sleep(POLL_INTERVAL_S)
             await keep_tracking(place, footprint)
 
     async def _footprint(self, place: Place, unit: str) -> Footprint | None:
-        """Return what the units run outside their cgroups; None if systemd does not tell."""
+        """Return what the units run outside their cgroups, or None if systemd does not respond."""
         patience.extend(2 * ABSENT_S)
         try:
             async with asyncio.timeout(ABSENT_S):
@@ -260,11 +263,11 @@ class Service(ResourceType):
         return await footprint_of(place, review)
 
     async def _keep_members(self, place: Place) -> None:
-        """Follow new members and changed timeouts, also of a service that was adopted."""
+        """Track new member units and changed timeouts, including those of an adopted service."""
         while True:
             with suppress(HostError):  # `observe` reports a systemd that does not answer
                 await place.host.units.track(place.name, self._timeouts)
-            await place.clock.sleep(LOOK_EVERY_S)
+            await place.clock.sleep(POLL_INTERVAL_S)
 
     async def _stop(self, place: Place, unit: str, grace_s: float | None) -> None:
         units, attached = place.host.units, await of_clients(place)
@@ -292,8 +295,9 @@ class Service(ResourceType):
     async def _may_stop(self, place: Place) -> bool:
         """Return whether to stop a service that the cluster did not start.
 
-        The group's next server is about to start its own. But a service that the cluster refuses
-        to start must run on: maybe all servers refuse it, and it is all that serves.
+        Normally it is stopped, because the group's next owner is about to start its own instance.
+        But a service that the cluster refuses to start must keep running: all servers may refuse
+        it, and this may be the only instance.
         """
         units = place.host.units
         # systemd may have a start in its queue, so it is asked even if nothing runs.
@@ -342,9 +346,9 @@ class Service(ResourceType):
             try:
                 await asyncio.sleep(0)  # it listens now, so no change is missed
                 await self._stop_stray(place)
-                await asyncio.wait({changed}, timeout=LOOK_EVERY_S)
+                await asyncio.wait({changed}, timeout=POLL_INTERVAL_S)
             except HostError:
-                await place.clock.sleep(LOOK_EVERY_S)  # whoever starts the service reports it
+                await place.clock.sleep(POLL_INTERVAL_S)  # whoever starts the service reports it
             finally:
                 changed.cancel()
                 await asyncio.gather(changed, return_exceptions=True)

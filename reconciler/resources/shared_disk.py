@@ -1,4 +1,4 @@
-"""A disk that several servers see, and that one of them uses."""
+"""A disk that is attached to several servers and used by one at a time."""
 
 import asyncio
 import shlex
@@ -36,13 +36,13 @@ OBSERVE_TIMEOUT_S = 20.0
 
 
 class SharedDisk(MountedDisk):
-    """A disk (FC, iSCSI, SAS) that all servers of the group see. The owner mounts it.
+    """A disk (FC, iSCSI, SAS) that is attached to all servers of the group. The owner mounts it.
 
-    With `reservation: scsi` the disk itself keeps every other server from writing. Before the
-    mount, the owner takes a SCSI-3 persistent reservation whose key contains the epoch. That shuts
-    the old owner out and aborts its writes under way. `nvme` does the same with an NVMe namespace.
-    With `reservation: none` only fencing keeps a second writer out. The state says so, and the
-    group may not list the proofs `expired` and `none`.
+    With `reservation: scsi` the disk itself prevents every other server from writing. Before the
+    mount, the owner takes a SCSI-3 persistent reservation whose key contains the epoch. That locks
+    out the previous owner and aborts its writes in progress. `nvme` does the same with an NVMe
+    namespace. With `reservation: none` only fencing prevents a second writer. The resource's state
+    shows this, and the group may not list the proofs `expired` and `none`.
 
     A disk that this server uses in any other way is refused: mounted by another program, in
     /etc/fstab, swap, the root file system, part of LVM, a RAID or a multipath device, or with
@@ -72,62 +72,63 @@ class SharedDisk(MountedDisk):
 
     type: Literal["shared-disk"] = type_field("shared-disk", aliases, impact="resource")
     device: AbsolutePath | None = resource_field(
-        "The disk by a name that is the same on every server and after each boot: "
-        "/dev/disk/by-id/..., by-uuid, by-partuuid, a logical volume.",
+        "Device path that is the same on every server and across reboots: /dev/disk/by-id/..., "
+        "by-uuid, by-partuuid, or a logical volume.",
         default=None,
         example="/dev/disk/by-id/wwn-0x6001405a3f1e22bd",
         default_text="`file` is given",
     )
     file: AbsolutePath | None = resource_field(
-        "Instead of a device: a file that all servers see, through a loop device; it is locked "
-        "meanwhile.",
+        "File to use instead of a device. All servers must have access to it. It is attached "
+        "through a loop device, and locked while in use.",
         default=None,
         example="/srv/shared/data.img",
         default_text="`device` is given",
     )
     allow_unstable_name: bool = live_field(
-        "Accept names such as /dev/sdb, which may be another disk after a restart.", default=False
+        "Accept names such as /dev/sdb, which may refer to a different disk after a reboot.",
+        default=False,
     )
     reservation: Literal["scsi", "nvme", "none"] = resource_field(
-        "What keeps a second server from writing, besides fencing: a SCSI-3 persistent "
-        "reservation, a reservation of an NVMe namespace, or nothing.",
+        "How other servers are prevented from writing, in addition to fencing: a SCSI-3 "
+        "persistent reservation, an NVMe reservation, or nothing.",
         default="scsi",
     )
     file_system: Literal["ext4", "xfs", "btrfs", "none"] = resource_field(
-        "Kind of the file system; none: the device is used as it is.", default="ext4"
+        "File system type. With none, the raw device is used.", default="ext4"
     )
     mount_point: MountPoint | None = resource_field(
-        "Directory that the file system is mounted on; made when it is missing.",
+        "Directory that the file system is mounted on. It is created if it is missing.",
         default=None,
         example="/srv/data",
         default_text="there is no file system",
     )
     format_consent: Annotated[str, Field(min_length=1, max_length=100)] | None = live_field(
-        "Any word: the file system may be made once, if the disk is blank. A word that was used "
-        "is never good again.",
+        "Any word. It permits creating the file system once, if the disk is blank. A word cannot "
+        "be used twice.",
         default=None,
         example="new-array-2026",
         default_text="never",
     )
     check: Literal["never", "always", "every"] = live_field(
-        "Check before the mount. always: quick, the journal is replayed and what is damaged "
-        "repaired if that loses nothing; every: a full check after each `checkEvery` mounts, "
-        "counted on the disk. Only ext4 has either; xfs and btrfs check themselves.",
+        "File system check before the mount. always: a quick check that replays the journal and "
+        "makes only safe repairs; every: a full check after each `checkEvery` mounts, counted on "
+        "the disk. This applies only to ext4; xfs and btrfs check themselves.",
         default="always",
     )
     check_every: Annotated[int, Field(ge=1, le=65535)] = live_field(
-        "Mounts after which `check: every` makes a full check.", default=10
+        "Number of mounts after which `check: every` runs a full check.", default=10
     )
     check_on_failure: bool = live_field(
-        "After a mount that failed: a full check (ext4) or xfs_repair, without losing anything, "
-        "and one more try.",
+        "After a failed mount, run a full check (ext4) or xfs_repair, with safe repairs only, and "
+        "retry the mount once.",
         default=True,
     )
     check_timeout: Annotated[Duration, Field(ge=1, le=86400)] = live_field(
-        "Time that one check may take, within `startTimeout`.", default=120.0
+        "Timeout for one file system check. It counts towards `startTimeout`.", default=120.0
     )
     start_timeout: Annotated[Duration, Field(ge=0.1, le=86400)] = live_field(
-        "Time that one start may take, with its check.", default=180.0
+        "Timeout for one start, including the file system check.", default=180.0
     )
 
     @model_validator(mode="after")
@@ -213,7 +214,7 @@ class SharedDisk(MountedDisk):
         return f"{running} of {known} paths" if known > 1 else ""
 
     async def _mounts(self, place: Place) -> tuple[Mounted, ...]:
-        """Return the mounts of the disk. If there are none, make sure that none is under way."""
+        """Return the mounts of the disk. If there are none, verify that no mount is in progress."""
         mounts = await place.host.volumes.mounts_of(self.disk)
         if not mounts and self.mount_point is not None:
             await place.host.volumes.mounted(self.mount_point)
@@ -262,7 +263,7 @@ class SharedDisk(MountedDisk):
             raise
 
     async def _begin(self, place: Place, permit: Permit) -> None:
-        """Take the disk, then mount it. Nothing is read or written before it keeps others out."""
+        """Reserve the disk, then mount it. Nothing is read or written before the reservation."""
         view = await self._access(place).take(place, permit)
         if view is not None:
             if self.mount_point is not None:
@@ -291,7 +292,10 @@ class SharedDisk(MountedDisk):
         await place.host.volumes.mount(node, self.mount_point or "", system, permit)
 
     async def _refuse_data(self, place: Place, node: str) -> None:
-        """Read the whole disk. A file is read itself: its loop device would hide the holes."""
+        """Refuse a disk with data.
+
+        A file is scanned directly, since a loop device hides its holes.
+        """
         found = await scan(place, place.name, self.file or node, self.start_timeout)
         if found.data_at is None:
             return
@@ -320,7 +324,7 @@ class SharedDisk(MountedDisk):
             await self._end(place, claim)
 
     async def _end(self, place: Place, claim: Claim | None) -> None:
-        """End every mount of the disk, then the reservation, then the claim."""
+        """Remove every mount of the disk, then release the reservation, then the claim."""
         volumes, disks = place.host.volumes, place.host.disks
         times, unmounted = (self.unmount_grace, self.stop_timeout), list[str]()
         for name in dict.fromkeys((self.disk, claim.node if claim is not None else "")):
@@ -343,7 +347,10 @@ class SharedDisk(MountedDisk):
         disks.disclaim(place.name)
 
     async def find_stray(self, place: Place) -> Stray | None:
-        """A mount on another directory may be a local disk that has the same name here."""
+        """Check for a stray mount.
+
+        One on another directory may be a local disk of the same name.
+        """
         mounts = await place.host.volumes.mounts_of(self.disk)
         certain = any(mount.directory == self.mount_point for mount in mounts)
         likely = is_stable(self.disk) and not all(mount.read_only for mount in mounts)

@@ -23,15 +23,15 @@ from specs.loading.yaml_text import Path
 from specs.scalars import Duration, parse_address
 
 SOCKETS = {"bird": "/run/bird/bird.ctl", "frr": "/run/frr"}
-FIRST_PAUSE_S, LONGEST_PAUSE_S = 0.005, 0.2
+FIRST_BACKOFF_S, MAX_BACKOFF_S = 0.005, 0.2
 
 
 class VirtualIp(ResourceType):
     """A host address that BIRD or FRR announces from the server that runs the group.
 
-    The cluster puts the address on the loopback interface, and the daemon's own configuration
-    announces it by BGP, OSPF or RIP. So the route also goes when a server that is cut off gives up
-    its addresses.
+    The cluster adds the address to the loopback interface, and the routing daemon announces it by
+    BGP, OSPF or RIP according to its own configuration. The route is therefore also withdrawn when
+    an isolated server removes its addresses.
 
     The start is complete when the daemon passes the route to a neighbour, and the stop when it has
     withdrawn it. A daemon that is gone or hangs does not fail the stop. A crashed server withdraws
@@ -64,7 +64,8 @@ class VirtualIp(ResourceType):
         pattern=r"^[A-Za-z0-9_.-]{1,15}$",
     )
     daemon: Literal["bird", "frr", "other"] = live_field(
-        "Routing daemon that is asked for the route. other: none is asked.", default="bird"
+        "Routing daemon that is queried for the route. With other, the route is not checked.",
+        default="bird",
     )
     socket: OwnPath | None = live_field(
         "Control socket of BIRD, or the directory with the sockets of FRR.",
@@ -73,7 +74,7 @@ class VirtualIp(ResourceType):
         default_text=" or ".join(SOCKETS.values()),
     )
     route_timeout: Annotated[Duration, Field(ge=0.1, le=600)] = live_field(
-        "Time that the daemon has to announce or to withdraw the route.", default=10.0
+        "Timeout for the daemon to announce or withdraw the route.", default=10.0
     )
 
     @field_validator("address")
@@ -161,7 +162,8 @@ class VirtualIp(ResourceType):
             async with awake_timeout(min(self.route_timeout, self.stop_timeout / 2)):
                 await self._until(place, self._daemon, announced=False)
         except (HostError, TimeoutError) as error:
-            # Nothing answers here without the address, so this is not worth a server.
+            # Without the address nothing answers here, so this does not justify a failed stop and a
+            # reset.
             reason = str(error) or f"{self.daemon} still announces {self._route}"
             place.events.emit("route_not_withdrawn", resource=place.name, reason=reason)
 
@@ -203,10 +205,10 @@ class VirtualIp(ResourceType):
             raise HostError(await self._why_not(place.host, self._daemon)) from None
 
     async def _until(self, place: Place, daemon: RoutingDaemon, *, announced: bool) -> None:
-        routing, pause = place.host.routing, FIRST_PAUSE_S
+        routing, pause = place.host.routing, FIRST_BACKOFF_S
         while bool(await routing.announced(daemon, self._route, self.interface)) != announced:
             await place.clock.sleep(pause)
-            pause = min(pause * 2, LONGEST_PAUSE_S)
+            pause = min(pause * 2, MAX_BACKOFF_S)
 
     async def _why_not(self, host: Host, daemon: RoutingDaemon) -> str:
         sessions = await host.routing.sessions(daemon)
@@ -222,7 +224,7 @@ class VirtualIp(ResourceType):
         return f"{self.daemon} has no session with a router"
 
     async def _remove(self, place: Place, epoch: int) -> bool:
-        """Remove what is not younger than the epoch. Return whether there was anything."""
+        """Remove the addresses of this or an earlier epoch. Return whether there were any."""
         ours = [
             one for one in await self._ours(place.host, place.name) if (one.epoch or 0) <= epoch
         ]
@@ -231,7 +233,7 @@ class VirtualIp(ResourceType):
         return bool(ours)
 
     async def _ours(self, host: Host, name: str) -> list[HeldAddress]:
-        """Return what the resource added, also with an older spec or if its record was lost."""
+        """Return the addresses that this resource added, even with an old spec or lost record."""
         held = await host.network.addresses()
         return [
             one for one in held if one.owner == name or (one.owner == "" and self._is_right(one))

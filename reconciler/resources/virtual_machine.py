@@ -22,18 +22,20 @@ from specs.scalars import Duration
 
 
 class VirtualMachine(Hardware):
-    """A virtual machine: a domain of libvirt, or a plain QEMU. It outlives the agent.
+    """A virtual machine: a libvirt domain or a plain QEMU.
 
-    With `domain`, libvirt's system daemon runs the machine. Define it alike on each server, without
-    autostart. A domain that runs already is taken over as it is.
+    It keeps running when the agent restarts.
+
+    With `domain`, libvirt's system daemon runs the machine. Define it identically on each server,
+    without autostart. A domain that is already running is adopted as it is.
 
     Without `domain`, the other fields describe the machine, and the cluster starts QEMU in a cgroup
     of its own. It uses KVM where this server has it; otherwise QEMU interprets the guest, which is
     many times slower.
 
-    To stop it, the power button of the guest is pressed. What still runs after 80 % of
-    `stopTimeout` is killed. A guest that shuts down by itself, and a machine that somebody pauses
-    or ends by hand, are reported, and put right unless `driftPolicy` is `report`.
+    To stop the machine, the cluster presses the guest's power button. If it still runs after 80 %
+    of `stopTimeout`, it is killed. A guest that shuts down by itself, and a machine that somebody
+    pauses or stops manually, are reported, and restored unless `driftPolicy` is `report`.
 
     Only one server may write to an image, so the group needs a proven stop. QEMU locks its images
     too: a machine that somebody started by hand keeps this one from starting.
@@ -69,14 +71,14 @@ class VirtualMachine(Hardware):
         default_text="a plain QEMU",
     )
     stop_timeout: Annotated[Duration, Field(ge=0.1, le=86400)] = live_field(
-        "Time that one stop may take; a stop that takes longer has failed.",
+        "Timeout for one stop. A stop that exceeds it has failed.",
         default=120.0,
         example="2m",
     )
 
     migration: Migration | None = live_field(
-        "How the machine moves while it runs. Both servers need its images under the "
-        "same path, and its group may have no resource that can't move that way.",
+        "Settings for live migration. Both servers need the images under the same path, and all "
+        "other resources of the group must support a live move.",
         default=None,
         example={"port": 49152},
         default_text="it is stopped and started",
@@ -139,7 +141,10 @@ class VirtualMachine(Hardware):
         await self._at(place).deactivate(epoch)
 
     async def find_stray(self, place: Place) -> Stray | None:
-        """A QEMU of the cluster's own has no definition that anybody else could start."""
+        """Check for a stray libvirt domain.
+
+        A plain QEMU has no definition that others could start.
+        """
         machine = self._at(place)
         return await machine.find_stray() if isinstance(machine, LibvirtMachine) else None
 

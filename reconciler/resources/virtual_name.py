@@ -1,4 +1,4 @@
-"""A name in the DNS that leads to the group, wherever it runs."""
+"""A DNS name that points to the group, wherever it runs."""
 
 import asyncio
 import re
@@ -57,7 +57,7 @@ class TsigKey(Model):
         "Algorithm of the key.", default="hmac-sha256"
     )
     secret: SecretSource = live_field(
-        "Where the secret is: in base64, or as tsig-keygen writes it.",
+        "Source of the key's secret, in base64 or in the format of tsig-keygen.",
         example={"file": "/etc/clusterctl/secrets/dns.key"},
     )
 
@@ -65,10 +65,10 @@ class TsigKey(Model):
 class VirtualName(Claimed):
     """A, AAAA and PTR records that follow the group, set by signed updates (RFC 2136, TSIG).
 
-    A TXT record marks the name as this resource's; a name with records of somebody else is refused.
-    During a move the records stay until the next server replaces them in one step, so that no
-    resolver remembers the name as missing. They are removed when the group is stopped, or the
-    resource is deleted while it runs. A name server that does not answer never fails a stop.
+    A TXT record marks the name as belonging to this resource; a name with foreign records is
+    refused. During a move the records stay until the next server replaces them atomically, so that
+    no resolver caches the name as missing. They are removed when the group is stopped, or the
+    resource is deleted while it runs. An unresponsive name server never fails a stop.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -89,7 +89,7 @@ class VirtualName(Claimed):
 
     type: Literal["virtual-name"] = type_field("virtual-name", aliases, impact="resource")
     name: Annotated[Domain, AfterValidator(_qualified)] = resource_field(
-        "The name, with its domain.", example="shop.example.org"
+        "The fully qualified DNS name.", example="shop.example.org"
     )
     fixed: Addresses | None = live_field(
         "Addresses of the name, such as the group's floating address. Exactly one of `addresses`, "
@@ -113,11 +113,12 @@ class VirtualName(Claimed):
     )
     port: Port = live_field("TCP port of the name servers.", default=53)
     key: TsigKey = live_field(
-        "The key that may change A, AAAA and TXT of the name.",
+        "TSIG key that may update the name's A, AAAA and TXT records.",
         example={"name": "cluster", "secret": {"file": "/etc/clusterctl/secrets/dns.key"}},
     )
     ttl: Annotated[Duration, Field(le=86400)] = live_field(
-        "Time for which resolvers may keep an answer, also after a move.", default=10.0
+        "TTL of the records. Resolvers may return the old address for this long after a move.",
+        default=10.0,
     )
     reverse: bool = resource_field("Whether the addresses get PTR records.", default=False)
     mdns: bool = live_field(
@@ -125,7 +126,7 @@ class VirtualName(Claimed):
         default=False,
     )
     on_stop: Literal["remove", "keep"] = live_field(
-        "What becomes of the records when the group or the resource is stopped.", default="remove"
+        "What happens to the records when the group or the resource is stopped.", default="remove"
     )
     when_unreachable: Literal["fail", "continue"] | None = live_field(
         "What a start does if no name server answers. continue: the group starts, and the update "
@@ -135,10 +136,10 @@ class VirtualName(Claimed):
         default_text="continue with `addresses`, which a move does not change; else fail",
     )
     server_timeout: Annotated[Duration, Field(ge=0.1, le=60)] = live_field(
-        "Time that one name server has before the next one is tried.", default=2.0
+        "Timeout for one name server, after which the next one is tried.", default=2.0
     )
     check_every: Annotated[Duration, Field(ge=1, le=86400)] = live_field(
-        "Time between two checks for records that were changed by hand.", default=30.0
+        "Interval between checks for manually changed records.", default=30.0
     )
 
     @model_validator(mode="after")
@@ -176,7 +177,7 @@ class VirtualName(Claimed):
                 await place.host.claims.drop(place.name)
             raise
         except (NoNameServer, HostError) as error:
-            # A restart of the agent must not end a group for a fault of the name server.
+            # A name server fault must not stop a group just because the agent restarted.
             if not is_adopted and not (isinstance(error, NoNameServer) and self._continues):
                 await place.host.claims.drop(place.name)
                 raise HostError(str(error)) from None
@@ -213,7 +214,7 @@ class VirtualName(Claimed):
             await self._keep_mdns(place, permit)
             await place.clock.sleep(min(RETRY_S, self.check_every) if failing else self.check_every)
             try:
-                problem = await self._put_right(place, permit, is_owed=is_owed)
+                problem = await self._correct_records(place, permit, is_owed=is_owed)
                 is_owed = failing = False
             except PermitExpired:
                 continue
@@ -237,8 +238,8 @@ class VirtualName(Claimed):
         reason = problem or f"{self.name} is {', '.join(wanted.addresses)}"
         return Sample(True, reason, warning=bool(problem), changed=changed)
 
-    async def _put_right(self, place: Place, permit: Permit, *, is_owed: bool) -> str:
-        """Publish again if the records differ. Return a difference that is only to be reported."""
+    async def _correct_records(self, place: Place, permit: Permit, *, is_owed: bool) -> str:
+        """Publish again if the records differ. Return any difference that must only be reported."""
         names, wanted = place.host.names, self._wanted(place)
         difference = await names.difference(self._servers, wanted)
         if not is_owed and (not difference or self.drift_policy == "report"):

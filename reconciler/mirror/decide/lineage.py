@@ -1,7 +1,7 @@
-"""Decides which data is copied when a serving side (the source) meets the other side (the target).
+"""Decides which data is copied when the primary (source) connects to the secondary (target).
 
-The serving side calls `compare` with the state that the other side sent. A target never serves: if
-both sides serve, their epochs have decided before this who may continue.
+The primary calls `compare` with the state that the other side sent. A target is never primary: if
+both sides are, their epochs have already decided which one may continue.
 """
 
 from dataclasses import dataclass
@@ -15,7 +15,7 @@ class Meeting(StrEnum):
 
     DIFFERENCE    copy the blocks that either side has marked
     FULL          copy everything
-    STALE         the serving side itself is behind
+    STALE         the primary itself is behind
     SPLIT         each side has data that the other one lacks
     REFUSED       the two sides do not belong together
     """
@@ -40,7 +40,7 @@ class Verdict:
 
 
 def compare(source: Header, target: Header, epoch: int) -> Verdict:
-    """Decide what to copy. `source` serves at `epoch`, which is also its own floor."""
+    """Decide what to copy. `source` is primary at `epoch`, which is also its own floor."""
     problem = _misfit(source, target, epoch)
     if problem is not None:
         return problem

@@ -1,4 +1,4 @@
-"""Decides whether a side may serve, from its own header and the record `run/mirrors/<resource>`.
+"""Decides whether a side may be promoted, from its header and `run/mirrors/<resource>`.
 
 The agent calls this before it commits a new generation; the simulator does too.
 """
@@ -22,7 +22,7 @@ class Current:
 
 
 Change = Callable[[Current | None], Current | None]
-"""Returns the new content of the record, or None if it must not change."""
+"""A function that returns the record's new content, or None if it must not change."""
 
 
 def why_not(
@@ -53,7 +53,8 @@ def why_not(
 def order_is_lost(header: Header, boot: str) -> bool:
     """Return whether this side may hold some of the last writes without the ones before them.
 
-    That is so if it followed an asynchronous mirror in an earlier boot that did not end in order.
+    That is the case if it was an asynchronous secondary in an earlier boot that did not shut down
+    cleanly.
     """
     followed = header.order_kept and not header.primary
     return followed and not header.clean and header.boot != boot

@@ -1,7 +1,8 @@
-"""`python -m reconciler.probe.clients CLIENT`: makes checks until its standard input is closed.
+"""`python -m reconciler.probe.clients CLIENT`: runs checks until its standard input is closed.
 
-That is a socket of JSON lines. {"id", "settings", "timeout"} begins a check; {"stop": id} cuts its
-connections and answers for it, with `running` set. The first answer, id 0, says that it is ready.
+Standard input is a socket that carries JSON lines. {"id", "settings", "timeout"} starts a check;
+{"stop": id} closes its connections and responds on its behalf, with `running` set. The first
+response, with id 0, reports that the worker is ready.
 """
 
 import ctypes
@@ -68,7 +69,7 @@ class Worker:
 
 
 def missing_driver(client: str, error: ImportError) -> str:
-    """Name what is missing, and the command that installs it."""
+    """Describe the missing driver, with the command that installs it."""
     command = f"pip --python {sys.executable} install 'clusterctl[{client}]'"
     if "libodbc" in str(error):
         command = "apt-get install unixodbc"
@@ -76,7 +77,7 @@ def missing_driver(client: str, error: ImportError) -> str:
 
 
 def main() -> None:
-    # A driver that hangs with the interpreter's lock would never see the socket close.
+    # A driver that hangs while holding the GIL would never see the socket close.
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))  # it would hold passwords
     with suppress(ValueError):  # there is a lower limit already

@@ -8,7 +8,7 @@ from reconciler.probe.result import Result, Settings, found, no_connection
 
 
 class Attempt:
-    """`stage` completes "no answer while …"."""
+    """One running check. `stage` is the text that completes the message "no answer while …"."""
 
     def __init__(self, settings: Settings, timeout_s: float) -> None:
         self.settings, self.timeout_s = settings, timeout_s
@@ -16,7 +16,7 @@ class Attempt:
         self._sockets: list[socket.socket] = []
 
     def connect(self) -> socket.socket:
-        """Open a connection that is cut when the time is over. Raises `Finding`."""
+        """Open a connection that is closed at the timeout. Raises `Finding`."""
         try:
             if path := self.settings.get("socket"):
                 made = self._keep(socket.socket(socket.AF_UNIX))
@@ -31,16 +31,16 @@ class Attempt:
         return made
 
     def _keep(self, connection: socket.socket) -> socket.socket:
-        """Remember a connection for `cut`. It is copied, since TLS takes the original over."""
+        """Remember a connection for `cut`. It is duplicated, since TLS takes over the original."""
         self._sockets += [connection.dup(), connection]
         return connection
 
     def late(self) -> Answer:
-        """Return the answer of a check whose time is over."""
+        """Return the result of a check that has timed out."""
         return found(Result.TIMEOUT, f"no answer in time while {self.stage}")
 
     def cut(self) -> None:
-        """Make the check's thread return from whatever it waits for on its connections."""
+        """Shut down the check's connections, which unblocks its thread."""
         for connection in self._sockets:
             with suppress(OSError):
                 connection.shutdown(socket.SHUT_RDWR)

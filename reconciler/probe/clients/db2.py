@@ -1,4 +1,4 @@
-"""IBM Db2, through ibm_db."""
+"""Checks IBM Db2 through ibm_db."""
 
 import math
 import re

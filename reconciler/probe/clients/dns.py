@@ -1,4 +1,4 @@
-"""Asks a name server one question, through dnspython.
+"""Sends one query to a name server through dnspython.
 
 Settings: name, record, expect, transport, authoritative.
 """

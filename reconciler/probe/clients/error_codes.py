@@ -1,4 +1,4 @@
-"""What the error codes of each database mean, through its own driver or through ODBC."""
+"""Maps the error codes of each database, from its native driver or ODBC, to probe results."""
 
 from collections.abc import Mapping
 

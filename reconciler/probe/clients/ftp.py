@@ -21,7 +21,7 @@ _STORING |= dict.fromkeys(("550", "553"), Result.READ_ONLY)
 
 
 class _Client(ftplib.FTP):
-    """Adds what `FTP_TLS` lacks: implicit TLS, another name, and one session for the data too."""
+    """Extends `FTP_TLS` with implicit TLS, a separate server name, and TLS session reuse."""
 
     def __init__(self, attempt: Attempt) -> None:
         super().__init__(timeout=attempt.timeout_s + 0.5)

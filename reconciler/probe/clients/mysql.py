@@ -1,4 +1,4 @@
-"""MySQL and MariaDB, through PyMySQL."""
+"""Checks MySQL and MariaDB through PyMySQL."""
 
 import threading
 
@@ -11,7 +11,7 @@ from reconciler.probe.clients.sql import made_up_user
 from reconciler.probe.result import Finding, Result
 
 LOGIN_SHARE = 0.8
-"""The part of the timeout for the login. The rest is for finding out why it is slow."""
+"""Fraction of the timeout for the login. The rest is for finding out why it is slow."""
 
 
 class Mysql(MysqlDialect):
@@ -44,7 +44,7 @@ class Mysql(MysqlDialect):
         self.set_limits()
 
     def _explain_slow_login(self) -> None:
-        """`connection_control` delays an account after anybody's failures, but no others."""
+        """Check whether `connection_control` delays only this account, because of failed logins."""
         try:
             self.greet()
         except pymysql.MySQLError as error:
@@ -54,8 +54,11 @@ class Mysql(MysqlDialect):
         raise Finding(Result.BUSY, f"{reason}; check for failed logins with that account")
 
     def greet(self) -> None:
-        """Finish a login as nobody. Hanging up after the greeting would get this host blocked
-        (`max_connect_errors`), and `connection_control` would hold each such connection open."""
+        """Complete a login as a nonexistent user.
+
+        Disconnecting after the greeting would get this host blocked (`max_connect_errors`), and
+        `connection_control` would hold each such connection open.
+        """
         self._log_in(made_up_user(), "", None)
 
     def _log_in(self, user: str, password: str, database: str | None) -> None:

@@ -1,4 +1,4 @@
-"""What a check of MySQL or MariaDB does with either driver, native or ODBC."""
+"""The steps of a MySQL or MariaDB check that the native and the ODBC driver share."""
 
 # ruff: noqa: S608 - the spec's model limits `table` to a plain name
 
@@ -12,7 +12,7 @@ _SEMI_SYNC = "Rpl_semi_sync_"
 
 
 class MysqlDialect(Database, ABC):
-    """Commits and creates nothing unless replication is ruled out, but rolls its write back.
+    """Rolls back its test write, and creates no table, unless replication is ruled out.
 
     A row in the binary log stops a replica that lacks the table, and waits for a semi-synchronous
     one. A commit on a replica, or in the binary log of a future one, makes it diverge.
@@ -61,7 +61,7 @@ class MysqlDialect(Database, ABC):
         super().create(table)
 
     def _may_send(self) -> bool:
-        """Return whether a commit could reach others. Galera needs no binary log for that."""
+        """Return whether a commit could be replicated. Galera does that without a binary log."""
         names = "'log_bin', 'wsrep_provider'"
         rows = self.run(f"SHOW GLOBAL VARIABLES WHERE Variable_name IN ({names})")
         return not rows or any(value not in ("OFF", "none", "") for _, value in rows)
@@ -78,7 +78,10 @@ class MysqlDialect(Database, ABC):
             raise Finding(Result.MISCONFIGURED, reason)
 
     def _is_replica(self) -> bool | None:
-        """Return whether there is a source, or None if unknown. Replicas may be writable."""
+        """Return whether the server has a replication source, or None if unknown.
+
+        `read_only` does not reveal that, because replicas may be writable.
+        """
         is_mariadb = "MariaDB" in self.run("SELECT @@version")[0][0]
         # MySQL knows REPLICA since 8.0.22, and SLAVE before 8.4.
         for subject in ("ALL SLAVES",) if is_mariadb else ("REPLICA", "SLAVE"):
@@ -87,10 +90,10 @@ class MysqlDialect(Database, ABC):
             except Exception as error:
                 if self.finding(error).result is not Result.MISCONFIGURED:
                     raise
-        # Without the privilege, transactions of another server still give a replica away.
+        # Without the privilege, transactions from another server still identify a replica.
         if is_mariadb:
             is_running = self._status("Slaves_running").get("Slaves_running", "0") != "0"
-            # A stopped one that has applied nothing leaves no trace.
+            # A stopped replica that has applied nothing leaves no trace.
             return is_running or bool(self.run("SELECT @@gtid_slave_pos")[0][0]) or None
         ((own, executed),) = self.run("SELECT @@server_uuid, @@global.gtid_executed")
         # Replication by log position leaves no such trace.

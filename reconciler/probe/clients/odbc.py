@@ -1,4 +1,4 @@
-"""Any data source of unixODBC, through pyodbc. Settings: source."""
+"""Checks any unixODBC data source through pyodbc. Settings: source."""
 
 import math
 import re

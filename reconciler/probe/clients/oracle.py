@@ -1,4 +1,4 @@
-"""Oracle Database, through python-oracledb without Oracle's client. Settings: sysdba."""
+"""Checks Oracle Database through python-oracledb, without Oracle's client. Settings: sysdba."""
 
 import re
 from datetime import UTC, datetime
@@ -58,7 +58,7 @@ class Oracle(Database):
         return is_standby
 
     def lock_row(self, select: str) -> Rows:
-        """Take the lock first, and keep it for the write: an UPDATE would wait without end."""
+        """Lock the row first and keep the lock, since an UPDATE would wait for it forever."""
         self.connection.autocommit = False
         try:
             return self.run(f"{select} FOR UPDATE WAIT {int(self.lock_wait_s)}")
@@ -76,7 +76,7 @@ class Oracle(Database):
         if not (received and (lag := re.match(r"\+(\d+) (\d+):(\d+):(\d+)", value or ""))):
             raise Finding(Result.LAGGING, "this standby does not know its apply lag")
         days, hours, minutes, seconds = map(int, lag.groups())
-        # On a standby that is cut off, the value stands still and only its age grows.
+        # On a disconnected standby the value stays constant, and only its age grows.
         age_s = max(0.0, (_time(computed) - _time(received)).total_seconds())
         return ((days * 24 + hours) * 60 + minutes) * 60 + seconds + age_s
 

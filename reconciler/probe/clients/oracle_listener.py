@@ -1,4 +1,4 @@
-"""Judges a service that Oracle's listener does not know, with either driver, native or ODBC."""
+"""Evaluates an unknown-service error of Oracle's listener, for the native and the ODBC driver."""
 
 import time
 from collections.abc import Hashable, Iterator
@@ -15,8 +15,11 @@ _unregistered_since: dict[Hashable, float] = {}
 
 @contextmanager
 def registration(service: Hashable) -> Iterator[None]:
-    """Wrap a login. A dead instance gives the same codes as one that has yet to register, or
-    whose pluggable database is not open during crash recovery."""
+    """Wrap a login, allowing time for the instance to register with the listener.
+
+    A dead instance gives the same codes as one that has yet to register, or whose pluggable
+    database is not open during crash recovery.
+    """
     try:
         yield
     except Exception as error:

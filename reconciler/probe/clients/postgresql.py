@@ -1,4 +1,4 @@
-"""PostgreSQL, through pg8000."""
+"""Checks PostgreSQL through pg8000."""
 
 import socket
 import struct
@@ -31,7 +31,7 @@ SELECT CASE
     - coalesce(pg_last_xact_replay_timestamp(), pg_postmaster_start_time()))
 END, NOT pg_is_in_recovery() AND EXISTS (SELECT FROM pg_stat_replication WHERE state IS NULL)"""
 _POOLER_REFUSALS = {
-    # PgBouncer gives them all the code of a broken connection.
+    # PgBouncer reports all these errors with the code of a broken connection.
     "authentication failed": Result.DENIED,
     "no such user": Result.DENIED,
     "login rejected": Result.DENIED,
@@ -73,7 +73,7 @@ class Postgresql(PostgresqlDialect):
         return secured
 
     def greet(self) -> None:
-        """Leave when the password is asked for, as pg_isready does: that is no failed login."""
+        """Disconnect at the password request, like pg_isready, which is not a failed login."""
         names = "user\0{user}\0database\0{database}\0\0".format_map(self.settings).encode()
         with self._open() as channel:
             channel.sendall(struct.pack("!II", 8 + len(names), _PROTOCOL_3) + names)

@@ -1,4 +1,4 @@
-"""What a check of PostgreSQL does with either driver, native or ODBC."""
+"""The steps of a PostgreSQL check that the native and the ODBC driver share."""
 
 # ruff: noqa: S608 - the spec's model limits `table` to a plain name
 
@@ -30,8 +30,11 @@ FROM pg_settings WHERE name = 'synchronous_commit'"""
 
 
 class PostgresqlDialect(Database, ABC):
-    """Never writes to a table that logical replication could send to a subscriber, which would
-    stop at a table that it lacks. No publication includes an unlogged table, now or later."""
+    """Writes only to a table that logical replication cannot publish.
+
+    A subscriber would stop at a table that it lacks. No publication includes an unlogged table, now
+    or later.
+    """
 
     create_table = f"CREATE UNLOGGED TABLE {{table}} ({COLUMNS})"
 
@@ -65,8 +68,10 @@ class PostgresqlDialect(Database, ABC):
         return reason
 
     def _flush_wal(self) -> None:
-        """Commit something that waits for the disk, as a write to an unlogged table does not.
-        Logical replication ignores large objects."""
+        """Commit a change that waits for a WAL flush, which a write to an unlogged table does not.
+
+        It uses a large object, because logical replication ignores those.
+        """
         self.run("SELECT lo_unlink(lo_create(0))")
 
     def _make_unlogged(self, table: str) -> bool:

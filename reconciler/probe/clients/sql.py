@@ -1,4 +1,4 @@
-"""The steps of a database's check, whatever its driver. Settings: level, table, row, max_lag.
+"""The driver-independent steps of a database check. Settings: level, table, row, max_lag.
 
 Statements are put together from `table` and `row`, which the spec's model limits to plain names.
 """
@@ -57,8 +57,11 @@ def by_state(state: str) -> Result:
 
 
 def is_postgresql_file_error(state: str, text: str, source: str = "") -> bool:
-    """PostgreSQL gives a read-only disk the code of a missing grant. The source file that raised
-    the error tells them apart in any language; ODBC has only the text."""
+    """Return whether a PostgreSQL permission error is really a file system error.
+
+    PostgreSQL reports a read-only disk with the code of a missing grant. The source file that
+    raised the error distinguishes them in any language; ODBC provides only the text.
+    """
     return state in ("42501", "42809") and (source in _STORAGE or bool(_FILE_ERROR.search(text)))
 
 
@@ -75,12 +78,12 @@ def _quoted(value: str) -> str:
 
 
 def made_up_user() -> str:
-    """Return a new name each time, because servers delay or lock one that fails repeatedly."""
+    """Return a new user name each time, because servers delay or lock one that fails repeatedly."""
     return f"clusterctl_no_login_{os.urandom(4).hex()}"
 
 
 class Database(ABC):
-    """One connection to a database, in which each statement commits by itself."""
+    """One connection to a database, in autocommit mode."""
 
     results: ClassVar[Mapping[Result, str]] = {}
     """The error codes that mean each result."""
@@ -89,7 +92,10 @@ class Database(ABC):
     """The error codes for a table that does not exist."""
 
     sessions: ClassVar[str] = ""
-    """Lists what the sessions wait for, without their statements, which may hold users' data."""
+    """Query that lists what the sessions wait for.
+
+    It omits their statements, which may hold user data.
+    """
 
     create_table: ClassVar[str] = f"CREATE TABLE {{table}} ({COLUMNS})"
 
@@ -109,14 +115,14 @@ class Database(ABC):
 
     @abstractmethod
     def greet(self) -> None:
-        """Make the server answer without a try at the account. It may refuse."""
+        """Get a response from the server, which may be a refusal, without using the account."""
 
     @abstractmethod
     def is_read_only(self) -> bool:
-        """Ask for the database's state. Raises `Finding` if it does not serve."""
+        """Return whether the database is read-only. Raises `Finding` if it is not available."""
 
     def lag_s(self) -> float:
-        """Return how far replication is behind. Raises `Finding` if it does not run."""
+        """Return the replication lag in seconds. Raises `Finding` if replication has stopped."""
         return 0.0
 
     def run(self, statement: str) -> Rows:
@@ -189,7 +195,7 @@ class Database(ABC):
 
     @classmethod
     def check(cls, attempt: Attempt) -> Answer:
-        """Make one probe."""
+        """Run one probe of the database."""
         database = cls(attempt)
         try:
             answer = found(Result.OK, _examine(database))
@@ -233,7 +239,7 @@ def _examine(database: Database) -> str:
 
 
 def _lag_s(database: Database) -> float:
-    """Ask for the lag. The database has just served, so a query that fails is not its failure."""
+    """Query the lag. The database has just responded, so an error here is not its failure."""
     try:
         return database.lag_s()
     except Exception as error:

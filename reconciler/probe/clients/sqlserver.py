@@ -1,4 +1,4 @@
-"""Microsoft SQL Server, through Microsoft's ODBC driver or FreeTDS. Settings: driver."""
+"""Checks Microsoft SQL Server through Microsoft's ODBC driver or FreeTDS. Settings: driver."""
 
 import pyodbc
 

@@ -69,10 +69,10 @@ Talk = Callable[[Connection, Settings], Awaitable[str]]
 
 
 def conversation(talk: Talk) -> Check:
-    """Make a check of a function that talks to a connected server.
+    """Wrap a function that talks to a connected server as a check.
 
-    It returns the reason why all is well. It raises `Finding`, or `ValueError` for an answer that
-    is not in its protocol.
+    The function returns the reason why the service is healthy. It raises `Finding`, or `ValueError`
+    for a response that violates its protocol.
     """
 
     async def check(settings: Settings, _timeout_s: float) -> Answer:

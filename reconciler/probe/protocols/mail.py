@@ -28,7 +28,7 @@ _LIMIT = re.compile(r"maximum number|too many|limit", re.IGNORECASE)
 
 @conversation
 async def smtp(server: Connection, settings: Settings) -> str:
-    """Settings: hello."""
+    """Check an SMTP server. Settings: hello."""
     await _smtp(server, "", "the connection")
     server.goodbye = b"QUIT\r\n"
     hello = f"EHLO {settings['hello']}"
@@ -40,7 +40,7 @@ async def smtp(server: Connection, settings: Settings) -> str:
     if logs_in(settings):
         for line in _smtp_login(offers, settings):
             await _smtp(server, line, "the login", Result.DENIED)
-    # A server tells only here that its queue is full. A refusal for good (5xx) is its policy.
+    # A server reports a full queue only here. A permanent refusal (5xx) is just its policy.
     await _smtp(server, "MAIL FROM:<>", "a mail", accepted="25")
     return "logged in" if logs_in(settings) else "the server answers"
 
@@ -87,7 +87,7 @@ async def _smtp(
 
 @conversation
 async def imap(server: Connection, settings: Settings) -> str:
-    """Settings: mailbox."""
+    """Check an IMAP server. Settings: mailbox."""
     greeting = await server.line()
     if greeting.startswith("* BYE"):
         raise _refusal("the connection", greeting, Result.ERROR)
@@ -122,7 +122,7 @@ async def _imap(server: Connection, result: Result, command: str, *arguments: st
 
 @conversation
 async def pop3(server: Connection, settings: Settings) -> str:
-    """Settings: apop."""
+    """Check a POP3 server. Settings: apop."""
     greeting = await _pop3(server, "", "the connection", Result.ERROR)
     server.goodbye = b"QUIT\r\n"
     if settings.get("tls") == "starttls":

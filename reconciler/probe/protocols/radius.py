@@ -17,7 +17,7 @@ _USER, _PASSWORD, _NAS_IDENTIFIER, _MESSAGE_AUTHENTICATOR = 1, 2, 32, 80
 _NOBODY = "clusterctl-no-login"
 
 _answered: set[tuple[str, bytes, int]] = set()
-"""Each server, secret and kind of request that has had an answer. Only then is silence a hang."""
+"""The (server, secret, request kind) that have had a response. Only for these is silence a hang."""
 
 
 async def check(settings: Settings, timeout_s: float) -> Answer:

@@ -1,4 +1,4 @@
-"""Connects, and perhaps sends a text and waits for another. Settings: send, expect."""
+"""Connects, and optionally sends a text and waits for a response. Settings: send, expect."""
 
 import asyncio
 

@@ -157,7 +157,7 @@ class Bench(RealClock):
 
 @pytest.fixture
 async def bench(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> AsyncIterator[Bench]:
-    monkeypatch.setattr("reconciler.resources.job.LOOK_S", 0.05)
+    monkeypatch.setattr("reconciler.resources.job.POLL_INTERVAL_S", 0.05)
     made = Bench(tmp_path)
     yield made
     await made.drivers[-1].deactivate(99)

@@ -28,7 +28,7 @@ def test_it_fails_if_the_local_reader_does(cluster: FakeCluster) -> None:
 
 
 def test_a_long_log_without_new_lines_is_no_failure(cluster: FakeCluster) -> None:
-    cluster.monkeypatch.setattr("reconciler.diagnostics.log_file.MOST_BYTES", 10)
+    cluster.monkeypatch.setattr("reconciler.diagnostics.log_file.MAX_BYTES", 10)
     cluster.file("long.log", "old\n" * 10)
     log = LogFile(cluster.directory / "long.log", "web")
     assert log.tail(1, float("inf"), float("inf")) == []

@@ -70,7 +70,7 @@ async def test_a_program_that_gives_up_early_is_not_the_last_word(fake: Fake) ->
 async def test_a_pdu_that_somebody_is_logged_in_to_is_tried_again(
     fake: Fake, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(agent, "_AGAIN_S", 0.1)
+    monkeypatch.setattr(agent, "_RETRY_S", 0.1)
     fake.fault("refuses 3")
     report = await fake.device().power_off(later())
     assert report.after is PowerState.OFF

@@ -71,7 +71,7 @@ async def test_one_lost_packet_ends_no_attempt(bmc: Bmc, lost: int) -> None:
 async def test_a_lost_command_is_checked_again_before_it_is_repeated(
     bmc: Bmc, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_bmc, "_SEND_AGAIN_S", 0.1)
+    monkeypatch.setattr(_bmc, "_RESEND_S", 0.1)
     asked = []
 
     def wanted() -> None:

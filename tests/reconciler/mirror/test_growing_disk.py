@@ -37,9 +37,9 @@ OLD, NEW = 256 << 20, 512 << 20
 
 @pytest.fixture
 def host(monkeypatch: pytest.MonkeyPatch) -> MemoryHost:
-    monkeypatch.setattr(_growing, "LOOK_EVERY_S", 0.01)
-    monkeypatch.setattr(_growing, "AGAIN_S", 0.01)
-    monkeypatch.setattr(_growing, "PATIENCE_S", 0.05)
+    monkeypatch.setattr(_growing, "POLL_INTERVAL_S", 0.01)
+    monkeypatch.setattr(_growing, "RETRY_S", 0.01)
+    monkeypatch.setattr(_growing, "REPORT_AFTER_S", 0.05)
     return MemoryHost()
 
 

@@ -130,8 +130,8 @@ async def test_one_that_cannot_be_mounted_is_named(
 
 @pytest.fixture
 def no_pause(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(_growing, "PLACE_PAUSE_S", 0.001)
-    monkeypatch.setattr(_growing, "LOOK_EVERY_S", 0.01)
+    monkeypatch.setattr(_growing, "PLACE_BACKOFF_S", 0.001)
+    monkeypatch.setattr(_growing, "POLL_INTERVAL_S", 0.01)
 
 
 MORE = TEXT + "    - {name: more, size: 16MiB, mountPoint: /srv/more}\n"
@@ -195,7 +195,7 @@ async def test_without_a_place_for_the_new_one_nothing_is_mounted_by_halves(
 async def test_one_that_cannot_grow_yet_is_used_as_it_is(
     host: MemoryHost, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(_growing, "PLACE_PAUSE_S", None)  # the start must not pause
+    monkeypatch.setattr(_growing, "PLACE_BACKOFF_S", None)  # the start must not pause
     behind = await stopped(host)
     host.mirrors.details = {"connected": True, "peer_size": behind}
     driver = driver_with(host, "first", LARGER)

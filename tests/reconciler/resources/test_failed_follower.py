@@ -69,13 +69,13 @@ async def _followed(world: World, seconds: float) -> list[tuple[str, float]]:
 
 
 async def test_it_is_told_at_once_and_tried_anew_once_a_minute() -> None:
-    done = await _followed(World(), mirror_disk.ANEW_S * 2.5)
+    done = await _followed(World(), mirror_disk.RETRY_S * 2.5)
     assert done[0] == ("its disk failed: EIO", 0.0)
     tried = [at for what, at in done if what == "quit"]
     assert len(tried) == 2
-    assert tried[0] == mirror_disk.ANEW_S
+    assert tried[0] == mirror_disk.RETRY_S
     assert [what for what, _ in done].count("its disk failed: EIO") == 1
 
 
 async def test_a_side_that_serves_is_left_to_its_group() -> None:
-    assert await _followed(World(serves=True), mirror_disk.ANEW_S * 2) == []
+    assert await _followed(World(serves=True), mirror_disk.RETRY_S * 2) == []

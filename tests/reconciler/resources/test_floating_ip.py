@@ -39,7 +39,7 @@ async def test_a_network_that_is_being_restarted_is_waited_for(
 
 
 async def test_a_server_without_the_network_gives_up_soon(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(floating_ip, "SUBNET_PATIENCE_S", 0.1)
+    monkeypatch.setattr(floating_ip, "SUBNET_TIMEOUT_S", 0.1)
     host = MemoryHost(Wire())
     host.network.held.clear()
     with pytest.raises(ResourceError, match="no interface of n1 has a subnet"):
