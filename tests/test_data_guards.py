@@ -11,10 +11,10 @@ from unittest.mock import Mock
 import pytest
 
 from clusterctl.bootstrap import restoring
-from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.client.failure import Failure
 from clusterctl.client.saved_file import save_file
 from clusterctl.forecast.replay import Recording
+from clusterctl.host.layout import BootstrapError, Layout
 from clusterctl.lab import down, plan
 from clusterctl.recipes import iscsi, mariadb, postgres, vm
 from reconciler.adapters.linux import file_system_check

@@ -16,8 +16,8 @@ from typing import Any, Protocol
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
 from clusterctl.bootstrap import certificates, departed, etcd_member, renewal, tokens
-from clusterctl.bootstrap.facts import Facts, by_network
-from clusterctl.bootstrap.layout import BootstrapError
+from clusterctl.host.facts import Facts, by_network
+from clusterctl.host.layout import BootstrapError
 from reconciler.adapters.etcd.admin import EtcdMember, MemberAway, NotCaughtUp, TooManyLearners
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Record

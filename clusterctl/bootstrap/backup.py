@@ -23,7 +23,7 @@ from pathlib import Path
 
 from pydantic import BaseModel, ConfigDict, ValidationError
 
-from clusterctl.bootstrap.layout import BootstrapError, Layout
+from clusterctl.host.layout import BootstrapError, Layout
 from reconciler import __version__
 from reconciler.config import load_config
 from reconciler.decide.keys import Keys

@@ -20,7 +20,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
-from clusterctl.bootstrap.layout import BootstrapError, Layout, read_file, write_file
+from clusterctl.host.layout import BootstrapError, Layout, read_file, write_file
 
 CA_DAYS = 3650
 CERTIFICATE_DAYS = 1825

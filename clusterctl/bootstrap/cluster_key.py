@@ -11,7 +11,7 @@ import json
 import secrets
 from collections.abc import Mapping, Sequence
 
-from clusterctl.bootstrap.layout import BootstrapError, Layout, read_file, write_file
+from clusterctl.host.layout import BootstrapError, Layout, read_file, write_file
 from reconciler.config_sync.encryption import read_files_keys
 from reconciler.pulse.packet import key_id
 

@@ -17,10 +17,10 @@ from typing import Any
 
 from clusterctl.bootstrap import certificates, upkeep
 from clusterctl.bootstrap.admission import Enrolment
-from clusterctl.bootstrap.facts import read_facts
 from clusterctl.bootstrap.first_server import open_admin, open_store
-from clusterctl.bootstrap.layout import ENROLMENT_PORT, BootstrapError, Layout
 from clusterctl.bootstrap.store_lead import StoreLead
+from clusterctl.host.facts import read_facts
+from clusterctl.host.layout import ENROLMENT_PORT, BootstrapError, Layout
 from reconciler import json_lines
 from reconciler.adapters.etcd.admin import EtcdAdmin
 from reconciler.config import load_config

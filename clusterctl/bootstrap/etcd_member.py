@@ -12,8 +12,8 @@ from urllib.parse import urlsplit
 
 from clusterctl.bootstrap import launcher
 from clusterctl.bootstrap.certificates import ADMIN_USER, agent_user
-from clusterctl.bootstrap.facts import Facts, require_free
-from clusterctl.bootstrap.layout import BootstrapError, Layout
+from clusterctl.host.facts import Facts, require_free
+from clusterctl.host.layout import BootstrapError, Layout
 from reconciler.adapters.etcd import member_files
 from reconciler.adapters.etcd.admin import EtcdAdmin, EtcdMember, Permission
 from reconciler.decide.keys import Keys

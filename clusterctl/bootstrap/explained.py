@@ -16,7 +16,7 @@ def explained(function: Callable[P, R]) -> Callable[P, R]:
 
     @wraps(function)
     def wrapper(*args: P.args, **kwargs: P.kwargs) -> R:
-        from clusterctl.bootstrap.layout import BootstrapError
+        from clusterctl.host.layout import BootstrapError
 
         try:
             return function(*args, **kwargs)

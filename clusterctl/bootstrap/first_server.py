@@ -12,11 +12,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from clusterctl.bootstrap import certificates, etcd_member, renewal
-from clusterctl.bootstrap.facts import Facts, by_network, read_facts, require_local
-from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
 from clusterctl.bootstrap.protection import protect_new_cluster
 from clusterctl.client.connection import open_etcd
 from clusterctl.client.settings import Settings, Tls
+from clusterctl.host.facts import Facts, by_network, read_facts, require_local
+from clusterctl.host.layout import BootstrapError, Layout, context_text, write_file
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd.admin import EtcdAdmin
 from reconciler.config import AgentConfig, dump_config, load_config
@@ -94,17 +94,6 @@ def write_access(
     write_file(layout.agent_config, dump_config(config))
     if admin:
         write_file(layout.context, context_text(cluster, endpoints, Path("pki")))
-
-
-def context_text(cluster: str, endpoints: Sequence[str], pki: Path) -> str:
-    """Return a context file, which names the cluster for clusterctl.
-
-    Its paths are relative to the file.
-    """
-    lines = ["apiVersion: clusterctl/v1", "kind: Context", f"cluster: {cluster}", "endpoints:"]
-    lines += [f"  - {endpoint}" for endpoint in endpoints]
-    lines += [f"ca: {pki / 'ca.crt'}", f"cert: {pki / 'admin.crt'}", f"key: {pki / 'admin.key'}"]
-    return "\n".join(lines) + "\n"
 
 
 async def secure_first_server(

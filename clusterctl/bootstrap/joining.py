@@ -11,32 +11,33 @@ import hmac
 import random
 import ssl
 from collections.abc import Callable, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
 from cryptography import x509
 
-from clusterctl.bootstrap import certificates, etcd_member, member_process, restoring
+from clusterctl.bootstrap import certificates, etcd_member, member_process, renewal, restoring
 from clusterctl.bootstrap.certificates import CA_KEYS
-from clusterctl.bootstrap.facts import Facts, read_facts, require_local
 from clusterctl.bootstrap.first_server import (
     Identity,
-    context_text,
     has_identity,
     open_admin,
     open_store,
     write_access,
 )
-from clusterctl.bootstrap.layout import (
+from clusterctl.bootstrap.tokens import JoinToken
+from clusterctl.host.facts import Facts, read_facts, require_local
+from clusterctl.host.layout import (
     CLIENT_PORT,
     ENROLMENT_PORT,
     PEER_PORT,
     BootstrapError,
     Layout,
+    context_text,
     write_file,
 )
-from clusterctl.bootstrap.tokens import JoinToken
 from reconciler import json_lines
 from reconciler.adapters.etcd.admin import EtcdAdmin, EtcdMember
 from reconciler.cluster_identity import cluster_identity
@@ -347,3 +348,19 @@ async def _ask(
         return await json_lines.receive(reader)
     finally:
         writer.close()
+
+
+async def renew_through_service(
+    layout: Layout, server: str, endpoints: Sequence[str], tries: int = 1
+) -> list[str]:
+    """Ask the enrolment services beside these members of the store.
+
+    Return the names of the renewed certificates.
+    """
+    more: dict[str, Any] = {"requests": renewal.requests(layout)}
+    if layout.certificate("admin").exists() and layout.key("admin").exists():
+        more["admin"] = layout.certificate("admin").read_text()
+    ask = renewal.make_ask(layout, server, "renew", **more)
+    return await ask_known(
+        layout, endpoints, ask, partial(renewal.write_renewed, layout), tries=tries
+    )

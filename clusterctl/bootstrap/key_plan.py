@@ -7,7 +7,7 @@ import secrets
 from enum import StrEnum
 from typing import Any
 
-from clusterctl.bootstrap.layout import BootstrapError
+from clusterctl.host.layout import BootstrapError
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Record
 from reconciler.ports.store import Put, Store, Transaction, Unchanged

@@ -6,7 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from clusterctl.bootstrap import launcher, units
-from clusterctl.bootstrap.layout import BootstrapError, Layout
+from clusterctl.host.layout import BootstrapError, Layout
 
 
 def running(layout: Layout) -> set[int]:

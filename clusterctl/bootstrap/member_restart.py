@@ -14,10 +14,10 @@ from dataclasses import dataclass
 from typing import Literal
 
 from clusterctl.bootstrap import certificates, etcd_member, member_process
-from clusterctl.bootstrap.facts import Facts, read_facts
 from clusterctl.bootstrap.first_server import open_admin
-from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
 from clusterctl.client.connection import discover_types
+from clusterctl.host.facts import Facts, read_facts
+from clusterctl.host.layout import BootstrapError, Layout, write_file
 from clusterctl.views.cluster_state import parse_kinds
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd import EtcdStore, TlsFiles

@@ -9,10 +9,10 @@ from contextlib import suppress
 from pathlib import Path
 
 from clusterctl.bootstrap import cluster_key
-from clusterctl.bootstrap.layout import Layout
 from clusterctl.client.connection import Connection
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
+from clusterctl.host.layout import Layout
 from clusterctl.views.cluster_state import read_cluster_state
 from clusterctl.views.stored import StoredRecords
 from reconciler.config_sync.archive import ArchiveError, ConfigArchive, Overtaken
@@ -55,8 +55,8 @@ async def protect_new_cluster(store: Store, keys: Keys, key_file: Path) -> None:
 
 async def protect(connection: Connection) -> None:
     """Take the step, or finish an interrupted one. Raises `Failure`."""
-    from clusterctl.web.access.accounts import hide_passwords
-    from clusterctl.web.access.vault import Vault
+    from clusterctl.access.accounts import hide_passwords
+    from clusterctl.access.vault import Vault
 
     store, key = connection.store, connection.keys.protection
     while (found := await store.get(key)) is None:
@@ -119,8 +119,8 @@ async def reset_files_key(connection: Connection, *, confirmed: bool) -> list[st
 
 async def is_exposed(connection: Connection, specs: SpecSet) -> bool:
     """Return whether the store has plain files of these specs, or hashes that agents can read."""
-    from clusterctl.web.access.accounts import StoredAccount
-    from clusterctl.web.access.vault import Vault
+    from clusterctl.access.accounts import StoredAccount
+    from clusterctl.access.vault import Vault
 
     for name, resource in specs.resources.items():
         if resource.spec.type == "config-sync":

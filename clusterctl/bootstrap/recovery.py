@@ -17,13 +17,13 @@ from pydantic import BaseModel
 
 from clusterctl.bootstrap import backup, certificates, etcd_member, restoring, units
 from clusterctl.bootstrap.admission import STORE_MEMBER_LIMIT, ServerRecord
-from clusterctl.bootstrap.facts import read_facts
 from clusterctl.bootstrap.first_server import open_store
-from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
 from clusterctl.bootstrap.store_copy import opened_copy
 from clusterctl.client.connection import discover_types
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
+from clusterctl.host.facts import read_facts
+from clusterctl.host.layout import BootstrapError, Layout, write_file
 from clusterctl.views.cluster_state import parse_kinds
 from reconciler.adapters.peers.spawn import try_connect
 from reconciler.adapters.peers.view import parse_view

@@ -11,10 +11,9 @@ CA itself.
 import json
 import secrets
 import time
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -25,7 +24,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
 
 from clusterctl.bootstrap import certificates
-from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
+from clusterctl.host.layout import BootstrapError, Layout, context_text, write_file
 from reconciler.config import load_config
 
 NAMES = ("ca", "server", "agent", "admin")
@@ -125,8 +124,6 @@ def renew_here(layout: Layout, server: str) -> list[str]:
 
 def restore_ca_key(layout: Layout, key: bytes) -> None:
     """Keep the CA key of a backup. Raises `BootstrapError` if it is not this cluster's."""
-    from clusterctl.bootstrap.first_server import context_text
-
     if not certificates.keep_keys(layout, [key]):
         raise BootstrapError(
             "the backup's CA key is not this cluster's present one: use a newer backup, or make a "
@@ -259,19 +256,3 @@ def requests(layout: Layout) -> dict[str, str]:
         name: certificates.make_request(certificates.stored_key(layout, name)).decode()
         for name in names
     }
-
-
-async def renew_through_service(
-    layout: Layout, server: str, endpoints: Sequence[str], tries: int = 1
-) -> list[str]:
-    """Ask the enrolment services beside these members of the store.
-
-    Return the names of the renewed certificates.
-    """
-    from clusterctl.bootstrap.joining import ask_known
-
-    more: dict[str, Any] = {"requests": requests(layout)}
-    if layout.certificate("admin").exists() and layout.key("admin").exists():
-        more["admin"] = layout.certificate("admin").read_text()
-    ask = make_ask(layout, server, "renew", **more)
-    return await ask_known(layout, endpoints, ask, partial(write_renewed, layout), tries=tries)

@@ -19,10 +19,10 @@ from urllib.parse import urlsplit
 
 from clusterctl.bootstrap import certificates, cluster_key, etcd_member, first_server, units
 from clusterctl.bootstrap.backup import Backup
-from clusterctl.bootstrap.facts import Facts, read_facts, require_free
 from clusterctl.bootstrap.first_server import Identity, open_admin, open_store
-from clusterctl.bootstrap.layout import CLIENT_PORT, PEER_PORT, BootstrapError, Layout, write_file
 from clusterctl.bootstrap.revival import Revival, revive
+from clusterctl.host.facts import Facts, read_facts, require_free
+from clusterctl.host.layout import CLIENT_PORT, PEER_PORT, BootstrapError, Layout, write_file
 from reconciler.adapters.etcd.member_files import member_facts
 from reconciler.config import load_config
 from reconciler.config_sync.encryption import files_keys, id_of, key_id_in, read_files_keys

@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 
 from pydantic import ValidationError
 
-from clusterctl.web.access.accounts import StoredAccount
-from clusterctl.web.access.roles import Method
+from clusterctl.access.accounts import StoredAccount
+from clusterctl.access.roles import Method
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Cordon, Record
 from reconciler.decide.records.maintenance import Pause

@@ -17,10 +17,10 @@ from urllib.parse import urlsplit
 from clusterctl.bootstrap import certificates, cluster_key, departed, key_plan, upkeep
 from clusterctl.bootstrap.first_server import open_admin, open_store
 from clusterctl.bootstrap.key_plan import KeyPlan, Stage
-from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
 from clusterctl.bootstrap.protection import replace_files_key
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
+from clusterctl.host.layout import BootstrapError, Layout, write_file
 from clusterctl.views.stored import StoredRecords, read_records
 from reconciler.adapters.etcd import handshake
 from reconciler.adapters.etcd.admin import EtcdMember

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from clusterctl.bootstrap.etcd_member import LOOPBACK
 from clusterctl.bootstrap.first_server import open_store
-from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
+from clusterctl.host.layout import BootstrapError, Layout, write_file
 from reconciler.decide.keys import Keys
 from reconciler.ports.store import QUOTA_BYTES, Indeterminate, Store, Unavailable
 

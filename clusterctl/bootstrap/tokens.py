@@ -13,7 +13,7 @@ import time
 
 from pydantic import BaseModel, ConfigDict, ValidationError
 
-from clusterctl.bootstrap.layout import BootstrapError
+from clusterctl.host.layout import BootstrapError
 from reconciler.decide.keys import Keys
 from reconciler.decide.records import Record
 from reconciler.ports.store import Put, Store, Transaction, Unchanged

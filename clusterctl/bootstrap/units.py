@@ -7,7 +7,7 @@ import subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
-from clusterctl.bootstrap.layout import BootstrapError
+from clusterctl.host.layout import BootstrapError
 
 ETCD = "clusterctl-etcd.service"
 AGENT = "clusterctl-agent.service"

@@ -28,7 +28,7 @@ from clusterctl.bootstrap import (
 from clusterctl.bootstrap.admission import ServerRecord
 from clusterctl.bootstrap.first_server import open_store
 from clusterctl.bootstrap.key_plan import KeyPlan, Stage
-from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
+from clusterctl.host.layout import BootstrapError, Layout, write_file
 from reconciler.adapters.etcd.admin import EtcdAdmin
 from reconciler.config import AgentConfig, load_config
 from reconciler.config_sync.encryption import files_keys
@@ -204,7 +204,7 @@ async def _certificates(layout: Layout, config: AgentConfig, plan: KeyPlan) -> b
     if certificates.can_sign(layout):
         renewal.renew_here(layout, config.server)
     else:
-        await renewal.renew_through_service(layout, config.server, _others(layout, config))
+        await joining.renew_through_service(layout, config.server, _others(layout, config))
     return True
 
 

@@ -9,13 +9,13 @@ from typing import Any, TypeVar
 import click
 from pydantic import ValidationError
 
+from clusterctl.access.accounts import Accounts, invalid
+from clusterctl.access.audit import Auditor
+from clusterctl.access.roles import Caller, Method, Role
+from clusterctl.access.vault import Vault
 from clusterctl.actions.operations import who
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.text.table import clean, table
-from clusterctl.web.access.accounts import Accounts, invalid
-from clusterctl.web.access.audit import Auditor
-from clusterctl.web.access.roles import Caller, Method, Role
-from clusterctl.web.access.vault import Vault
 
 _T = TypeVar("_T")
 

@@ -12,10 +12,10 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
+from clusterctl.access.vault import digest
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.settings import Settings
-from clusterctl.web.access.vault import digest
 from clusterctl.web.unix_peer import is_own_user
 from reconciler import json_lines
 

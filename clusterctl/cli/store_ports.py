@@ -2,7 +2,7 @@
 
 import click
 
-from clusterctl.bootstrap.layout import CLIENT_PORT, ENROLMENT_PORT, PEER_PORT
+from clusterctl.host.layout import CLIENT_PORT, ENROLMENT_PORT, PEER_PORT
 
 
 def _ports(_context: click.Context, _option: click.Parameter, text: str) -> tuple[int, int]:

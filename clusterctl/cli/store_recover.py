@@ -13,15 +13,15 @@ from typing import TYPE_CHECKING
 
 import click
 
+from clusterctl.bootstrap.backup_summary import revival_json, revival_lines
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.views.backup import revival_json, revival_lines
 
 if TYPE_CHECKING:
-    from clusterctl.bootstrap.layout import Layout
     from clusterctl.bootstrap.recovery import Export
     from clusterctl.bootstrap.restoring import Plan
+    from clusterctl.host.layout import Layout
 
 
 @click.command(cls=ClusterCommand)
@@ -43,7 +43,7 @@ def recover(
     `clusterctl store restored`. If this command was interrupted, repeat it.
     """
     from clusterctl.bootstrap import departed
-    from clusterctl.bootstrap.layout import BootstrapError, Layout
+    from clusterctl.host.layout import BootstrapError, Layout
 
     names = _names(lost)
     if not names:

@@ -1,4 +1,4 @@
-"""Acts as the main board of one lab server. Forked by power.py; ends when the power goes.
+"""Acts as the main board of one lab server. Forked by switch.py; ends when the power goes.
 
 The board makes the server's namespaces, boots its init, and boots again when the server asks for a
 reset with reboot(2). Standard library only. The board runs in the lab's network namespace, where

@@ -5,7 +5,7 @@ import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
-from clusterctl.bootstrap.first_server import context_text
+from clusterctl.host.layout import context_text
 from clusterctl.lab import plan
 
 APPLY_TIMEOUT_S = 300.0

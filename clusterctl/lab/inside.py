@@ -165,7 +165,7 @@ def press(lab: plan.Plan, nodes: Sequence[plan.Node], action: str) -> None:
 
     Return when those that boot have booted; a BMC does not wait for that.
     """
-    program = [lab.python, "-S", "-m", "clusterctl.lab.power", str(lab.directory)]
+    program = [lab.python, "-S", "-m", "clusterctl.lab.switch", str(lab.directory)]
     started = [
         subprocess.Popen(
             argv_in_lab(lab, [*program, node.name, action]),

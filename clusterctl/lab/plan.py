@@ -1,7 +1,7 @@
 """Describes a lab: names, addresses, files.
 
 The description is one JSON file, DIRECTORY/lab.json, which does not change while the lab runs.
-Standard library only, because the BMC's power program reads it at every command (see power.py).
+Standard library only, because the BMC's power program reads it at every command (see switch.py).
 """
 
 import hashlib

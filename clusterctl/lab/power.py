@@ -1,12 +1,8 @@
-"""Switches the power of one lab server: on, off, crash, reset.
-
-Used by root.py for the BMC simulators (through power.sh) and as a program by `clusterctl lab`:
-
-    python -S -m clusterctl.lab.power DIRECTORY SERVER on|off|crash|reset
+"""Records the power state of one lab server, and stops it. `switch.py` starts it.
 
 A server is reported as *off* only when it is: its init is killed, its PID namespace empty, its
 links down, its loop devices detached. A crashed server is still reported as *on*. Standard library
-only. The program must run in the lab's network namespace.
+only.
 """
 
 import contextlib
@@ -14,9 +10,8 @@ import errno
 import fcntl
 import json
 import os
-import sys
 import time
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator
 from dataclasses import asdict, dataclass
 from enum import IntEnum
 from pathlib import Path
@@ -96,14 +91,6 @@ def locked(directory: Path) -> Iterator[None]:
         os.close(descriptor)
 
 
-def on(lab: plan.Plan, node: plan.Node) -> None:
-    """Switch a server on. One that is on already, even crashed, stays as it is."""
-    directory = lab.node_directory(node.name)
-    with locked(directory):
-        if not read(directory).on:
-            _start_board(lab, node)
-
-
 def off(lab: plan.Plan, node: plan.Node) -> None:
     """Switch a server off. Raise `LabError` if it cannot be stopped."""
     directory = lab.node_directory(node.name)
@@ -117,17 +104,6 @@ def crash(lab: plan.Plan, node: plan.Node) -> None:
     """End everything in a server at once, as a kernel panic does. The BMC still reports *on*."""
     with locked(lab.node_directory(node.name)):
         stop(lab, node)
-
-
-def reset(lab: plan.Plan, node: plan.Node) -> None:
-    """Restart a server as its reset button does. One that is off stays off."""
-    directory = lab.node_directory(node.name)
-    with locked(directory):
-        if read(directory).on:
-            stop(lab, node)
-            write(directory, Power(on=False))
-            note(directory, "off")
-            _start_board(lab, node)
 
 
 def _outermost(lab: plan.Plan) -> int:
@@ -212,50 +188,3 @@ def _empty_cgroup(cgroup: Path) -> None:
             time.sleep(0.001)
     except FileNotFoundError:
         return  # never powered on
-
-
-def _start_board(lab: plan.Plan, node: plan.Node) -> None:
-    """Fork the server's board, and return when its init runs. The caller holds the lock."""
-    from clusterctl.lab import board
-
-    ready, theirs = os.pipe()
-    if os.fork() == 0:
-        os.close(ready)
-        board.live(lab, node, theirs)
-    os.close(theirs)
-    with os.fdopen(ready) as answer:
-        text = answer.readline().strip()
-    if text != "ready":
-        raise plan.LabError(f"{node.name} does not boot: {text or 'see its board.log'}")
-
-
-def press(lab: plan.Plan, node: plan.Node, words: Sequence[str]) -> None:
-    """Do what a BMC simulator sets: pairs of parameter and value. Raise `LabError` or `OSError`."""
-    for parameter, value in zip(words[::2], words[1::2], strict=False):
-        match parameter, value:
-            case "power", "1":
-                on(lab, node)
-            case ("power", _) | ("shutdown", _):
-                off(lab, node)
-            case "reset", _:
-                reset(lab, node)
-            case "identify", _:
-                (lab.node_directory(node.name) / "identify").write_text(value)
-            case _:
-                pass  # boot devices and the like: a lab server has only one
-
-
-def main(arguments: Sequence[str]) -> int:
-    directory, name, action = arguments
-    try:
-        lab = plan.load(Path(directory))
-        node = lab.node(name)
-        {"on": on, "off": off, "crash": crash, "reset": reset}[action](lab, node)
-    except (plan.LabError, OSError) as error:
-        sys.stderr.write(f"{error}\n")
-        return 1
-    return 0
-
-
-if __name__ == "__main__":
-    raise SystemExit(main(sys.argv[1:]))

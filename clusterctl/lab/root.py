@@ -20,7 +20,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NoReturn
 
-from clusterctl.lab import kernel, plan, power
+from clusterctl.lab import kernel, plan, switch
 from clusterctl.lab.init import environment
 from reconciler.files import replace_file
 
@@ -91,7 +91,7 @@ def _press(lab: plan.Plan, node: plan.Node, lamp: int, words: Sequence[str]) -> 
         return
     result = "failed"
     try:
-        power.press(lab, node, words[1:])
+        switch.press(lab, node, words[1:])
         result = "ok"
     except (plan.LabError, OSError) as error:
         sys.stderr.write(f"{node.name}: {' '.join(words[1:])}: {error}\n")

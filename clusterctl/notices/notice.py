@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from clusterctl.render.events import WHOLE_OUTPUT
-from clusterctl.report.redact import Redactor
+from clusterctl.text.redact import Redactor
 from clusterctl.text.table import clean
 from clusterctl.views.group import iso
 from reconciler.decide.records import EventRecord

@@ -233,7 +233,7 @@ def change_lines(changes: Sequence[ObjectChange]) -> list[tuple[str, str]]:
 
 def _without_secrets(path: str, value: Any) -> Any:
     """Return a field's value for output, which pipelines keep in their logs."""
-    from clusterctl.report.redact import Redactor
+    from clusterctl.text.redact import Redactor
 
     return Redactor().clean(value, "", path.rpartition(".")[2])
 

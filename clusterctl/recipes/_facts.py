@@ -6,13 +6,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-import click
-
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.settings import Settings
 from clusterctl.planning.rules.readiness_rules import PATIENCE_S, Answers, ask_servers
+from clusterctl.text.notes import note
 from clusterctl.views.cluster_state import ClusterState, read_cluster_state
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import MirrorRecord
@@ -100,7 +99,7 @@ def facts_of(cli: CliContext) -> Facts:
 
 
 def _note(text: str) -> None:
-    click.echo(f"note: {text}", err=True)
+    note(f"note: {text}")
 
 
 def _chosen(cli: CliContext) -> Settings | None:

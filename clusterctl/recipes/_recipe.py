@@ -1,16 +1,11 @@
 """Defines what a recipe returns, and the options that every recipe has."""
 
-import functools
 import sys
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any
 
 import click
-
-from clusterctl.cli.global_options import ClusterCommand, output_option
-from clusterctl.client.connection import CliContext
-from clusterctl.client.exit_codes import ExitCode
 
 if TYPE_CHECKING:
     from clusterctl.recipes._facts import Facts
@@ -163,47 +158,30 @@ UNIT = Parsed("unit", _unit)
 Cook = Callable[..., Recipe]
 
 
-class RecipeCommand(ClusterCommand):
-    """The command of a recipe. The console asks for its `questions`, and calls `cook` itself."""
+@dataclass(frozen=True, slots=True)
+class RecipeCommand:
+    """A recipe and its `questions`: options of `clusterctl create`, and fields in the console."""
 
     cook: Cook
     questions: list[click.Parameter]
+
+    @property
+    def name(self) -> str:
+        return self.cook.__module__.rpartition(".")[2]
 
     @property
     def about(self) -> str:
         return (sys.modules[self.cook.__module__].__doc__ or "").partition("\n\n")[0]
 
 
-def recipe(*, needs_address: bool = True) -> Callable[[Cook], click.Command]:
-    """Make a function a command that prints the recipe which it returns.
+def recipe(*, needs_address: bool = True) -> Callable[[Cook], RecipeCommand]:
+    """Declare a function as a recipe.
 
     The function gets the `Basics`, and the options that it declares itself.
     """
 
-    def command_of(cook: Cook) -> click.Command:
-        @functools.wraps(cook)
-        def printed(
-            cli: CliContext,
-            name: str,
-            servers: tuple[str, ...],
-            address: str | None,
-            output: str,
-            **own: Any,
-        ) -> ExitCode:
-            from clusterctl.recipes._checked import check_recipe
-            from clusterctl.recipes._facts import facts_of
-            from clusterctl.recipes._written import as_json, as_yaml
-
-            basics = Basics(name, servers, address or "", functools.cache(lambda: facts_of(cli)))
-            made = cook(basics, **own)
-            text = as_yaml(made, basics)
-            check_recipe(text, basics, cli.types())
-            click.echo(as_json(made) if output == "json" else text, nl=False)
-            return ExitCode.DONE
-
-        command: Callable[..., Any] = click.pass_obj(cast(Callable[..., ExitCode], printed))
+    def command_of(cook: Cook) -> RecipeCommand:
         for option in (
-            output_option("yaml", "json"),
             click.option(
                 "--server",
                 "servers",
@@ -221,11 +199,7 @@ def recipe(*, needs_address: bool = True) -> Callable[[Cook], click.Command]:
             ),
             click.argument("name", type=NAME),
         ):
-            command = option(command)
-        own_name = cook.__module__.rpartition(".")[2]
-        asked = [one for one in reversed(vars(command)["__click_params__"]) if one.name != "output"]
-        made = click.command(own_name, cls=RecipeCommand)(command)
-        made.cook, made.questions = cook, asked
-        return made
+            cook = option(cook)
+        return RecipeCommand(cook, vars(cook)["__click_params__"][::-1])
 
     return command_of

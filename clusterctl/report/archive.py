@@ -8,7 +8,7 @@ from collections.abc import Iterable, Mapping
 
 from clusterctl.render.events import event_line
 from clusterctl.report.collect import Material
-from clusterctl.report.redact import Redactor
+from clusterctl.text.redact import Redactor
 from clusterctl.text.style import style_for
 from clusterctl.text.table import clean
 from clusterctl.views.group import iso

@@ -1,6 +1,10 @@
-"""Reports progress while a command or a request waits."""
+"""Prints lines at once, for code below the command line."""
 
 import sys
+
+
+def say(text: str, end: str = "\n") -> None:
+    print(text, end=end, flush=True)
 
 
 def note(text: str) -> None:

@@ -5,13 +5,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from clusterctl.planning.changes import change_lines, missing_in, short
+from clusterctl.planning.changes import short
 from clusterctl.views.group import GroupView, group_view, iso
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Phase
 from reconciler.decide.records.sync import Difference, SyncState
-from reconciler.repository import StoredSet
-from specs.diff import diff
 from specs.spec_set import SpecSet
 
 _NOT_COMPARED = {
@@ -49,24 +47,6 @@ class StateDrift:
         shown = asdict(self)
         shown["nextCommand"] = shown.pop("next_command")
         return shown
-
-
-def drift_from_files(
-    files: str, given: SpecSet, specs: SpecSet, stored: StoredSet, source: str | None
-) -> SpecDrift:
-    """Compare files with the stored specs. Only objects of their source can be missing in them."""
-    owners = {ref: stored.objects[str(ref)].source for ref in specs.objects}
-    sources = {source} if source else {owners[ref] for ref in given.objects if ref in owners}
-    gone = missing_in(given, stored, sources)
-    found = (
-        Difference(
-            object=short(one.ref),
-            change=one.kind,
-            lines=tuple(text for _, text in change_lines([one])),
-        )
-        for one in diff(specs, specs.merged(given, gone))
-    )
-    return SpecDrift(files, tuple(found))
 
 
 def drift_from_sync(records: StoredRecords, wall: float) -> SpecDrift | None:

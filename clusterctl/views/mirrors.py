@@ -1,14 +1,10 @@
-"""Finds and shows the mirrored disks of the specs, and follows them while they are copied or
-compared."""
-
-from collections.abc import AsyncGenerator, Callable
+"""Finds the mirrored disks of the specs, and returns their views."""
 
 from clusterctl.client.connection import Connection
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.render.progress import ProgressLine
-from clusterctl.views.cluster_state import ClusterState, follow, read_cluster_state
-from clusterctl.views.mirror import MirrorState, MirrorView, mirror_view
+from clusterctl.views.cluster_state import ClusterState, read_cluster_state
+from clusterctl.views.mirror import MirrorView, mirror_view
 from clusterctl.views.stored import StoredRecords
 from specs.errors import nearest
 from specs.loading.load import TypeCatalogue
@@ -68,35 +64,3 @@ def view_of(cluster: ClusterState, name: str) -> MirrorView:
 
 async def read_mirror(connection: Connection, types: TypeCatalogue, name: str) -> MirrorView:
     return view_of(await read_cluster_state(connection, KINDS, types), name)
-
-
-Judge = Callable[[MirrorView], bool]
-"""Returns whether the awaited state has been reached. Raises `Failure` if it can no longer be."""
-
-
-async def follow_mirror(
-    connection: Connection, types: TypeCatalogue, name: str, judge: Judge, line: ProgressLine
-) -> MirrorView:
-    """Show the progress until `judge` returns True, however long a copy takes."""
-    states: AsyncGenerator[ClusterState, None] = follow(connection, KINDS, types)
-    try:
-        async for cluster in states:
-            view = view_of(cluster, name)
-            shown = view.check or view.progress
-            if shown is not None:
-                line.show("compare" if view.check else "copy", shown)
-            if judge(view):
-                return view
-    finally:
-        line.end()
-        await states.aclose()
-    raise AssertionError("the cluster is followed for ever")
-
-
-def in_sync(view: MirrorView) -> bool:
-    """Return whether both sides have all data. Raises `Failure` (6) if a person must act first."""
-    if view.state is MirrorState.SPLIT_BRAIN:
-        raise Failure(f"failed: {'; '.join(view.reasons)}", ExitCode.FAILED, view.next_command)
-    if view.state in (MirrorState.STOPPED, MirrorState.NEW):
-        raise Failure(f"no server serves {view.name} any more", ExitCode.FAILED, view.next_command)
-    return view.state is MirrorState.IN_SYNC

@@ -10,9 +10,9 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from clusterctl.access.roles import Role
 from clusterctl.client.connection import Connection, open_etcd
 from clusterctl.client.settings import Settings, Tls
-from clusterctl.web.access.roles import Role
 from clusterctl.web.on_demand import ApiOnDemand
 from clusterctl.web.ports import REQUEST_S, listen, serve
 from clusterctl.web.unix_peer import is_own_user

@@ -47,7 +47,7 @@ class ApiOnDemand:
         async with self._loading:
             if self.site is None:
                 # In a thread, so that load balancers get their answers meanwhile.
-                await asyncio.to_thread(import_module, "clusterctl.web.api.app")
+                await asyncio.to_thread(import_module, "clusterctl.web.app")
                 from clusterctl.web.api.site import Site
 
                 self.site = Site(self._connect(), discover_types(), self._server)
@@ -55,7 +55,7 @@ class ApiOnDemand:
 
     async def load(self, name: str, spec: ListenerSpec) -> ASGIApp:
         site = await self.loaded_site()
-        from clusterctl.web.api.app import application
+        from clusterctl.web.app import application
 
         async with self._loading:
             return await asyncio.to_thread(application, site, name, spec)

@@ -5,13 +5,13 @@ import json
 
 import click
 
+from clusterctl.access.audit import AuditEntry, read_audit
+from clusterctl.access.vault import Vault
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.text.table import clean, table
 from clusterctl.views.group import iso
-from clusterctl.web.access.audit import AuditEntry, read_audit
-from clusterctl.web.access.vault import Vault
 
 _HEADERS = ("TIME", "KIND", "WHO", "FROM", "ON", "ACTION", "TARGET", "DETAIL")
 

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from clusterctl.bootstrap.backup_summary import omitted_text, revival_json, revival_lines
 from clusterctl.bootstrap.explained import explained
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
-from clusterctl.views.backup import omitted_text, revival_json, revival_lines
 
 if TYPE_CHECKING:
     from clusterctl.bootstrap.backup import Backup
@@ -47,7 +47,7 @@ def save(cli: CliContext, file: Path, with_secrets: bool, output: str) -> ExitCo
 
 async def _save(cli: CliContext, file: Path, *, with_secrets: bool) -> "Backup":
     from clusterctl.bootstrap import backup
-    from clusterctl.bootstrap.layout import Layout
+    from clusterctl.host.layout import Layout
 
     layout = Layout()
     files = backup.secret_files(layout) if with_secrets else {}
@@ -155,7 +155,7 @@ async def _restore(
     output: str,
 ) -> tuple[Any, int]:
     from clusterctl.bootstrap import backup, restoring
-    from clusterctl.bootstrap.layout import Layout
+    from clusterctl.host.layout import Layout
 
     def tell(text: str) -> None:
         if output == "text":

@@ -31,7 +31,7 @@ def status(cli: CliContext, output: str) -> ExitCode:
     WARN means less than 30 days. Exit 1 if one has expired. Without the store, only this server is
     shown.
     """
-    from clusterctl.bootstrap.layout import BootstrapError, Layout
+    from clusterctl.host.layout import BootstrapError, Layout
 
     now = datetime.now(UTC)
     try:
@@ -119,7 +119,7 @@ def renew(timeout_s: float, output: str) -> ExitCode:
     A server without the CA key asks one that has it, so begin with the voting servers. Nothing is
     restarted. `clusterctl cluster rotate-ca` replaces the CA itself.
     """
-    from clusterctl.bootstrap.layout import BootstrapError, Layout
+    from clusterctl.host.layout import BootstrapError, Layout
 
     layout = Layout()
     try:
@@ -139,17 +139,17 @@ def renew(timeout_s: float, output: str) -> ExitCode:
 
 
 async def _renew(layout: Any) -> list[str]:
-    from clusterctl.bootstrap import certificates, renewal, upkeep
+    from clusterctl.bootstrap import certificates, joining, renewal, upkeep
 
     config = _config(layout)
     async with upkeep.locked(layout):
         if certificates.can_sign(layout):
             return renewal.renew_here(layout, config.server)
-        return await renewal.renew_through_service(layout, config.server, config.endpoints, tries=5)
+        return await joining.renew_through_service(layout, config.server, config.endpoints, tries=5)
 
 
 def _config(layout: Any) -> Any:
-    from clusterctl.bootstrap.layout import BootstrapError
+    from clusterctl.host.layout import BootstrapError
     from reconciler.config import load_config
 
     if not layout.agent_config.exists():
@@ -165,7 +165,7 @@ def restore_ca(file: Path) -> None:
     The store and the groups are not touched.
     """
     from clusterctl.bootstrap import backup, renewal, units
-    from clusterctl.bootstrap.layout import BootstrapError, Layout
+    from clusterctl.host.layout import BootstrapError, Layout
 
     layout = Layout()
     try:

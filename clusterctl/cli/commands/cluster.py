@@ -76,8 +76,8 @@ def init(
     Without installed units, a supervisor of yours has to start etcd while this command waits.
     """
     from clusterctl.bootstrap import first_server, units
-    from clusterctl.bootstrap.facts import Facts
-    from clusterctl.bootstrap.layout import Layout
+    from clusterctl.host.facts import Facts
+    from clusterctl.host.layout import Layout
     from specs.cluster import PROFILES
 
     _checked_name(name, "NAME")
@@ -142,7 +142,7 @@ def init(
 @explained
 def token(ttl_s: float, server: str | None, replace: bool, admin: bool, output: str) -> None:
     """Print a one-time token that lets one server join. It is a secret: use a secure channel."""
-    from clusterctl.bootstrap.layout import Layout
+    from clusterctl.host.layout import Layout
 
     if not 60 <= ttl_s <= 7 * 86400:
         raise Failure("--ttl must be between 1 minute and 7 days", ExitCode.USAGE)
@@ -166,9 +166,9 @@ class _TokenRequest:
 
 async def _token(layout: Any, request: _TokenRequest) -> str:
     from clusterctl.bootstrap import certificates, etcd_member, tokens
-    from clusterctl.bootstrap.facts import read_facts
     from clusterctl.bootstrap.first_server import open_store
-    from clusterctl.bootstrap.layout import ENROLMENT_PORT
+    from clusterctl.host.facts import read_facts
+    from clusterctl.host.layout import ENROLMENT_PORT
     from reconciler.config import load_config
     from reconciler.decide.keys import Keys
 
@@ -227,7 +227,7 @@ def join(
     Other users of this machine can see the arguments of a command, so do not give the token there.
     """
     from clusterctl.bootstrap import first_server, joining, tokens, units
-    from clusterctl.bootstrap.layout import Layout
+    from clusterctl.host.layout import Layout
 
     _checked_name(server, "--server")
     if token == "-":  # noqa: S105 (the usual name of standard input)
@@ -328,7 +328,7 @@ def refresh(allow_outage: bool, output: str) -> None:
     the store keeps its quorum.
     """
     from clusterctl.bootstrap import joining, member_restart, units, upkeep
-    from clusterctl.bootstrap.layout import Layout
+    from clusterctl.host.layout import Layout
 
     layout = Layout()
     endpoints, changed = _run(joining.refresh(layout))
@@ -371,7 +371,7 @@ def rotate_key(lost: bool, output: str) -> None:
     step is refused until every server uses the keys of the step before.
     """
     from clusterctl.bootstrap import certificates, cluster_key, rotation
-    from clusterctl.bootstrap.layout import Layout
+    from clusterctl.host.layout import Layout
 
     async def work() -> tuple[int, tuple[str, ...]]:
         certificates.stored_authority(Layout())
@@ -406,7 +406,7 @@ def rotate_ca(said: str | None, wait_s: float, output: str) -> None:
     must be restarted. Then repeat it without that option, on any voting server.
     """
     from clusterctl.bootstrap import rotation
-    from clusterctl.bootstrap.layout import Layout
+    from clusterctl.host.layout import Layout
 
     _run(rotation.rotate_ca(Layout(), said, wait_s))
     _report(
@@ -421,8 +421,8 @@ def rotate_ca(said: str | None, wait_s: float, output: str) -> None:
 def _wait_for_vote(layout: Any, identity: Any, wait_s: float, *, installed: bool) -> None:
     from clusterctl.bootstrap import joining
     from clusterctl.bootstrap.etcd_member import peer_url
-    from clusterctl.bootstrap.facts import read_facts
     from clusterctl.bootstrap.first_server import START_ETCD
+    from clusterctl.host.facts import read_facts
     from reconciler.config import load_config
 
     endpoints = load_config(layout.agent_config).endpoints[1:]

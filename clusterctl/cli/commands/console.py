@@ -6,6 +6,10 @@ from contextlib import suppress
 
 import click
 
+from clusterctl.access.consoles import consoles_of
+from clusterctl.access.roles import Role
+from clusterctl.access.sessions import LINK_S, Sessions
+from clusterctl.access.vault import Vault
 from clusterctl.actions.operations import who
 from clusterctl.cli import local_console
 from clusterctl.cli.access_options import role_option
@@ -15,10 +19,6 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.quorum import QuorumLost
 from clusterctl.views.cluster_state import read_cluster_state
-from clusterctl.web.access.consoles import consoles_of
-from clusterctl.web.access.roles import Role
-from clusterctl.web.access.sessions import LINK_S, Sessions
-from clusterctl.web.access.vault import Vault
 from reconciler.ports.store import Indeterminate, NoLeader, Unavailable
 
 

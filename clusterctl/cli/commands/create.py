@@ -1,11 +1,16 @@
 """`create`: prints commented YAML of a group. Each recipe is a file in `clusterctl/recipes`."""
 
+import functools
 import importlib
 import pkgutil
+from typing import Any
 
 import click
 
 from clusterctl import recipes
+from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.client.connection import CliContext
+from clusterctl.recipes._recipe import Basics, RecipeCommand
 
 
 class _Recipes(click.Group):
@@ -18,11 +23,35 @@ class _Recipes(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if cmd_name not in self.list_commands(ctx):
             return None
-        module = importlib.import_module(f"{recipes.__name__}.{cmd_name}")
-        command = module.command
-        if not isinstance(command, click.Command):
-            raise TypeError(f"{module.__name__}.command is not a command")
-        return command
+        return _command_of(importlib.import_module(f"{recipes.__name__}.{cmd_name}").command)
+
+
+def _command_of(recipe: RecipeCommand) -> click.Command:
+    @click.command(
+        recipe.name, ClusterCommand, params=[*recipe.questions], help=recipe.cook.__doc__
+    )
+    @output_option("yaml", "json")
+    @click.pass_obj
+    def printed(
+        cli: CliContext,
+        /,
+        name: str,
+        servers: tuple[str, ...],
+        address: str | None,
+        output: str,
+        **own: Any,
+    ) -> None:
+        from clusterctl.recipes._checked import check_recipe
+        from clusterctl.recipes._facts import facts_of
+        from clusterctl.recipes._written import as_json, as_yaml
+
+        basics = Basics(name, servers, address or "", functools.cache(lambda: facts_of(cli)))
+        made = recipe.cook(basics, **own)
+        text = as_yaml(made, basics)
+        check_recipe(text, basics, cli.types())
+        click.echo(as_json(made) if output == "json" else text, nl=False)
+
+    return printed
 
 
 @click.group(cls=_Recipes)

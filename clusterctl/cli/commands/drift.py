@@ -10,16 +10,10 @@ from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.cli.spec_files import path_options, read_specs
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
+from clusterctl.planning.drift import drift_from_files
 from clusterctl.text.table import clean
 from clusterctl.views.cluster_state import ClusterState, read_cluster_state
-from clusterctl.views.drift import (
-    SpecDrift,
-    StateDrift,
-    drift_from_files,
-    drift_from_sync,
-    repairs,
-    state_drift,
-)
+from clusterctl.views.drift import SpecDrift, StateDrift, drift_from_sync, repairs, state_drift
 from reconciler.spec_revisions import load_stored
 
 

@@ -10,6 +10,7 @@ import click
 
 from clusterctl.actions.operations import finished, request
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.mirror_progress import follow_mirror, in_sync
 from clusterctl.cli.operations import OperationOptions, carry_out, operation_options
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
@@ -18,7 +19,7 @@ from clusterctl.render.mirrors import checked, details, rows
 from clusterctl.render.progress import ProgressLine
 from clusterctl.views.cluster_state import ClusterState, follow, read_cluster_state
 from clusterctl.views.mirror import MirrorView
-from clusterctl.views.mirrors import KINDS, follow_mirror, in_sync, mirrors_of, read_mirror, view_of
+from clusterctl.views.mirrors import KINDS, mirrors_of, read_mirror, view_of
 from reconciler.decide.records import OperationKind, OperationPhase
 
 _OTHER = click.option(

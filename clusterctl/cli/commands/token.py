@@ -4,12 +4,12 @@ from typing import Any
 
 import click
 
+from clusterctl.access.accounts import NewToken
+from clusterctl.access.roles import Role
 from clusterctl.cli.access_options import group_option, print_accounts, role_option, with_accounts
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
-from clusterctl.web.access.accounts import NewToken
-from clusterctl.web.access.roles import Role
 
 
 @click.group()

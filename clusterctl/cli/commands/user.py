@@ -5,12 +5,12 @@ from typing import Any, get_args
 
 import click
 
+from clusterctl.access.accounts import LONGEST_PASSWORD, Login, NewUser, UserChange
+from clusterctl.access.roles import Role
 from clusterctl.cli.access_options import group_option, print_accounts, role_option, with_accounts
 from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
-from clusterctl.web.access.accounts import LONGEST_PASSWORD, Login, NewUser, UserChange
-from clusterctl.web.access.roles import Role
 
 
 @click.group()

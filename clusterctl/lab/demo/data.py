@@ -6,14 +6,13 @@ user could type. Called by `commands/demo.py`.
 
 import asyncio
 import json
+import sys
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
-
-import click
 
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
@@ -26,6 +25,7 @@ from clusterctl.lab.examples import EXAMPLES
 from clusterctl.render.mirrors import mark
 from clusterctl.render.progress import amount
 from clusterctl.render.timeline import Step, failover_steps, timeline_lines
+from clusterctl.text.notes import say
 from clusterctl.text.style import Style
 from clusterctl.text.table import table
 from clusterctl.views.cluster_state import ClusterState
@@ -92,18 +92,18 @@ def require_postgres() -> None:
 
 def build(lab: Lab) -> None:
     """Start a lab, apply the example, and wait until both sides are in sync."""
-    click.echo("Three servers on this machine, each with its own network, processes, disk and BMC.")
+    say("Three servers on this machine, each with its own network, processes, disk and BMC.")
     step("clusterctl lab up --servers 3 --detach")
     began = time.monotonic()
-    lab.up(3, lambda line: click.echo(f"  {line}"))
-    click.echo(f"  up in {time.monotonic() - began:.0f} s")
+    lab.up(3, lambda line: say(f"  {line}"))
+    say(f"  up in {time.monotonic() - began:.0f} s")
     step("clusterctl apply -f examples/03-postgres-mirror")
-    click.echo(indented(lab.clusterctl("apply", "-f", str(EXAMPLE))))
+    say(indented(lab.clusterctl("apply", "-f", str(EXAMPLE))))
     lab.wait_servers(3)
     lab.clusterctl("wait", f"group/{GROUP}", "--for", "online", "--timeout", "120s")
     wait_in_sync(lab)
     step(f"clusterctl mirror status {MIRROR}")
-    click.echo(indented(lab.clusterctl("mirror", "status", MIRROR)))
+    say(indented(lab.clusterctl("mirror", "status", MIRROR)))
 
 
 def wait_in_sync(lab: Lab, timeout_s: float = STEP_S) -> None:
@@ -123,7 +123,7 @@ def status(lab: Lab) -> dict[str, Any]:
 async def tell(cli: CliContext, lab: Lab) -> None:
     """Run all steps of the demo. Raises `Failure` if an acknowledged row is lost."""
     async with RowClient(lab) as client:
-        click.echo(f"\nA client inserts numbered rows at {ADDRESS}:{PORT}, one after the other.")
+        say(f"\nA client inserts numbered rows at {ADDRESS}:{PORT}, one after the other.")
         await client.more(200)
         lost, victim = await _power_loss(cli, lab, client)
         await _way_back(cli, lab, client, victim)
@@ -142,9 +142,9 @@ async def _power_loss(cli: CliContext, lab: Lab, client: RowClient) -> tuple[Row
             # This outage was only a slow answer before the power loss.
             outage = await client.next_outage(len(client.outages))
         await client.more(50)
-    click.echo(_described(outage))
-    click.echo("\nThe failover, in milliseconds after the last acknowledged row:")
-    click.echo(indented("\n".join(_timeline(lab, outage, victim))))
+    say(_described(outage))
+    say("\nThe failover, in milliseconds after the last acknowledged row:")
+    say(indented("\n".join(_timeline(lab, outage, victim))))
     return outage, victim
 
 
@@ -172,15 +172,15 @@ def _timeline(lab: Lab, outage: RowOutage, victim: str) -> list[str]:
 
 async def _way_back(cli: CliContext, lab: Lab, client: RowClient, victim: str) -> None:
     """Wait until the victim, which the fence switches on again, has all data."""
-    click.echo(f"\n{victim} comes back. What it lacks is copied to it while rows come in:")
+    say(f"\n{victim} comes back. What it lacks is copied to it while rows come in:")
     async with _shown(cli, client):
         await asyncio.to_thread(lab.wait_servers, 3, STEP_S)
         await asyncio.to_thread(wait_in_sync, lab)
     found = await asyncio.to_thread(status, lab)
     copied, size = amount(found["copiedBytes"]), amount(found["sizeBytes"])
-    click.echo(f"  {victim} has all data again: {copied} of {size} were copied")
+    say(f"  {victim} has all data again: {copied} of {size} were copied")
     step(f"clusterctl mirror verify {MIRROR}")
-    click.echo(indented(await asyncio.to_thread(lab.clusterctl, "mirror", "verify", MIRROR)))
+    say(indented(await asyncio.to_thread(lab.clusterctl, "mirror", "verify", MIRROR)))
 
 
 async def _move(cli: CliContext, lab: Lab, client: RowClient, to: str) -> RowOutage:
@@ -190,8 +190,8 @@ async def _move(cli: CliContext, lab: Lab, client: RowClient, to: str) -> RowOut
         said = await asyncio.to_thread(lab.clusterctl, "move", GROUP, "--to", to)
         outage = await client.next_outage(seen)
         await client.more(50)
-    click.echo(indented(said))
-    click.echo(_described(outage))
+    say(indented(said))
+    say(_described(outage))
     return outage
 
 
@@ -209,12 +209,12 @@ def _described(outage: RowOutage) -> str:
 
 
 def _report(client: RowClient, outages: tuple[tuple[str, RowOutage], ...]) -> None:
-    click.echo("\nWhat the client saw:")
+    say("\nWhat the client saw:")
     rows = [(word, _of(outage), f"{outage.ms / 1000:.2f} s") for word, outage in outages]
-    click.echo(indented("\n".join(table(("EVENT", "ACKNOWLEDGED ROWS", "OUTAGE"), rows))))
+    say(indented("\n".join(table(("EVENT", "ACKNOWLEDGED ROWS", "OUTAGE"), rows))))
     missing = sum(outage.missing for outage in client.outages) + (client.missing or 0)
     last = "none is missing" if not missing else f"{missing} are missing"
-    click.echo(f"  {client.acknowledged} rows were acknowledged in all; {last}")
+    say(f"  {client.acknowledged} rows were acknowledged in all; {last}")
     if missing:
         raise Failure(f"{missing} acknowledged rows are missing", ExitCode.FAILED)
 
@@ -236,7 +236,7 @@ async def _shown(cli: CliContext, client: RowClient) -> AsyncIterator[None]:
 
 
 def step(text: str) -> None:
-    click.echo(f"\n{click.style('$ ' + text, bold=True)}")
+    say(f"\n\x1b[1m$ {text}\x1b[0m" if sys.stdout.isatty() else f"\n$ {text}")
 
 
 def indented(text: str) -> str:

@@ -8,10 +8,9 @@ import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 
-import click
-
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.text.columns import width
+from clusterctl.text.notes import note, say
 from clusterctl.text.style import Style
 from clusterctl.text.table import table
 from clusterctl.views.cluster_state import ClusterState, follow
@@ -107,7 +106,7 @@ class _Screen:
     def print(self, text: str, *, err: bool = False) -> None:
         """Print text above the table."""
         self._replace([])
-        click.echo(text, err=err)
+        (note if err else say)(text)
         self.draw()
 
     async def refresh(self) -> None:
@@ -126,7 +125,7 @@ class _Screen:
             up = f"\x1b[{len(self._drawn)}F" if self._drawn else ""
             text = "".join(f"{line}\n" for line in lines)
             # Wrapping is off meanwhile, so that each line takes exactly one row.
-            click.echo(f"{up}\x1b[J\x1b[?7l{text}\x1b[?7h", nl=False, color=True)
+            say(f"{up}\x1b[J\x1b[?7l{text}\x1b[?7h", end="")
             self._drawn = lines
 
 

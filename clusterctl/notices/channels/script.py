@@ -9,7 +9,7 @@ from typing import BinaryIO
 
 from clusterctl.notices.channels import SendError
 from clusterctl.notices.notice import Notice
-from clusterctl.report.redact import Redactor
+from clusterctl.text.redact import Redactor
 from specs.program import DEFAULT_PATH
 from specs.script import Script
 

@@ -6,9 +6,9 @@ Heartbeats use UDP, and are their own test: see the check `ports` in `doctor_che
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from clusterctl.bootstrap.layout import ENROLMENT_PORT
 from clusterctl.client.connection import Connection
 from clusterctl.client.requests import agent_answer, inquire
+from clusterctl.host.layout import ENROLMENT_PORT
 from clusterctl.planning.doctor.checks import Check, CheckContext, Result
 from reconciler.decide.records.port_tests import FEATURE, PortAnswer, PortState, PortTest
 from reconciler.decide.records.readiness import Inquiry

@@ -5,8 +5,8 @@ Only the Cluster's profile counts, so that choice would be lost without a word.
 
 from collections.abc import Iterator
 
-from clusterctl.bootstrap.facts import read_facts
-from clusterctl.bootstrap.layout import BootstrapError, Layout
+from clusterctl.host.facts import read_facts
+from clusterctl.host.layout import BootstrapError, Layout
 from clusterctl.planning.changes import Proposal
 from specs.errors import SpecProblem
 from specs.spec_set import ObjectRef

@@ -6,7 +6,7 @@ A mistyped name in a route would otherwise show only as a notice that never come
 import fnmatch
 from collections.abc import Collection, Iterator
 
-from clusterctl.bootstrap.layout import CLIENT_PORT, PEER_PORT
+from clusterctl.host.layout import CLIENT_PORT, PEER_PORT
 from reconciler.events import CATALOGUE
 from specs.errors import SpecProblem, nearest, suggestion
 from specs.loading.yaml_text import Path

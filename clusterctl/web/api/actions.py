@@ -4,6 +4,9 @@ import asyncio
 from dataclasses import replace
 from functools import partial
 
+from clusterctl.access.roles import ANY_GROUP, NotFound, Role
+from clusterctl.access.vault import digest
+from clusterctl.access.visibility import group_of, subject_of, visible_state
 from clusterctl.actions.action_plan import ActionPlan
 from clusterctl.actions.dry_run import forecast
 from clusterctl.actions.maintenance.records import (
@@ -23,9 +26,6 @@ from clusterctl.client.failure import Failure
 from clusterctl.client.objects import KINDS, Ref, no_such
 from clusterctl.forecast.scenario import Subject, history_of
 from clusterctl.views.cluster_state import ClusterState, parse_kinds, read_run
-from clusterctl.web.access.roles import ANY_GROUP, NotFound, Role
-from clusterctl.web.access.vault import digest
-from clusterctl.web.access.visibility import group_of, subject_of, visible_state
 from clusterctl.web.api.once import Attempt, once
 from clusterctl.web.api.visit import Visit
 from reconciler.decide.effective_specs import specs_of

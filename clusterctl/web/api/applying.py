@@ -5,12 +5,12 @@ import json
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 
+from clusterctl.access.editing import check_changes, check_given
+from clusterctl.access.roles import ANY_GROUP, Role
 from clusterctl.planning.apply import apply_plan, refuse_unconfirmed
 from clusterctl.planning.changes import MARKS, Proposal, on_newest, short
 from clusterctl.planning.plan import Plan, Request, make_plan, require_revision
 from clusterctl.planning.rules.proposals import propose
-from clusterctl.web.access.editing import check_changes, check_given
-from clusterctl.web.access.roles import ANY_GROUP, Role
 from clusterctl.web.api.once import Attempt, once
 from clusterctl.web.api.visit import Visit
 from reconciler.spec_revisions import load_stored

@@ -17,10 +17,10 @@ from starlette.responses import RedirectResponse, Response
 from starlette.routing import BaseRoute, Router
 from starlette.types import Message, Receive, Scope, Send
 
+from clusterctl.access.limits import TooOften
+from clusterctl.access.roles import ANY_GROUP, Forbidden, Method, NotLoggedIn, Role
 from clusterctl.actions.operations import ACTING_FOR
 from clusterctl.client.failure import Failure
-from clusterctl.web.access.limits import TooOften
-from clusterctl.web.access.roles import ANY_GROUP, Forbidden, Method, NotLoggedIn, Role
 from clusterctl.web.api import session_key
 from clusterctl.web.api.body import read_body
 from clusterctl.web.api.problems import failure_of, headers_for, problem_response

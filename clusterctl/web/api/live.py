@@ -7,6 +7,9 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property, partial
 from typing import Any, TypeVar, cast
 
+from clusterctl.access.outputs import event_without_output, records_without_output
+from clusterctl.access.roles import ANY_GROUP, Caller, Role
+from clusterctl.access.visibility import visible_events, visible_state
 from clusterctl.client.connection import Connection
 from clusterctl.client.objects import KINDS
 from clusterctl.client.watches import close
@@ -14,9 +17,6 @@ from clusterctl.views.cluster_state import ClusterState, parse_kinds
 from clusterctl.views.events import parse_event
 from clusterctl.views.health import Health, cluster_health
 from clusterctl.views.stored import StoredRecords, read_records
-from clusterctl.web.access.outputs import event_without_output, records_without_output
-from clusterctl.web.access.roles import ANY_GROUP, Caller, Role
-from clusterctl.web.access.visibility import visible_events, visible_state
 from reconciler.decide.records import EventRecord
 from reconciler.ports.store import (
     KeyValue,

@@ -11,10 +11,10 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import Any, cast
 
+from clusterctl.access.vault import Kept, digest
 from clusterctl.client.connection import Connection
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.web.access.vault import Kept, digest
 from clusterctl.web.api.visit import Visit
 from reconciler.ports.store import CommitResult, Put, Store, StoreError, Transaction, Unchanged
 from reconciler.spec_revisions import Conflict

@@ -6,11 +6,11 @@ from pydantic import ValidationError
 from starlette.exceptions import HTTPException
 from starlette.responses import JSONResponse
 
+from clusterctl.access.accounts import invalid
+from clusterctl.access.limits import TooOften
+from clusterctl.access.roles import NotFound, NotLoggedIn, PasswordNeeded
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure, explained
-from clusterctl.web.access.accounts import invalid
-from clusterctl.web.access.limits import TooOften
-from clusterctl.web.access.roles import NotFound, NotLoggedIn, PasswordNeeded
 from reconciler.ports.store import Denied
 from specs.document import Model
 

@@ -3,11 +3,11 @@
 import asyncio
 from collections import Counter
 
+from clusterctl.access.limits import RateLimit
+from clusterctl.access.login import Passwords
+from clusterctl.access.sessions import Sessions
+from clusterctl.access.vault import Vault
 from clusterctl.client.connection import Connection
-from clusterctl.web.access.limits import RateLimit
-from clusterctl.web.access.login import Passwords
-from clusterctl.web.access.sessions import Sessions
-from clusterctl.web.access.vault import Vault
 from clusterctl.web.api.live import Live
 from specs.loading.load import TypeCatalogue
 

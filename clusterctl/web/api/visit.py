@@ -12,14 +12,13 @@ from starlette.datastructures import FormData
 from starlette.requests import HTTPConnection
 from starlette.responses import Response
 
-from clusterctl.client.connection import Connection
-from clusterctl.web.access.accounts import Accounts, caller_of_token, find_user
-from clusterctl.web.access.audit import Auditor
-from clusterctl.web.access.consoles import consoles_of
-from clusterctl.web.access.known import address_mark, browser_mark, remember
-from clusterctl.web.access.limits import TooOften
-from clusterctl.web.access.passes import make_pass
-from clusterctl.web.access.roles import (
+from clusterctl.access.accounts import Accounts, caller_of_token, find_user
+from clusterctl.access.audit import Auditor
+from clusterctl.access.consoles import consoles_of
+from clusterctl.access.known import address_mark, browser_mark, remember
+from clusterctl.access.limits import TooOften
+from clusterctl.access.passes import make_pass
+from clusterctl.access.roles import (
     ANY_GROUP,
     NOBODY,
     Caller,
@@ -28,7 +27,8 @@ from clusterctl.web.access.roles import (
     PasswordNeeded,
     Role,
 )
-from clusterctl.web.access.sessions import Session, csrf_of, ticket_of
+from clusterctl.access.sessions import Session, csrf_of, ticket_of
+from clusterctl.client.connection import Connection
 from clusterctl.web.api import session_key
 from clusterctl.web.api.live import View
 from clusterctl.web.api.site import Site

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from clusterctl.bootstrap import backup
-from clusterctl.bootstrap.layout import BootstrapError
 from clusterctl.bootstrap.store_restore import Servers, next_life, require_doubt
 from clusterctl.client.failure import Failure
+from clusterctl.host.layout import BootstrapError
 from clusterctl.views.stored import StoredRecords
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.decide.records import StoreLife

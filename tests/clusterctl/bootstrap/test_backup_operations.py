@@ -11,12 +11,7 @@ from unittest.mock import AsyncMock
 import pytest
 from click.testing import CliRunner
 
-from clusterctl.bootstrap import backup, restoring
-from clusterctl.bootstrap.layout import BootstrapError, Layout
-from clusterctl.bootstrap.revival import revive
-from clusterctl.cli.commands import backup as backup_command
-from clusterctl.client.connection import Connection
-from clusterctl.web.access.accounts import (
+from clusterctl.access.accounts import (
     Accounts,
     NewToken,
     NewUser,
@@ -24,9 +19,14 @@ from clusterctl.web.access.accounts import (
     find_user,
     hash_of,
 )
-from clusterctl.web.access.audit import Auditor, read_audit
-from clusterctl.web.access.roles import Caller, Method, NotLoggedIn, Role
-from clusterctl.web.access.vault import Vault
+from clusterctl.access.audit import Auditor, read_audit
+from clusterctl.access.roles import Caller, Method, NotLoggedIn, Role
+from clusterctl.access.vault import Vault
+from clusterctl.bootstrap import backup, restoring
+from clusterctl.bootstrap.revival import revive
+from clusterctl.cli.commands import backup as backup_command
+from clusterctl.client.connection import Connection
+from clusterctl.host.layout import BootstrapError, Layout
 from reconciler.decide.records import Cordon, Record, StoreLife
 from reconciler.decide.records.maintenance import Pause
 from reconciler.decide.records.sync import Exemption, SyncControl

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from clusterctl.bootstrap import cluster_key
-from clusterctl.bootstrap.layout import BootstrapError, Layout
+from clusterctl.host.layout import BootstrapError, Layout
 
 OLD = "11" * 32
 

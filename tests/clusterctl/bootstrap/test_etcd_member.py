@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from clusterctl.bootstrap import etcd_member
-from clusterctl.bootstrap.facts import Facts
-from clusterctl.bootstrap.layout import Layout
+from clusterctl.host.facts import Facts
+from clusterctl.host.layout import Layout
 from reconciler.adapters.etcd.admin import EtcdMember
 from tests.support.cli.fixtures import FakeCluster
 from tests.support.lab.bootstrap_enrolment_setup import FakeAdmin

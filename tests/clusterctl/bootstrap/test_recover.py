@@ -11,11 +11,11 @@ from unittest.mock import AsyncMock
 import pytest
 
 from clusterctl.bootstrap import certificates, first_server, recovery, restoring
-from clusterctl.bootstrap.facts import Facts
-from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.bootstrap.recovery import Peer, judge
 from clusterctl.cli.store_recover import rebuild
 from clusterctl.client.failure import Failure
+from clusterctl.host.facts import Facts
+from clusterctl.host.layout import BootstrapError, Layout
 from reconciler.ports.store import Denied, Unavailable
 from tests.support.lab.bootstrap_enrolment_setup import FACTS
 from tests.support.lab.lab_under_test import in_process

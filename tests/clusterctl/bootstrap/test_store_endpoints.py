@@ -7,7 +7,7 @@ import pytest
 
 from clusterctl.bootstrap import joining
 from clusterctl.bootstrap.first_server import write_access
-from clusterctl.bootstrap.layout import Layout, write_file
+from clusterctl.host.layout import Layout, write_file
 from reconciler.adapters.etcd.admin import EtcdMember
 from reconciler.config import load_config
 from reconciler.ports.store import Denied

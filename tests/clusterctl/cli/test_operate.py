@@ -56,11 +56,12 @@ def test_each_verb_writes_one_wish_and_prints_its_result(
     assert len(operation.id) == 26
 
 
-def test_move_names_the_wished_server(cluster: FakeCluster) -> None:
-    cluster.online().answers["move"] = (True, "group web is online on n2")
-    assert cluster.run("move", "web", "--to", "server/n2").code == 0
+@pytest.mark.parametrize("verb", ["move", "start"])
+def test_a_verb_names_the_wished_server(cluster: FakeCluster, verb: str) -> None:
+    cluster.online().answers[verb] = (True, "group web is online on n2")
+    assert cluster.run(verb, "web", "--to", "server/n2").code == 0
     assert cluster.operations()[0].to == "n2"
-    assert cluster.run("move", "web", "--to", "n9").code == 2
+    assert cluster.run(verb, "web", "--to", "n9").code == 2
 
 
 def test_a_failed_operation_is_6_with_its_reason(cluster: FakeCluster) -> None:

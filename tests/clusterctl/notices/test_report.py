@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from clusterctl.report import collect
-from clusterctl.report.redact import Redactor
+from clusterctl.text.redact import Redactor
 from reconciler.config import AgentConfig, dump_config
 from reconciler.ports.store import Unavailable
 from tests.clusterctl.notices.report_setup import unpacked

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from clusterctl.bootstrap.facts import Facts
+from clusterctl.host.facts import Facts
 from clusterctl.planning.doctor.stall_advice import findings
 from reconciler.adapters.linux.hypervisor import hypervisor
 from reconciler.decide.records import EventRecord, ServerFacts

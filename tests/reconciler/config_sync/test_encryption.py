@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from clusterctl.bootstrap import cluster_key, restoring
-from clusterctl.bootstrap.layout import Layout
 from clusterctl.bootstrap.protection import _encrypt_all, protect_new_cluster
 from clusterctl.client.failure import Failure
+from clusterctl.host.layout import Layout
 from reconciler.config_sync import archive as archives
 from reconciler.config_sync.archive import DamagedHead, Overtaken, Publisher
 from reconciler.config_sync.encryption import (

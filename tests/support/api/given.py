@@ -9,14 +9,14 @@ from typing import Any
 import httpx2
 from argon2 import PasswordHasher
 
+from clusterctl.access import accounts
+from clusterctl.access.accounts import Accounts, NewUser
+from clusterctl.access.audit import Auditor
+from clusterctl.access.roles import Caller, Method, Role
 from clusterctl.client.connection import Connection
 from clusterctl.client.settings import Settings
-from clusterctl.web.access import accounts
-from clusterctl.web.access.accounts import Accounts, NewUser
-from clusterctl.web.access.audit import Auditor
-from clusterctl.web.access.roles import Caller, Method, Role
-from clusterctl.web.api.app import application
 from clusterctl.web.api.site import Site
+from clusterctl.web.app import application
 from clusterctl.web.ports import listen, serve
 from specs.listener import ListenerSpec
 from tests.support.cli.fixtures import KEYS, SteadyClock

@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from clusterctl.bootstrap import certificates, tokens
 from clusterctl.bootstrap.admission import Enrolment
-from clusterctl.bootstrap.facts import Facts
+from clusterctl.host.facts import Facts
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd.admin import EtcdMember, Permission, TooManyLearners
 from reconciler.decide.keys import Keys

@@ -8,9 +8,10 @@ import pytest
 from cryptography import x509
 from cryptography.x509.oid import NameOID
 
-from clusterctl.bootstrap import certificates, departed, first_server, joining, layout, tokens
+from clusterctl.bootstrap import certificates, departed, first_server, joining, tokens
 from clusterctl.bootstrap.admission import STORE_MEMBER_LIMIT, Enrolment
-from clusterctl.bootstrap.layout import BootstrapError, Layout
+from clusterctl.host import layout
+from clusterctl.host.layout import BootstrapError, Layout
 from tests.support.lab.bootstrap_enrolment_setup import FACTS, KEYS, Cluster, Joiner
 
 

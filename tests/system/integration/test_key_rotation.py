@@ -26,9 +26,9 @@ from clusterctl.bootstrap import (
 )
 from clusterctl.bootstrap.admission import Enrolment
 from clusterctl.bootstrap.key_plan import KeyPlan, Stage
-from clusterctl.bootstrap.layout import BootstrapError, Layout, read_file, write_file
 from clusterctl.bootstrap.protection import protect_new_cluster
 from clusterctl.client.failure import Failure
+from clusterctl.host.layout import BootstrapError, Layout, read_file, write_file
 from reconciler.adapters.clock import MonotonicClock
 from reconciler.adapters.etcd.admin import EtcdMember
 from reconciler.cluster_identity import cluster_identity

@@ -13,8 +13,8 @@ from typing import Any
 import pytest
 
 from clusterctl.bootstrap import certificates, etcd_member, first_server, launcher, member_process
-from clusterctl.bootstrap.facts import Facts
-from clusterctl.bootstrap.layout import Layout
+from clusterctl.host.facts import Facts
+from clusterctl.host.layout import Layout
 from reconciler.adapters.etcd import handshake
 from reconciler.adapters.etcd.member_files import member_facts
 from tests.support.lab.etcd_cluster import RELEASES

@@ -18,7 +18,7 @@ pytestmark = [*needs_lab, pytest.mark.long]
 MEMBERS = """
 import asyncio
 from clusterctl.bootstrap.first_server import open_admin
-from clusterctl.bootstrap.layout import Layout
+from clusterctl.host.layout import Layout
 from reconciler.config import load_config
 
 async def names():

@@ -23,7 +23,7 @@ PKI = "/etc/clusterctl/pki"
 ENDED = """
 from datetime import timedelta
 from clusterctl.bootstrap import certificates, renewal
-from clusterctl.bootstrap.layout import Layout
+from clusterctl.host.layout import Layout
 certificates.CERTIFICATE_DAYS, certificates.BACKDATED = -3, timedelta(days=10)
 renewal.renew_here(Layout(), "n1")
 """

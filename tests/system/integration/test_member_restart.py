@@ -15,9 +15,9 @@ from pathlib import Path
 import pytest
 
 from clusterctl.bootstrap import certificates, etcd_member, first_server, launcher, member_restart
-from clusterctl.bootstrap.facts import Facts
-from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.bootstrap.member_restart import roll
+from clusterctl.host.facts import Facts
+from clusterctl.host.layout import BootstrapError, Layout
 from reconciler.adapters.etcd import EtcdStore, handshake
 from reconciler.adapters.etcd.admin import EtcdAdmin, EtcdMember
 from reconciler.adapters.etcd.member_files import member_facts

@@ -10,7 +10,7 @@ import pytest
 from cryptography import x509
 
 from clusterctl.bootstrap import certificates, renewal
-from clusterctl.bootstrap.layout import BootstrapError, Layout, write_file
+from clusterctl.host.layout import BootstrapError, Layout, write_file
 from tests.support.lab.bootstrap_enrolment_setup import Cluster, Joiner
 
 PAST = datetime.now(UTC) - timedelta(days=3)

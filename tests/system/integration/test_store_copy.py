@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from clusterctl.bootstrap import certificates, first_server, store_copy
-from clusterctl.bootstrap.layout import BootstrapError, Layout
+from clusterctl.host.layout import BootstrapError, Layout
 from reconciler.decide.keys import Keys
 from reconciler.ports.store import Put, Transaction
 from tests.support.lab.etcd_cluster import RELEASES, Release

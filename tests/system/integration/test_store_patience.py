@@ -18,10 +18,10 @@ from clusterctl.bootstrap import (
     tokens,
     upkeep,
 )
-from clusterctl.bootstrap.facts import Facts
-from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.cli.commands.cluster import _token, _TokenRequest
 from clusterctl.client.failure import Failure
+from clusterctl.host.facts import Facts
+from clusterctl.host.layout import BootstrapError, Layout
 from reconciler.adapters.etcd.admin import EtcdAdmin
 from reconciler.ports.store import Indeterminate
 from tests.support.lab.etcd_cluster import OWN_RELEASE, _free_ports

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from clusterctl.bootstrap import certificates, rotation
-from clusterctl.bootstrap.layout import Layout, write_file
+from clusterctl.host.layout import Layout, write_file
 from reconciler.adapters.etcd import EtcdStore, endpoint_file
 from reconciler.config import AgentConfig, dump_config
 from reconciler.ports.store import StoreError

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from clusterctl.bootstrap import units
-from clusterctl.bootstrap.layout import BootstrapError
+from clusterctl.host.layout import BootstrapError
 from reconciler.adapters.linux.notify import READY, notify
 
 UNITS = Path(__file__).parents[3] / "packaging/systemd"

@@ -6,6 +6,8 @@ from typing import Any
 
 from pydantic import Field
 
+from clusterctl.access.roles import ANY_GROUP, Role
+from clusterctl.access.vault import digest
 from clusterctl.actions.action_plan import ActionPlan
 from clusterctl.actions.verbs import Action
 from clusterctl.client.objects import parse_ref
@@ -13,8 +15,6 @@ from clusterctl.planning.changes import guard_half
 from clusterctl.planning.outage import read_estimates
 from clusterctl.planning.plan import Plan, Request, interruptions, stale
 from clusterctl.render.plan import plan_json
-from clusterctl.web.access.roles import ANY_GROUP, Role
-from clusterctl.web.access.vault import digest
 from clusterctl.web.api.actions import Submitted, plan_action, require_object, submit
 from clusterctl.web.api.applying import apply_specs, plan_specs
 from clusterctl.web.api.endpoint import Endpoint

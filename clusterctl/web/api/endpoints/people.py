@@ -2,7 +2,7 @@
 
 from pydantic import Field
 
-from clusterctl.web.access.accounts import (
+from clusterctl.access.accounts import (
     Account,
     Accounts,
     NewToken,
@@ -10,8 +10,8 @@ from clusterctl.web.access.accounts import (
     Password,
     UserChange,
 )
-from clusterctl.web.access.audit import AuditEntry, read_audit
-from clusterctl.web.access.roles import Method, Role
+from clusterctl.access.audit import AuditEntry, read_audit
+from clusterctl.access.roles import Method, Role
 from clusterctl.web.api.endpoint import Endpoint
 from clusterctl.web.api.visit import Visit
 from specs.document import Model

@@ -5,14 +5,14 @@ from typing import Any, Literal
 
 from pydantic import Field, RootModel
 
+from clusterctl.access.roles import Caller, NotFound, Role
+from clusterctl.access.visibility import group_of
 from clusterctl.client.objects import Ref, parse_kind, parse_ref
 from clusterctl.render.rows import document
 from clusterctl.views.cluster_state import ClusterState
 from clusterctl.views.events import concerns, severity
 from clusterctl.views.group import iso
 from clusterctl.views.why import EXPLAINED_KINDS, explained
-from clusterctl.web.access.roles import Caller, NotFound, Role
-from clusterctl.web.access.visibility import group_of
 from clusterctl.web.api.actions import require_object
 from clusterctl.web.api.endpoint import Endpoint
 from clusterctl.web.api.live import View

@@ -8,8 +8,8 @@ from contextlib import aclosing
 from pydantic import Field
 from starlette.responses import StreamingResponse
 
+from clusterctl.access.roles import Caller
 from clusterctl.client.objects import KINDS, Ref, parse_kind
-from clusterctl.web.access.roles import Caller
 from clusterctl.web.api.endpoint import Endpoint
 from clusterctl.web.api.endpoints.reading import event_of, object_json, seen
 from clusterctl.web.api.live import View

@@ -1,4 +1,4 @@
 """The pages that log in and out, and the settings: own account, users, tokens and audit.
 
-Begin with `login`. The rules are in `clusterctl.web.access`; these pages only call them.
+Begin with `login`. The rules are in `clusterctl.access`; these pages only call them.
 """

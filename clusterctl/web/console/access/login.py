@@ -9,10 +9,10 @@ from starlette.requests import Request
 from starlette.responses import PlainTextResponse, RedirectResponse, Response
 from starlette.routing import Route
 
+from clusterctl.access.accounts import bind_subject, find_user
+from clusterctl.access.login import session_for
+from clusterctl.access.roles import NOBODY, Method, NotFound, NotLoggedIn, PasswordNeeded
 from clusterctl.client.failure import Failure
-from clusterctl.web.access.accounts import bind_subject, find_user
-from clusterctl.web.access.login import session_for
-from clusterctl.web.access.roles import NOBODY, Method, NotFound, NotLoggedIn, PasswordNeeded
 from clusterctl.web.api import session_key
 from clusterctl.web.api.visit import Visit, visit_of
 from clusterctl.web.console.app import failure_page
@@ -20,7 +20,7 @@ from clusterctl.web.console.frame.render import local_path, render
 from clusterctl.web.console.frame.templates import url
 
 if TYPE_CHECKING:
-    from clusterctl.web.access.oidc import Flow
+    from clusterctl.access.oidc import Flow
 
 
 def refusal_page(request: Request, failure: Failure, status: int) -> Response:
@@ -122,7 +122,7 @@ async def _logout(request: Request) -> Response:
 def _flow(visit: Visit, secret: str) -> "Flow":
     if visit.listener.login.oidc is None:
         raise NotFound("this Listener has no login.oidc", "clusterctl explain listener.spec.login")
-    from clusterctl.web.access.oidc import Flow
+    from clusterctl.access.oidc import Flow
 
     visit.site.provider_calls.take(visit.client)
     return Flow(visit.listener.login.oidc, secret, f"{visit.origin}/login/oidc/back")

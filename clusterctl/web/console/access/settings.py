@@ -8,17 +8,17 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
 
-from clusterctl.client.exit_codes import ExitCode
-from clusterctl.client.failure import Failure
-from clusterctl.web.access.accounts import (
+from clusterctl.access.accounts import (
     SHORTEST_PASSWORD,
     Accounts,
     NewToken,
     NewUser,
     UserChange,
 )
-from clusterctl.web.access.audit import read_audit
-from clusterctl.web.access.roles import Forbidden, Method, Role
+from clusterctl.access.audit import read_audit
+from clusterctl.access.roles import Forbidden, Method, Role
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
 from clusterctl.web.api.problems import failure_of
 from clusterctl.web.api.visit import Visit, visit_of
 from clusterctl.web.console.frame.render import render

@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
+from clusterctl.access.roles import Forbidden
 from clusterctl.client.failure import Failure
 from clusterctl.planning.changes import short
 from clusterctl.planning.edits import Content, Edit, Edits
@@ -10,7 +11,6 @@ from clusterctl.planning.plan import Plan, Request
 from clusterctl.planning.rules.proposals import propose
 from clusterctl.sync.commit_requests import committing_syncer
 from clusterctl.sync.control import BY_HAND
-from clusterctl.web.access.roles import Forbidden
 from clusterctl.web.api.applying import plan_specs
 from clusterctl.web.api.visit import Visit
 from clusterctl.web.console.configure.worker import in_worker

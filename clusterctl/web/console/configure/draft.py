@@ -9,11 +9,11 @@ from typing import Any, Self
 
 from pydantic import Field
 
+from clusterctl.access.roles import Role
+from clusterctl.access.vault import Kept, digest
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.planning.edits import Content, Edit, Edits
-from clusterctl.web.access.roles import Role
-from clusterctl.web.access.vault import Kept, digest
 from clusterctl.web.api.visit import Visit
 from reconciler.spec_revisions import StoredSet
 

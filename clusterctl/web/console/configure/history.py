@@ -4,6 +4,7 @@ from functools import partial
 
 from starlette.responses import Response
 
+from clusterctl.access.roles import PasswordNeeded
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import parse_revision
 from clusterctl.planning.changes import MARKS, change_lines, short
@@ -11,7 +12,6 @@ from clusterctl.planning.edits import Content, Edit
 from clusterctl.planning.plan import Plan, plan_rollback
 from clusterctl.planning.revisions import changed_objects, changes_between
 from clusterctl.render.plan import listed
-from clusterctl.web.access.roles import PasswordNeeded
 from clusterctl.web.api.applying import permit
 from clusterctl.web.console.configure.checks import consequences, token_of
 from clusterctl.web.console.configure.objects import as_download

@@ -5,6 +5,7 @@ from typing import Any
 
 from starlette.responses import Response
 
+from clusterctl.access.roles import Forbidden, PasswordNeeded
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import parse_ref
@@ -15,7 +16,6 @@ from clusterctl.planning.outage import read_estimates
 from clusterctl.planning.plan import Plan
 from clusterctl.render.plan import effect_lines, listed
 from clusterctl.sync.commit_requests import CommitRequest, request_commit
-from clusterctl.web.access.roles import Forbidden, PasswordNeeded
 from clusterctl.web.api.applying import needs_password
 from clusterctl.web.console.configure.checks import Review, conflicts_of, review_edits, token_of
 from clusterctl.web.console.configure.draft import Draft

@@ -1,6 +1,6 @@
 """Lists the pages of the configuration, and who may open them."""
 
-from clusterctl.web.access.roles import Role
+from clusterctl.access.roles import Role
 from clusterctl.web.console.configure import editor, history, objects, review
 from clusterctl.web.console.configure.workspace import page_route
 

@@ -10,14 +10,14 @@ from starlette.requests import Request
 from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
 
+from clusterctl.access.roles import ANY_GROUP, Role
+from clusterctl.access.visibility import group_of
 from clusterctl.client.connection import Connection
 from clusterctl.planning.changes import change_lines, short
 from clusterctl.planning.edits import Content, Edit, Edits
 from clusterctl.planning.plan import Plan
 from clusterctl.text.table import clean
 from clusterctl.views.stored import StoredRecords
-from clusterctl.web.access.roles import ANY_GROUP, Role
-from clusterctl.web.access.visibility import group_of
 from clusterctl.web.api.applying import apply_specs
 from clusterctl.web.api.live import View
 from clusterctl.web.api.visit import Visit, visit_of

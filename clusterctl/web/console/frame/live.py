@@ -17,10 +17,10 @@ from starlette.requests import Request
 from starlette.responses import JSONResponse, Response, StreamingResponse
 from starlette.routing import Route
 
+from clusterctl.access.roles import ANY_GROUP, NotFound, NotLoggedIn, Role
+from clusterctl.access.visibility import group_of
 from clusterctl.actions.verbs import Action
 from clusterctl.language import current_language
-from clusterctl.web.access.roles import ANY_GROUP, NotFound, NotLoggedIn, Role
-from clusterctl.web.access.visibility import group_of
 from clusterctl.web.api.actions import may_act
 from clusterctl.web.api.live import View
 from clusterctl.web.api.visit import Visit, visit_of

@@ -4,6 +4,8 @@ from collections.abc import Iterable, Mapping
 from functools import cached_property
 from itertools import islice
 
+from clusterctl.access.roles import NotFound
+from clusterctl.access.visibility import group_of
 from clusterctl.client.objects import Ref
 from clusterctl.views.events import concerns
 from clusterctl.views.group import GroupView
@@ -11,8 +13,6 @@ from clusterctl.views.health import WORDS, Attention, Severity
 from clusterctl.views.mirror import MirrorView
 from clusterctl.views.mirrors import mirrors_of
 from clusterctl.views.monitor import MonitorView
-from clusterctl.web.access.roles import NotFound
-from clusterctl.web.access.visibility import group_of
 from clusterctl.web.api.live import View
 from reconciler.decide.records import EventRecord, Operation
 from reconciler.decide.records.maintenance import Pause, pause_name

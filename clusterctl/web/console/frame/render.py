@@ -10,8 +10,8 @@ from markupsafe import Markup
 from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
 
+from clusterctl.access.roles import ANY_GROUP, Role
 from clusterctl.language import N_, _, current_language, negotiate, use_language
-from clusterctl.web.access.roles import ANY_GROUP, Role
 from clusterctl.web.api import session_key
 from clusterctl.web.api.live import View
 from clusterctl.web.api.visit import Visit, visit_of

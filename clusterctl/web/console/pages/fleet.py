@@ -7,9 +7,9 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from clusterctl.access.roles import Role
 from clusterctl.language import current_language
 from clusterctl.views.group import iso
-from clusterctl.web.access.roles import Role
 from clusterctl.web.api.live import View
 from clusterctl.web.api.site import Site
 from clusterctl.web.api.visit import visit_of

@@ -4,11 +4,11 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from clusterctl.access.roles import Role
+from clusterctl.access.visibility import group_of
 from clusterctl.client.logs import asking
 from clusterctl.text.style import unstyle
 from clusterctl.views.logs import KINDS, query_about
-from clusterctl.web.access.roles import Role
-from clusterctl.web.access.visibility import group_of
 from clusterctl.web.api.visit import visit_of
 from clusterctl.web.console.frame.moment import Moment, missing
 from clusterctl.web.console.frame.render import render

@@ -8,12 +8,12 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.routing import Route
 
+from clusterctl.access.limits import TooOften
+from clusterctl.access.roles import Role
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.forecast.outcome import Outcome, simulate
 from clusterctl.forecast.scenario import Faults, Subject, history_of, parse_faults
-from clusterctl.web.access.limits import TooOften
-from clusterctl.web.access.roles import Role
 from clusterctl.web.api.visit import visit_of
 from clusterctl.web.console.frame.allowance import Allowance, allowance_of
 from clusterctl.web.console.frame.moment import Moment

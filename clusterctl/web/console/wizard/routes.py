@@ -6,9 +6,9 @@ from typing import Any, NamedTuple
 
 from starlette.responses import Response
 
+from clusterctl.access.roles import PasswordNeeded, Role
 from clusterctl.client.failure import Failure
 from clusterctl.language import N_
-from clusterctl.web.access.roles import PasswordNeeded, Role
 from clusterctl.web.console.configure.workspace import Workspace, page_route
 from clusterctl.web.console.wizard import failover, fencing, group, monitors, resources, servers
 from reconciler.ports.store import StoreError

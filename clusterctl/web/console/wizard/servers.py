@@ -7,10 +7,10 @@ from ipaddress import ip_address, ip_interface, ip_network
 from typing import Any
 from urllib.parse import urlsplit
 
-from clusterctl.bootstrap.facts import read_facts
-from clusterctl.bootstrap.layout import BootstrapError, Layout
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
+from clusterctl.host.facts import read_facts
+from clusterctl.host.layout import BootstrapError, Layout
 from clusterctl.planning.doctor.checks import Check, CheckContext, run_checks
 from clusterctl.planning.edits import Content
 from clusterctl.web.console.configure.choices import Scan, scan_servers

@@ -1,6 +1,6 @@
 """Setup that `test_changes.py` shares with other tests."""
 
-from clusterctl.web.access.audit import read_audit
+from clusterctl.access.audit import read_audit
 from tests.clusterctl.web.api.fixtures import World
 from tests.support.memory_store.faults import FINE, Fate
 

@@ -5,8 +5,8 @@ from typing import Any
 
 import httpx2
 
-from clusterctl.web.access.accounts import NewToken
-from clusterctl.web.access.roles import Role
+from clusterctl.access.accounts import NewToken
+from clusterctl.access.roles import Role
 from clusterctl.web.api.site import Site
 from reconciler.ports.store import NoLeader
 from tests.support.api.given import accounts_of, client_of, site_of

@@ -2,7 +2,7 @@
 
 import pytest
 
-from clusterctl.web.access.accounts import NewUser
+from clusterctl.access.accounts import NewUser
 from tests.clusterctl.web.api.fixtures import World
 from tests.support.api.given import PASSWORD, served
 from tests.support.console.chromium import Chromium, findings, screenshot

@@ -7,11 +7,11 @@ from typing import Any
 import httpx2
 import pytest
 
-from clusterctl.web.access.accounts import NewUser
-from clusterctl.web.access.passes import PASS_S
-from clusterctl.web.access.roles import NotLoggedIn
-from clusterctl.web.access.sessions import csrf_of, ticket_of
-from clusterctl.web.api.app import application
+from clusterctl.access.accounts import NewUser
+from clusterctl.access.passes import PASS_S
+from clusterctl.access.roles import NotLoggedIn
+from clusterctl.access.sessions import csrf_of, ticket_of
+from clusterctl.web.app import application
 from clusterctl.web.ports import listen, serve
 from specs.listener import ListenerSpec
 from tests.clusterctl.web.api.fixtures import V1, World

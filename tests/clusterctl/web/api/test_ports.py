@@ -10,9 +10,9 @@ from typing import Any
 import httpx2
 import pytest
 
+from clusterctl.access.accounts import NewToken, NewUser
 from clusterctl.bootstrap import certificates
 from clusterctl.web import ports, server
-from clusterctl.web.access.accounts import NewToken, NewUser
 from clusterctl.web.api import visit
 from reconciler.adapters.etcd import TlsFiles
 from tests.clusterctl.web.api.fixtures import V1, World

@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
+from clusterctl.access.accounts import NewUser, UserChange, hide_passwords
 from clusterctl.bootstrap.backup import collect
 from clusterctl.bootstrap.protection import is_exposed, own_files_keys, protect, reset_files_key
 from clusterctl.client.connection import Connection
 from clusterctl.client.failure import Failure
 from clusterctl.client.settings import Tls
-from clusterctl.web.access.accounts import NewUser, UserChange, hide_passwords
 from reconciler.config_sync.encryption import Cipher, Protection, id_of, key_for_files
 from reconciler.decide.records import ServerStatus, Session
 from reconciler.ports.store import Denied

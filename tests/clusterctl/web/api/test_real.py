@@ -11,9 +11,9 @@ from typing import Any
 import httpx2
 import pytest
 
-from clusterctl.web.access.accounts import NewToken, NewUser
-from clusterctl.web.access.audit import read_audit
-from clusterctl.web.access.roles import Role
+from clusterctl.access.accounts import NewToken, NewUser
+from clusterctl.access.audit import read_audit
+from clusterctl.access.roles import Role
 from tests.clusterctl.web.api.fixtures import V1, World
 from tests.support.api.given import PASSWORD, log_in, served, site_of
 from tests.support.cli.fixtures import WALL
@@ -122,7 +122,7 @@ async def test_a_provider_logs_in_with_clocks_an_hour_apart(world: World) -> Non
 async def test_only_https_to_a_provider_goes_through_the_proxy(
     scheme: str, is_proxied: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from clusterctl.web.access.oidc import Failure, Flow, OidcSpec
+    from clusterctl.access.oidc import Failure, Flow, OidcSpec
 
     heard = []
 
@@ -145,7 +145,7 @@ async def test_only_https_to_a_provider_goes_through_the_proxy(
 def test_an_id_token_must_be_for_this_login() -> None:
     from joserfc import jwk, jwt
 
-    from clusterctl.web.access.oidc import Flow, NotLoggedIn, OidcSpec, digest
+    from clusterctl.access.oidc import Flow, NotLoggedIn, OidcSpec, digest
 
     spec = OidcSpec(
         issuer="http://127.0.0.1",
@@ -185,9 +185,7 @@ async def test_generated_requests_get_no_server_error(world: World) -> None:
     if program is None:
         pytest.skip(f"needs schemathesis: {SETUP}")
     token = await world.accounts.create_token(NewToken(name="fuzzer", role="admin"))
-    world.cluster.monkeypatch.setattr(
-        "clusterctl.web.access.limits.RateLimit.take", lambda *_: None
-    )
+    world.cluster.monkeypatch.setattr("clusterctl.access.limits.RateLimit.take", lambda *_: None)
     world.cluster.monkeypatch.setattr("clusterctl.actions.maintenance.pauses.ENDS_WITHIN_S", 0.01)
     site = site_of(world.cluster.state, timeout_s=2.0)
     options = (

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from clusterctl.web.access.accounts import NewUser
+from clusterctl.access.accounts import NewUser
 from clusterctl.web.api.gate import PUBLIC
 from reconciler.decide.records import (
     Cause,

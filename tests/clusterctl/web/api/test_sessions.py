@@ -5,10 +5,10 @@ import re
 import httpx2
 import pytest
 
-from clusterctl.web.access import audit
-from clusterctl.web.access.accounts import NewToken, NewUser, UserChange
-from clusterctl.web.access.audit import read_audit
-from clusterctl.web.access.sessions import ticket_of
+from clusterctl.access import audit
+from clusterctl.access.accounts import NewToken, NewUser, UserChange
+from clusterctl.access.audit import read_audit
+from clusterctl.access.sessions import ticket_of
 from reconciler.decide.records.notices import ListenerStatus
 from reconciler.ports.store import Denied
 from tests.clusterctl.web.api.fixtures import MOVE, V1, World

@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from clusterctl.web.access.accounts import NewUser
-from clusterctl.web.access.roles import Role
+from clusterctl.access.accounts import NewUser
+from clusterctl.access.roles import Role
 from clusterctl.web.api.site import Site
 from tests.clusterctl.web.configure.browser_setup import field, press, sees, settled
 from tests.clusterctl.web.configure.pages_setup import MARKUP

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from clusterctl.web.access.accounts import NewToken, NewUser, UserChange
-from clusterctl.web.access.roles import Caller, Method, Role
+from clusterctl.access.accounts import NewToken, NewUser, UserChange
+from clusterctl.access.roles import Caller, Method, Role
 from clusterctl.web.api.site import Site
 from clusterctl.web.console.configure.draft import change_draft, read_draft
 from tests.support.api.given import accounts_of

@@ -2,9 +2,9 @@
 
 import pytest
 
-from clusterctl.web.access.accounts import Accounts, UserChange
-from clusterctl.web.access.audit import Auditor
-from clusterctl.web.access.roles import Caller, Method, Role
+from clusterctl.access.accounts import Accounts, UserChange
+from clusterctl.access.audit import Auditor
+from clusterctl.access.roles import Caller, Method, Role
 from clusterctl.web.api.site import Site
 from tests.clusterctl.web.configure.pages_setup import RETRIES, SAVE
 from tests.support.configure.fixtures import REVIEW, WEB, Opener, apply, text_of

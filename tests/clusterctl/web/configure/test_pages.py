@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from clusterctl.web.access.roles import Role
+from clusterctl.access.roles import Role
 from clusterctl.web.api.site import Site
 from reconciler.decide.records import Cordon
 from specs.loading.load import load, read_sources

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 from pydantic import ValidationError
 
-from clusterctl.web.access.accounts import NewToken
+from clusterctl.access.accounts import NewToken
 from clusterctl.web.api.site import Site
 from clusterctl.web.console import other_clusters
 from clusterctl.web.console.other_clusters import OtherCluster, Report

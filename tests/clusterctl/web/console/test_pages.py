@@ -7,7 +7,7 @@ from html import unescape
 import httpx2
 import pytest
 
-from clusterctl.web.access.roles import Role
+from clusterctl.access.roles import Role
 from clusterctl.web.console.frame.render import local_path
 from clusterctl.web.console.frame.templates import operation_of
 from reconciler.decide.records import FenceRecord

@@ -9,7 +9,7 @@ from typing import Any
 import httpx2
 import pytest
 
-from clusterctl.web.access.roles import Role
+from clusterctl.access.roles import Role
 from clusterctl.web.api.site import Site
 from clusterctl.web.console.frame import allowance, live
 from tests.support.api.given import app_of, client_of, site_of

@@ -7,9 +7,7 @@ from collections.abc import Collection
 from contextlib import suppress
 from weakref import WeakValueDictionary
 
-from clusterctl.client.exit_codes import ExitCode
-from clusterctl.client.failure import Failure
-from clusterctl.web.access.accounts import (
+from clusterctl.access.accounts import (
     LONGEST_PASSWORD,
     NAME,
     StoredAccount,
@@ -17,11 +15,13 @@ from clusterctl.web.access.accounts import (
     hash_of,
     matches,
 )
-from clusterctl.web.access.known import address_mark, browser_mark, marks_of
-from clusterctl.web.access.limits import RateLimit, TooOften, take_all
-from clusterctl.web.access.roles import Method, NotLoggedIn
-from clusterctl.web.access.sessions import Session, authority_of
-from clusterctl.web.access.vault import Vault
+from clusterctl.access.known import address_mark, browser_mark, marks_of
+from clusterctl.access.limits import RateLimit, TooOften, take_all
+from clusterctl.access.roles import Method, NotLoggedIn
+from clusterctl.access.sessions import Session, authority_of
+from clusterctl.access.vault import Vault
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
 from specs.login import LoginSpec, PamSpec
 
 PAM_S = 20.0
@@ -98,7 +98,7 @@ def session_for(
 
 async def _ask_pam(pam: PamSpec, name: str, password: str) -> list[str] | None:
     """Return the user's groups, or None if PAM says no. Its modules may hang or crash."""
-    pipe, module = asyncio.subprocess.PIPE, "clusterctl.web.access.pam_check"
+    pipe, module = asyncio.subprocess.PIPE, "clusterctl.access.pam_check"
     process = await asyncio.create_subprocess_exec(
         sys.executable, "-P", "-m", module, stdin=pipe, stdout=pipe
     )

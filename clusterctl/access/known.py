@@ -3,8 +3,8 @@ does not lock them out. Being known grants nothing but a separate count of wrong
 
 from contextlib import suppress
 
+from clusterctl.access.vault import Kept, Vault, digest
 from clusterctl.client.failure import Failure
-from clusterctl.web.access.vault import Kept, Vault, digest
 from reconciler.ports.store import StoreError
 
 MOST_MARKS, MOST_USERS = 40, 2000

@@ -12,7 +12,7 @@ from typing import Any
 
 from pydantic import BaseModel, ConfigDict, Field, ValidationError
 
-from clusterctl.bootstrap.layout import CLIENT_PORT, PEER_PORT, BootstrapError, read_file
+from clusterctl.host.layout import CLIENT_PORT, PEER_PORT, BootstrapError, read_file
 
 
 class Facts(BaseModel):

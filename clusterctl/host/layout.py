@@ -1,9 +1,10 @@
-"""Defines where files are on a server, and how they are written. Used by all of bootstrap.
+"""Defines where files are on a server, and how they are written.
 
 Each file is written to a temporary file beside its target and renamed, so an interrupted init or
 join leaves either the old file or the new one. Secrets have mode 0600 from their first byte.
 """
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -103,3 +104,14 @@ def read_file(path: Path, purpose: str) -> bytes:
         return path.read_bytes()
     except OSError as error:
         raise BootstrapError(f"{purpose} {path} cannot be read: {error.strerror}") from error
+
+
+def context_text(cluster: str, endpoints: Sequence[str], pki: Path) -> str:
+    """Return a context file, which names the cluster for clusterctl.
+
+    Its paths are relative to the file.
+    """
+    lines = ["apiVersion: clusterctl/v1", "kind: Context", f"cluster: {cluster}", "endpoints:"]
+    lines += [f"  - {endpoint}" for endpoint in endpoints]
+    lines += [f"ca: {pki / 'ca.crt'}", f"cert: {pki / 'admin.crt'}", f"key: {pki / 'admin.key'}"]
+    return "\n".join(lines) + "\n"

@@ -20,12 +20,12 @@ from joserfc import jwt
 from joserfc.errors import JoseError
 from joserfc.jwk import KeySet
 
+from clusterctl.access.accounts import NAME
+from clusterctl.access.roles import NotLoggedIn
+from clusterctl.access.sessions import CONFIRMED_S
+from clusterctl.access.vault import CLOCK_SLACK_S, digest
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.web.access.accounts import NAME
-from clusterctl.web.access.roles import NotLoggedIn
-from clusterctl.web.access.sessions import CONFIRMED_S
-from clusterctl.web.access.vault import CLOCK_SLACK_S, digest
 from reconciler.secret_source import SecretUnavailable, read_secret
 from reconciler.tls_trust import client_context
 from specs.login import OidcSpec, protected_url

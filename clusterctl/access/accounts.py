@@ -11,16 +11,16 @@ from argon2 import PasswordHasher
 from argon2.exceptions import InvalidHashError, VerificationError
 from pydantic import Field, StringConstraints, ValidationError
 
+from clusterctl.access.audit import Auditor, Kind
+from clusterctl.access.known import known_key
+from clusterctl.access.roles import Caller, Method, NotFound, NotLoggedIn, Role
+from clusterctl.access.vault import Kept, Vault, digest
 from clusterctl.actions.operations import require
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import Ref
 from clusterctl.text.table import clean
 from clusterctl.views.group import iso
-from clusterctl.web.access.audit import Auditor, Kind
-from clusterctl.web.access.known import known_key
-from clusterctl.web.access.roles import Caller, Method, NotFound, NotLoggedIn, Role
-from clusterctl.web.access.vault import Kept, Vault, digest
 from reconciler.ports.store import Delete, Denied, Put
 from specs.document import Model
 from specs.errors import nearest

@@ -5,9 +5,9 @@ import sys
 from dataclasses import dataclass
 from typing import Literal
 
+from clusterctl.access.roles import Caller
+from clusterctl.access.vault import Kept, Vault
 from clusterctl.views.group import iso
-from clusterctl.web.access.roles import Caller
-from clusterctl.web.access.vault import Kept, Vault
 from reconciler.ports.store import Put, StoreError
 from specs.document import Model
 

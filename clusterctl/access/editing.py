@@ -8,9 +8,9 @@ that, and a new type or field is for admins until it is listed here.
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from clusterctl.access.roles import ANY_GROUP, Caller, Forbidden, Role
+from clusterctl.access.visibility import group_of
 from clusterctl.planning.changes import Proposal, short
-from clusterctl.web.access.roles import ANY_GROUP, Caller, Forbidden, Role
-from clusterctl.web.access.visibility import group_of
 from specs.spec_set import LoadedObject, ObjectRef, SpecSet
 
 _FIELDS = {

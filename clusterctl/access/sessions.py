@@ -9,12 +9,12 @@ import secrets
 from collections import deque
 from contextlib import suppress
 
-from clusterctl.web.access.accounts import find_user, sessions_of
-from clusterctl.web.access.audit import log_unstored
-from clusterctl.web.access.limits import RateLimit, TooOften
-from clusterctl.web.access.passes import key_in_pass
-from clusterctl.web.access.roles import Caller, Method, NotLoggedIn, Role
-from clusterctl.web.access.vault import Kept, Vault, digest
+from clusterctl.access.accounts import find_user, sessions_of
+from clusterctl.access.audit import log_unstored
+from clusterctl.access.limits import RateLimit, TooOften
+from clusterctl.access.passes import key_in_pass
+from clusterctl.access.roles import Caller, Method, NotLoggedIn, Role
+from clusterctl.access.vault import Kept, Vault, digest
 from reconciler.ports.store import Delete, Denied, Put, StoreError
 from specs.login import LoginSpec
 

@@ -6,7 +6,7 @@ every server can read it without a write, but the cookie is not enough to read o
 
 from collections.abc import Iterable
 
-from clusterctl.web.access.vault import digest
+from clusterctl.access.vault import digest
 
 PASS_S = 30
 

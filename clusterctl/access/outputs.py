@@ -13,7 +13,7 @@ from typing import Any, TypeVar, cast
 from pydantic import BaseModel
 
 from clusterctl.render.events import WHOLE_OUTPUT
-from clusterctl.report.redact import Redactor
+from clusterctl.text.redact import Redactor
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import EventRecord
 

@@ -1,0 +1,43 @@
+"""Shows the progress of a mirror while it is copied or compared."""
+
+from collections.abc import AsyncGenerator, Callable
+
+from clusterctl.client.connection import Connection
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure
+from clusterctl.render.progress import ProgressLine
+from clusterctl.views.cluster_state import ClusterState, follow
+from clusterctl.views.mirror import MirrorState, MirrorView
+from clusterctl.views.mirrors import KINDS, view_of
+from specs.loading.load import TypeCatalogue
+
+Judge = Callable[[MirrorView], bool]
+"""Returns whether the awaited state has been reached. Raises `Failure` if it can no longer be."""
+
+
+async def follow_mirror(
+    connection: Connection, types: TypeCatalogue, name: str, judge: Judge, line: ProgressLine
+) -> MirrorView:
+    """Show the progress until `judge` returns True, however long a copy takes."""
+    states: AsyncGenerator[ClusterState, None] = follow(connection, KINDS, types)
+    try:
+        async for cluster in states:
+            view = view_of(cluster, name)
+            shown = view.check or view.progress
+            if shown is not None:
+                line.show("compare" if view.check else "copy", shown)
+            if judge(view):
+                return view
+    finally:
+        line.end()
+        await states.aclose()
+    raise AssertionError("the cluster is followed for ever")
+
+
+def in_sync(view: MirrorView) -> bool:
+    """Return whether both sides have all data. Raises `Failure` (6) if a person must act first."""
+    if view.state is MirrorState.SPLIT_BRAIN:
+        raise Failure(f"failed: {'; '.join(view.reasons)}", ExitCode.FAILED, view.next_command)
+    if view.state in (MirrorState.STOPPED, MirrorState.NEW):
+        raise Failure(f"no server serves {view.name} any more", ExitCode.FAILED, view.next_command)
+    return view.state is MirrorState.IN_SYNC
