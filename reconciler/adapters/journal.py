@@ -27,7 +27,8 @@ LEASE_FOR_S = 3600.0
 QUEUE_LIMIT = 2000
 BATCH = 50
 GATHER_S = 0.1
-"""Events but errors wait this long: a write for each step of a failover would delay the next."""
+"""Events other than errors are batched this long, so that writes do not delay a failover's steps.
+"""
 UNSTORED_SHOWN = 200
 FILE_LIMIT_BYTES = 16 * 1024 * 1024
 LOG_LEVELS = {
@@ -35,7 +36,7 @@ LOG_LEVELS = {
     Severity.WARNING: logging.WARNING,
     Severity.ERROR: logging.ERROR,
 }
-# Fields of events whose name a log line uses already, and their names in the log.
+# Event fields whose names collide with those of a log line, and their replacement names.
 LINE_NAMES = {"server": "about", "level": "fence_level", "event": "about_event"}
 RETRIED_EVERY_S = 30.0
 WHOM = ("group", "resource", "server", "key", "monitor", "notifier", "process")
@@ -116,13 +117,13 @@ class Journal:
             self._urgent.set()
 
     def unstored(self, for_s: float) -> tuple[EventRecord, ...]:
-        """Return the newest events that wait, if the store has taken none for this long."""
+        """Return the newest queued events, if the store has accepted none for this long."""
         if self._clock.now() - self._waits_since < for_s:
             return ()
         return tuple(self._queue)[-UNSTORED_SHOWN:]
 
     def mark_notified(self, ids: Iterable[str], notifier: str) -> None:
-        """Note in waiting events that they were sent, so that no other server sends them later."""
+        """Mark queued events as notified, so that no other server sends them again later."""
         sent = set(ids)
         for record in self._queue:
             if record.id in sent:
@@ -131,8 +132,8 @@ class Journal:
     def _left_out(self, name: str, fields: Mapping[str, Any]) -> int | None:
         """Return how many similar events were skipped since the last recorded one.
 
-        None means to skip this one too. Otherwise, while the store is out of reach for an hour, the
-        queue would lose the events from the beginning of the outage.
+        None means that this one is skipped too. Without skipping, a long store outage would push
+        its first events out of the queue.
         """
         like = (name, *(fields.get(word) for word in WHOM))
         now = self._clock.now()
@@ -161,7 +162,7 @@ class Journal:
             self._log.warning("event_not_filed", error=str(error))
 
     async def publish(self, store: Store) -> None:
-        """Write events to the store in batches, for ever, under a lease that lets them expire."""
+        """Write events to the store in batches, under a lease that expires them. Never returns."""
         while True:
             await self._wake.wait()
             with suppress(TimeoutError):

@@ -10,7 +10,7 @@ from reconciler.plugin import FenceType, Registry
 from reconciler.ports.clock import Clock
 from reconciler.ports.power import FenceDevice, FenceError
 
-_MOST_DEVICES = 1024
+_MAX_DEVICES = 1024
 
 
 class RegisteredPower:
@@ -28,7 +28,7 @@ class RegisteredPower:
         """Return the device of a level. Raises `FenceError` for an unknown type or wrong fields."""
         key = json.dumps([dict(level), guid], sort_keys=True, default=str)
         if key not in self._devices:
-            if len(self._devices) >= _MOST_DEVICES:
+            if len(self._devices) >= _MAX_DEVICES:
                 self._devices.clear()  # mostly levels that no spec names any more
             settings = self._settings(level)
             bound = settings if guid is None else settings.bound_to(guid)

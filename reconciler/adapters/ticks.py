@@ -1,4 +1,4 @@
-"""Lets periodic work of one process share its wake-ups, which cost more than the work itself."""
+"""Aligns the periodic work of one process to shared wake-ups, which cost more than the work."""
 
 
 def until_tick(now: float, period_s: float) -> float:

@@ -43,7 +43,7 @@ def _check_guard(transaction: Transaction, written: set[str]) -> None:
 
 
 def guard_value(transaction: Transaction) -> bytes | None:
-    """Return the value that proves our own earlier attempt, or None without a guard."""
+    """Return the value that identifies our own earlier attempt, or None without a guard."""
     for operation in transaction.operations:
         if isinstance(operation, Put) and operation.key == transaction.guard:
             return operation.value

@@ -26,7 +26,7 @@ class TooManyLearners(StoreError):
 
 
 class MemberAway(Unavailable):
-    """A voting member is missing, and etcd adds no member meanwhile."""
+    """A voting member is unreachable, and etcd adds no member until it is back."""
 
 
 class NotCaughtUp(StoreError):
@@ -53,7 +53,7 @@ class Permission:
 
 
 class EtcdAdmin:
-    """Calls one endpoint after the other until one answers."""
+    """An administration client that tries each endpoint in turn until one responds."""
 
     def __init__(self, endpoints: Sequence[str], ca: bytes, certificate: bytes, key: bytes) -> None:
         self._credentials = grpc.ssl_channel_credentials(ca, key, certificate)
@@ -77,7 +77,7 @@ class EtcdAdmin:
         return tuple(_member(member) for member in answer.members)
 
     async def add_learner(self, peer_url: str) -> EtcdMember:
-        """Add a member without a vote, so that a joiner that never starts costs no quorum."""
+        """Add a non-voting member, so that a server that never starts cannot break the quorum."""
         answer = await self._call(
             lambda channel: pb.ClusterStub(channel).MemberAdd,
             pb.MemberAddRequest(peerURLs=[peer_url], isLearner=True),
@@ -85,10 +85,11 @@ class EtcdAdmin:
         return _member(answer.member)
 
     async def promote(self, member_id: int) -> None:
-        """Give a learner its vote. Raises `NotCaughtUp` while it is behind.
+        """Promote a learner to a voting member. Raises `NotCaughtUp` while it is behind.
 
-        This asks the leader itself. Another member would forward the request without the user, so
-        the leader refuses it, and that member retries without a pause until the time-out.
+        This calls the leader directly. Another member would forward the request without the user,
+        so the leader would refuse it, and that member would retry without backoff until the
+        timeout.
         """
         await self._call(
             lambda channel: pb.ClusterStub(channel).MemberPromote,

@@ -1,4 +1,4 @@
-"""Decides how often, and at which members, one call is tried: in turn, or hedged.
+"""Retries one call across the etcd members, either sequentially or hedged.
 
 Reads and plain writes go to one member after the other. Hedged calls go to several members at short
 intervals. Used by `store`; nothing here knows what a request means.
@@ -23,10 +23,10 @@ _JITTER = random.SystemRandom()
 
 
 class Calls:
-    """The calls of one client.
+    """The retry logic of one client.
 
-    `hedge_s` is the interval between hedged attempts, `attempt_s` the time-out of the first
-    attempts. No call gives up before `patience_s`, whatever its own timeout.
+    `hedge_s` is the interval between hedged attempts, `attempt_s` the timeout of the first
+    attempts. `patience_s` is the minimum timeout of any call.
     """
 
     def __init__(
@@ -145,7 +145,7 @@ class _Race(Generic[T]):
             await asyncio.sleep(seconds)
 
     def _collect(self) -> list[T]:
-        """Return the deciding answer, if there is one. Raise if the call has ended without one."""
+        """Return the conclusive answer, if any. Raise if the call has ended without one."""
         for task in [task for task in self._running if task.done()]:
             earlier = list(self._running)[: list(self._running).index(task)]
             del self._running[task]

@@ -1,7 +1,7 @@
-"""Knows the members, which of them is asked next, and with which certificates.
+"""Tracks the etcd members, the order in which to try them, and the client certificates.
 
 The server's own endpoint comes first. A member that failed moves to the end until it answers a
-probe, so that not every call pays for a dead or frozen member. Used by `calls`, `watch` and
+probe, so that a dead or frozen member does not delay every call. Used by `calls`, `watch` and
 `store`.
 """
 
@@ -23,7 +23,7 @@ _JITTER = random.SystemRandom()
 
 @dataclass(frozen=True, slots=True)
 class TlsFiles:
-    """PEM files.
+    """The paths of the client's PEM files.
 
     They are read again for every new connection after a failure, so they can be replaced.
     """
@@ -135,7 +135,7 @@ class Endpoints:
         return self._learned[url]
 
     def put_last(self, endpoint: Endpoint) -> None:
-        """Ask other members first until this one, which failed or was slow, answers a probe."""
+        """Move a failed or slow member to the end of the order until it answers a probe."""
         endpoint.down_since = asyncio.get_running_loop().time()
         if endpoint.url not in self._probes and not self.is_closed:
             probe = asyncio.get_running_loop().create_task(self._probe(endpoint))
@@ -148,8 +148,8 @@ class Endpoints:
             pause = min(pause * 2, _PROBE_LAST_S)
             await endpoint.renew()
             try:
-                # A leader whose disk hangs still believes that it leads, so ask for the word of a
-                # majority.
+                # A leader whose disk hangs still believes that it leads, so use a request that
+                # needs a majority.
                 await endpoint.wire().follows(self.known_key, _PROBE_TIMEOUT_S)
             except AttemptFailed:
                 if endpoint in self._known:
@@ -169,7 +169,7 @@ class Endpoints:
 
 
 class Watermark:
-    """Rejects answers from another cluster, or from before what was seen already."""
+    """Rejects responses from another cluster, or older than a revision that was already seen."""
 
     def __init__(self) -> None:
         self.cluster_id = 0

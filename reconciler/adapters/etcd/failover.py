@@ -1,4 +1,4 @@
-"""Goes on without a member whose server is gone (`ports.store_failover.StoreFailover`)."""
+"""Stops using an etcd member whose server is gone (`ports.store_failover.StoreFailover`)."""
 
 from collections.abc import Collection
 from urllib.parse import urlsplit
@@ -7,7 +7,7 @@ from reconciler.adapters.etcd.endpoints import Endpoint, Endpoints
 
 
 class EtcdFailover:
-    """The part of one client that hears of lost servers."""
+    """The part of one client that is notified of lost servers."""
 
     def __init__(self, endpoints: Endpoints) -> None:
         self._endpoints = endpoints

@@ -1,4 +1,4 @@
-"""The ways in which one attempt at one member can fail, as errors of the store port."""
+"""Classifies the failures of one attempt at one member, and maps them to store errors."""
 
 from enum import Enum, auto
 

@@ -28,7 +28,7 @@ async def accepts(host: str, port: int, ca: Path, certificate: Path, key: Path) 
 
 
 async def tested(member: MemberFacts | None, pki: Path) -> MemberFacts | None:
-    """Add whether the peer port is open to the agent although its settings say otherwise.
+    """Return the facts, noting if the peer port accepts the agent despite its settings.
 
     etcd ignores a configuration key that it does not know, without a message.
     """

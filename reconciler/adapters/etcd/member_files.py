@@ -1,4 +1,4 @@
-"""Reads with which settings this server's etcd member runs. Used by the agent and by bootstrap."""
+"""Reads the settings of this server's running etcd member. Used by the agent and by bootstrap."""
 
 import json
 from collections.abc import Mapping
@@ -10,7 +10,8 @@ from reconciler.decide.records.member_facts import MemberFacts
 
 CONFIG = "etcd.yaml"
 BEFORE_RESTART = "etcd-before-restart.yaml"
-"""Beside `CONFIG` while a restart is due: the configuration that the running member was given."""
+"""While a restart is pending, this file beside `CONFIG` holds the running member's configuration.
+"""
 LOOPBACK = "127.0.0.1"
 
 

@@ -12,7 +12,7 @@ from reconciler.adapters.etcd.wire import Member, MemberStatus, Wire
 from reconciler.ports.clock import Clock
 from reconciler.ports.store import DAMAGED, NO_SPACE, MemberHealth, StoreError, Unavailable
 
-_LEARN_AGAIN_S = 10.0
+_REFRESH_S = 10.0
 _ALARMS = (
     ("alarm:NOSPACE", NO_SPACE),
     ("alarm:CORRUPT", DAMAGED),
@@ -53,7 +53,7 @@ class Members:
             self._known = await self._calls.in_turn("list members", send, timeout_s)
         except StoreError:
             return  # ask the last known members for their health
-        self._learn_at = asyncio.get_running_loop().time() + _LEARN_AGAIN_S
+        self._learn_at = asyncio.get_running_loop().time() + _REFRESH_S
 
     def _addresses(self) -> Sequence[tuple[str, Sequence[str]]]:
         """Return the server and the URLs of each voting member."""
@@ -73,7 +73,7 @@ class Members:
         return known or list(member.client_urls)
 
     async def following(self, timeout_s: float) -> dict[str, bool]:
-        """See `EtcdStore.voters_following`. The list of members is read anew."""
+        """Implement `EtcdStore.voters_following`, with a fresh member list."""
 
         async def follows(url: str) -> bool:
             try:
@@ -136,7 +136,8 @@ class Members:
         except AttemptFailed as failure:
             if failure.kind is Kind.BACKWARD or failure.is_of_another_ca:
                 self._foreign.add(endpoint.url)
-            # Members are asked at each suspicion: the calls of the failover then avoid a dead one.
+            # Members are queried whenever a server is suspected, so the calls of a failover avoid a
+            # dead one.
             if failure.is_member_away and endpoint in self._endpoints.configured()[1:]:
                 self._endpoints.put_last(endpoint)
             return False
@@ -145,7 +146,7 @@ class Members:
     async def _status(self, endpoint: Endpoint, timeout_s: float) -> MemberStatus | None:
         """Return leader and alarms, or None if this is not available.
 
-        None says nothing about the member.
+        None does not mean that the member is unhealthy.
         """
         try:
             return await endpoint.wire().status(timeout_s)

@@ -1,8 +1,8 @@
-"""Makes room in a store that has no space left (alarm NOSPACE): `clusterctl store repair`.
+"""Reclaims space in a full store (alarm NOSPACE) for `clusterctl store repair`.
 
-First the history is removed. Then the members return their free space one at a time, since a member
-answers nothing meanwhile. The leader is last, after it has handed over to a member that is done.
-Finally the alarm is cleared. Current data is never touched.
+First the history is compacted. Then the members are defragmented one at a time, since a member does
+not respond meanwhile. The leader is last, after it has transferred the leadership to a member that
+is done. Finally the alarm is cleared. Current data is never touched.
 """
 
 from collections.abc import Awaitable, Callable, Sequence
@@ -21,7 +21,7 @@ _LEAD_S = 5.0
 
 @dataclass(frozen=True, slots=True)
 class Usage:
-    """The bytes of one member: the size of its file, and how much of it is used."""
+    """The database size of one member in bytes: that of its file, and the part in use."""
 
     server: str
     size: int
@@ -46,7 +46,7 @@ class _Place:
 
 
 class StoreSpace:
-    """Access to all members.
+    """Measures and reclaims the space of all members.
 
     `endpoints` are URLs of the store. Needs the administrator's certificate.
     """
@@ -65,9 +65,9 @@ class StoreSpace:
     async def repair(
         self, tell: Callable[[str], None]
     ) -> tuple[tuple[Usage, ...], tuple[Usage, ...]]:
-        """Make room, and return the usage (before, after) by server.
+        """Reclaim space, and return the usage (before, after) by server.
 
-        `tell` gets a sentence for each step.
+        `tell` is called with a progress message for each step.
 
         Raises `StoreError`. The steps until then remain done, and this may be called again.
         """
@@ -126,9 +126,9 @@ class StoreSpace:
                 raise store_error([failure], "compact") from None
 
     async def _hand_over(self, place: _Place, to: _Place, tell: Callable[[str], None]) -> None:
-        """Move the lead, so that writes do not have to wait.
+        """Transfer the leadership, so that writes do not wait for the defragmentation.
 
-        If that fails, they are only slower.
+        If that fails, writes are only delayed.
         """
         try:
             status = await place.endpoint.wire().status(CALL_S)

@@ -39,7 +39,7 @@ _LISTING_TRIES = 3
 class StoreTiming:
     """Times in seconds: between hedged attempts (`hedge_s`), and for one attempt (`attempt_s`).
 
-    `patience_s` is the least timeout of any call, for a client that does not repeat failed calls.
+    `patience_s` is the minimum timeout of any call, for a client that does not retry failed calls.
     """
 
     hedge_s: float = 0.05
@@ -189,7 +189,7 @@ class EtcdStore:
             raise Unavailable(str(error)) from None
 
     async def _find_held(self, wire: Wire, budget_s: float, key: str, renewal: LeaseAnswer) -> None:
-        """Raise unless the cluster has this key under the lease, as seen through this very member.
+        """Raise unless a read through this member shows the key attached to the lease.
 
         A leader that was replaced while its disk hung renews leases that the cluster has ended, but
         it cannot answer this read (etcd before 3.4.31, 3.5.0 to 3.5.12). Once it follows the new

@@ -29,8 +29,8 @@ class WatchTiming:
     """Times in seconds.
 
     After `progress_s` of silence the member is asked for a progress notification. After
-    `stale_after_s` of silence the stream is given up. `relist_s` is the time between two full
-    listings. A stream stays at another member for `return_s` before it returns to the own one.
+    `stale_after_s` of silence the stream is abandoned. `relist_s` is the interval between full
+    listings. A stream stays at another member for `return_s` before it returns to the local one.
     """
 
     progress_s: float = 0.5
@@ -40,15 +40,19 @@ class WatchTiming:
 
 
 class _ListAgain(Exception):
-    """The stream cannot or should not continue from its revision."""
+    """The prefix must be listed again, because the stream cannot or should not continue."""
 
 
 class _OwnMemberIsBack(Exception):
-    """The stream is at another server, whose crash would blind this one just when it must act."""
+    """The stream should return to the local member.
+
+    At another server's member, a crash of that server would interrupt the watch just when this one
+    must act.
+    """
 
 
 class _Unanswered(Exception):
-    """The stream begins after the current revision, and its member sends no progress notification.
+    """The stream starts after the current revision, and gets no progress notification.
 
     etcd 3.4.38, 3.5.22, 3.6.2 and newer behave like this until something is written. They do answer
     a stream that begins at the current revision. But its first changes may be 0.1 s late, so it is
@@ -181,13 +185,13 @@ class Watch:
         *,
         ahead: bool,
     ) -> None:
-        """Wait for an answer, or for a renewal which shows that the stream has missed nothing."""
+        """Wait for a response, or for a lease renewal that shows that nothing was missed."""
         loop = asyncio.get_running_loop()
         silent_since, is_asked = self._heard_at, False
         while True:
             if loop.time() >= self._relist_at:
                 raise _ListAgain
-            # All watches ask at the same moment, but none gives up later for that.
+            # All watches request progress at the same moment, without extending any deadline.
             every_s, now = self._timing.progress_s, loop.time()
             limit_s = 2 * every_s if ahead else self._patience_s(endpoint)
             pause_s = min(until_tick(now, every_s), silent_since + limit_s - now)
@@ -210,8 +214,10 @@ class Watch:
                 await self._within(stream.ask_progress())
 
     def _confirmed_at(self, endpoint: Endpoint) -> float:
-        """Return when a renewal at this member showed that nothing was written since the stream's
-        last answer. It never has, if something was."""
+        """Return when a lease renewal at this member last showed the stream to be up to date.
+
+        There is no such time if something was written since the stream's last response.
+        """
         at, revision = endpoint.wire().confirmed
         is_current = revision == self._answered_revision and endpoint.down_since is None
         return at if is_current else float("-inf")

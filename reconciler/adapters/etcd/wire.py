@@ -1,5 +1,5 @@
 # mypy: disable-error-code="no-any-return"
-"""One member over gRPC. Only this module imports grpc and the stubs that aetcd generated.
+"""A gRPC connection to one member. Only this module imports grpc and aetcd's generated stubs.
 
 Every method is one attempt with its own time-out, and raises only `AttemptFailed`. Used by
 `endpoints`, which decides about members, and by `watch`.
@@ -87,7 +87,10 @@ class LeaseAnswer:
 
 @dataclass(frozen=True, slots=True)
 class MemberStatus:
-    """Sizes are bytes: of the file, and of what is used in it."""
+    """The status of one member.
+
+    Sizes are in bytes: of the database file, and of the part in use.
+    """
 
     header: Header
     leader_id: int
@@ -149,13 +152,15 @@ class Wire:
         return Page(_header(answer), tuple(_key_value(kv) for kv in answer.kvs), answer.more)
 
     async def own_copy(self, start: bytes, end: bytes, timeout_s: float) -> Page:
-        """Read the range as this member has it, with or without a leader."""
+        """Read the range from this member's local copy, with or without a leader."""
         request = rpc.RangeRequest(key=start, range_end=end, serializable=True)
         answer = await _unary(self._kv.Range, request, timeout_s, metadata=())
         return Page(_header(answer), tuple(_key_value(kv) for kv in answer.kvs), answer.more)
 
     async def answers(self, key: bytes, timeout_s: float) -> Header | None:
-        """Raise unless this member answers, with or without a leader. None: it refused the key.
+        """Raise unless this member responds, even without a leader.
+
+        Return None if access is denied.
 
         `status` needs the root role in etcd 3.4.42 and newer, 3.5.28 to 3.5.31 and 3.6.0 to 3.6.11.
         """
@@ -163,7 +168,9 @@ class Wire:
         return await _refusal_is_an_answer(_unary(self._kv.Range, request, timeout_s, metadata=()))
 
     async def follows(self, key: bytes, timeout_s: float) -> Header | None:
-        """Raise unless this member reaches a leader with a majority. None: it refused the key.
+        """Raise unless this member reaches a leader with a quorum.
+
+        Return None if access is denied.
 
         etcd confirms the leader first, and checks permissions after that.
         """
@@ -221,7 +228,7 @@ class Wire:
         return LeaseAnswer(_header(answer), lease, float(answer.TTL))
 
     async def status(self, timeout_s: float) -> MemberStatus:
-        """Ask this member alone, with or without a leader. Some releases answer only root."""
+        """Return this member's status, even without a leader. Some releases allow only root."""
         answer = await _unary(self._maintenance.Status, rpc.StatusRequest(), timeout_s, metadata=())
         return MemberStatus(
             _header(answer),
@@ -245,7 +252,7 @@ class Wire:
         )
 
     async def move_leader(self, to_member_id: int, timeout_s: float) -> None:
-        """Move the lead. Only the leader can do this, and newer releases allow it only to root."""
+        """Transfer the leadership. Only the leader can, and newer releases allow only root."""
         request = rpc.MoveLeaderRequest(targetID=to_member_id)
         await _unary(self._maintenance.MoveLeader, request, timeout_s)
 

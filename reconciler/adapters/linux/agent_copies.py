@@ -1,7 +1,7 @@
 """Keeps a copy of each OCF agent that has started something, with its provider's library.
 
-Somebody may remove an agent, or its whole package, while its resource runs. Only the agent can stop
-that resource, and a stop that fails costs the server.
+An agent, or its whole package, may be uninstalled while its resource runs. Only the agent can stop
+that resource, and a failed stop resets the server.
 """
 
 import filecmp
@@ -19,7 +19,7 @@ def keep_copy(program: Path, root: Path, copies: Path) -> None:
     library = root / "lib" / program.parent.name
     with suppress(OSError):
         copies.mkdir(mode=0o700, parents=True, exist_ok=True)
-        # The agent comes last: where it is, its library is, too.
+        # Copy the agent last, so that its presence implies that its library is complete.
         for source in (*library.glob("*"), *program.parent.glob(".ocf-*"), program):
             target = copies / source.relative_to(root)
             if source.is_file() and not (target.exists() and filecmp.cmp(source, target)):

@@ -1,8 +1,8 @@
 """Finds out quickly whether a disk looks blank. `zero_scan` reads the rest before mkfs may run.
 
-Blank means two things. There are zeros wherever file systems, partition tables, RAID, LVM and
-encryption keep a signature or a copy of one. And `blkid` finds no signature. A disk that has lost
-only its beginning is damaged, not blank: its data can often be saved.
+A disk is blank if it has zeros wherever file systems, partition tables, RAID, LVM and encryption
+keep a signature or a copy of one, and `blkid` finds no signature. A disk that has lost only its
+beginning is damaged, not blank: its data can often be saved.
 """
 
 import asyncio
@@ -19,7 +19,7 @@ _NOTHING_FOUND = 2
 """The exit code of blkid if it finds no signature. It counts only after the disk was read, too."""
 
 _UNCLEAR = "something unclear"
-"""Several signatures, or an error of blkid: certainly not blank."""
+"""Exit code of blkid for several signatures or an error. The disk then does not count as blank."""
 
 _FIRST = 128 << 10
 """A disk in use is recognised within these bytes, so only they are read at each start."""
@@ -97,7 +97,7 @@ async def _traced(device: str, limit: int | None = None) -> int | None:
 def first_trace(device: str, limit: int | None = None) -> int | None:
     """Return the offset of the first byte that is not zero, or None. Raises `OSError`.
 
-    This reads the places that count, or only the first `limit` bytes.
+    This reads the signature locations, or only the first `limit` bytes.
     """
     descriptor = os.open(device, os.O_RDONLY | os.O_CLOEXEC)
     try:

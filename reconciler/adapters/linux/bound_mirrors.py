@@ -1,9 +1,9 @@
 """Runs each mirror's engine with the metadata of its disk (`ports.mirrors.Mirrors`).
 
-DRBD copies over any side with new metadata as soon as it connects. So a disk with data of unknown
+DRBD overwrites any side with new metadata as soon as it connects. So a disk with data of unknown
 lineage is *held*: DRBD gets it only when it was chosen as the source, or discarded by an operator.
-A disk that looks blank is held until all of it has been read.
-The own engine has this guard built in. Hybrid disks carry their metadata and need no binding.
+A disk that looks blank is held until all of it has been read. The built-in engine has this guard
+itself. Hybrid disks carry their metadata and need no binding.
 """
 
 import asyncio
@@ -33,7 +33,7 @@ STORE_TIMEOUT_S = 10.0
 POLL_S = 0.2
 SCAN_S = 2.0
 WANTED_FOR_S = 6.0
-"""A mirror that is in the specs asks for its engine more often than this."""
+"""A mirror that is in the specs requests its engine at least this often."""
 
 _RESET = "its disk was reset to a snapshot"
 
@@ -43,7 +43,10 @@ _T = TypeVar("_T")
 
 @dataclass(frozen=True, slots=True)
 class _Side:
-    """`plan` is as the spec gives it. `content` is read only for data without a lineage."""
+    """One local side.
+
+    `plan` comes from the spec; `content` is read only for data without lineage.
+    """
 
     plan: MirrorPlan
     binding: Binding
@@ -95,7 +98,7 @@ class BoundMirrors(LinuxMirrorEngines):
         return await self._io(name, check, binding)
 
     async def _retire_if_reset(self, plan: MirrorPlan) -> None:
-        """Keep an engine from starting with metadata that a snapshot has brought back."""
+        """Prevent an engine from starting with metadata that was rolled back to a snapshot."""
         binding = await self._io(plan.name, bindings.find, plan)
         if binding is None or await self._io(plan.name, checkpoints.load, binding) is None:
             return

@@ -15,8 +15,10 @@ from reconciler.patience import awake_timeout
 from reconciler.ports.host import HostError
 
 GONE_LIMIT_S = 2.0
-"""How long to wait for a killed program, so that it cannot act later. After that it is left behind,
-because the kernel does not let it go."""
+"""How long to wait for a killed program to exit, so that it cannot act later.
+
+After that it is stuck in the kernel, and is abandoned.
+"""
 
 OUTPUT_LIMIT = 4000
 """Characters of a failed program's output to attach to the error."""
@@ -52,7 +54,7 @@ async def run(
         raise HostError(f"{command[0]} cannot be run: it is not there")
     try:
         process = await asyncio.create_subprocess_exec(
-            *_leash(),
+            *_pdeathsig_prefix(),
             *command,
             stdin=asyncio.subprocess.PIPE if stdin else asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
@@ -72,7 +74,7 @@ async def run(
     return process.returncode or 0, output.decode(errors="replace").strip()[-limit:]
 
 
-def _leash() -> tuple[str, ...]:
+def _pdeathsig_prefix() -> tuple[str, ...]:
     """Return a command prefix that lets the kernel kill the program when this process is gone."""
     found = shutil.which("setpriv")
     return (found, "--pdeathsig", "KILL", "--") if found is not None else ()

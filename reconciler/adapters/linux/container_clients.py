@@ -17,7 +17,7 @@ def has_engine() -> bool:
 
 
 def clients_of(held: Record | UnitClaim) -> tuple[tuple[str, ...], ...]:
-    """Return the arguments of those that speak to the same engine as the agent would."""
+    """Return the arguments of the clients that use the same container engine as the agent."""
     found = []
     for pid in sorted(_processes(held)):
         entry = Path(f"/proc/{pid}")

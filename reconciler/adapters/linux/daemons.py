@@ -21,11 +21,11 @@ _T = TypeVar("_T")
 DISK_S = 20.0
 OUTPUT_LIMIT = 1 << 20
 _THREADS = ThreadPoolExecutor(8, "daemons")
-"""Threads of their own, because a data disk may hang."""
+"""A dedicated thread pool, because a data disk may hang."""
 
 
 class LinuxDaemons:
-    """Keeps its files beside the agent's run directory, which only root may enter."""
+    """Manages daemon files. They are kept outside the agent's run directory, which is root-only."""
 
     def __init__(self, run_directory: Path) -> None:
         self._root = f"{run_directory}-daemons"

@@ -1,4 +1,4 @@
-"""Runs `reconciler.diagnostics` for one request, and passes on its answers unread."""
+"""Runs `reconciler.diagnostics` for one request, and forwards its responses unparsed."""
 
 import asyncio
 import os
@@ -12,7 +12,7 @@ from reconciler.decide.records.logs import LogBatch, LogQuery
 from reconciler.ports.host import HostError, Network
 from specs.resource import Resource
 
-_LONGEST_ANSWER = 2**20
+_MAX_ANSWER = 2**20
 _END_S = 2.0
 
 
@@ -36,7 +36,7 @@ async def answers(
         stdin=asyncio.subprocess.PIPE,
         stdout=asyncio.subprocess.PIPE,
         env=children.environment(),
-        limit=_LONGEST_ANSWER,
+        limit=_MAX_ANSWER,
         start_new_session=True,
     )
     if process.stdin is None or process.stdout is None:

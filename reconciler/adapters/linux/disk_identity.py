@@ -23,7 +23,9 @@ _statx = getattr(ctypes.CDLL(None), "statx", None)
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """`medium` identifies the file or device across boots; "" if it does not exist.
+    """The identity of a disk.
+
+    `medium` identifies the file or device across boots; "" if missing.
 
     `uuid` and `sequence` are those of its first file system, see `content.Superblock`.
     """

@@ -1,6 +1,6 @@
-"""Looks at shared disks and reserves them (`ports.disks.Disks`).
+"""Inspects and reserves shared disks (`ports.disks.Disks`).
 
-Each request has its own process. A process that waits for a dead disk is killed and left behind,
+Each request runs in its own process. A process that hangs on a dead disk is killed and abandoned,
 and the agent continues.
 """
 

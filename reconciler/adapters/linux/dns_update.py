@@ -1,8 +1,9 @@
-"""Signed queries and updates over one connection to a name server. `names` chooses the server.
+"""Sends signed DNS queries and updates to one name server. `names` chooses the server.
 
-Each name of the cluster has a TXT record `clusterctl OWNER EPOCH`, its mark. An update requires
-that the mark is still the one that was read, or that the name has no such records at all. So it
-overwrites nobody else's, and an update that arrives after the next owner's is refused.
+Each name that the cluster manages has a TXT record `clusterctl OWNER EPOCH`, its mark. An update
+requires that the mark is still the one that was read, or that the name has no such records at all.
+It therefore never overwrites foreign records, and an update that arrives after the next owner's is
+refused.
 """
 
 import asyncio
@@ -35,7 +36,7 @@ _KEY_FILE = re.compile(r'secret\s+"([^"]*)"')
 
 @dataclass(frozen=True, slots=True)
 class _Records:
-    """The values that one name should have, by type, and whose they are."""
+    """The desired records of one name, by type, and their owner."""
 
     name: dns.name.Name
     values: Mapping[str, frozenset[str]]

@@ -1,8 +1,8 @@
 """Runs virtual machines through libvirt's system daemon (`ports.domains.Domains`).
 
-A machine outlives that daemon, so its QEMU is found and ended without it. A request to a daemon
-that hangs may be carried out much later. So a machine is created paused, and resumed in a second
-step: a late start runs no guest, and a late resume finds its QEMU ended.
+A machine outlives that daemon, so its QEMU is found and ended without it. A daemon that hangs may
+carry out a request much later. So a machine is created paused, and resumed in a second step: a late
+start runs no guest, and a late resume finds that its QEMU has been ended.
 """
 
 import asyncio
@@ -30,7 +30,7 @@ T = TypeVar("T")
 CALL_TIMEOUT_S = 4.0
 KILL_TIMEOUT_S = 10.0
 TELL_EVERY_S = 1.0
-AGAIN_S = 0.05
+RETRY_S = 0.05
 UNLIMITED_MIB = 1 << 30
 RUNNING = Path("/run/libvirt/qemu")
 DEFINED = Path("/etc/libvirt/qemu")
@@ -104,7 +104,7 @@ class LinuxDomains:
 
     @contextmanager
     def _process(self, domain: str, ended: asyncio.Future[None]) -> Iterator[int | None]:
-        """Yield a descriptor of the domain's QEMU if there is one; its end settles `ended`."""
+        """Yield a descriptor of the domain's QEMU, if any. `ended` is resolved when it exits."""
         loop, pid, process = asyncio.get_running_loop(), self.pid(domain), None
         with suppress(ProcessLookupError):
             process = os.pidfd_open(pid) if pid is not None else None
@@ -141,7 +141,7 @@ class LinuxDomains:
             del self._waiters[waiter]
 
     def _wake(self, domain: str | None) -> None:
-        """Wake those who wait for this domain, or for any. Runs in libvirt's thread."""
+        """Wake the tasks that wait for this domain, or for any. Runs in libvirt's thread."""
         for waiter, wanted in self._waiters.copy().items():
             if domain in (None, wanted):
                 waiter.get_loop().call_soon_threadsafe(settle, waiter)
@@ -189,7 +189,7 @@ class LinuxDomains:
     async def create(self, domain: str, permit: Permit) -> None:
         found = await self._find(domain)
         while (await _ask(found.state))[0] != _OFF:  # noqa: ASYNC110 - it clears up after a QEMU
-            await asyncio.sleep(AGAIN_S)
+            await asyncio.sleep(RETRY_S)
         permit.check()
         await _in_thread(found.create_paused)
 
@@ -231,7 +231,10 @@ async def _tell_progress(domain: Domain, tell: Callable[[int], None]) -> None:
 
 
 def _is_qemu_of(domain: str, process: Path) -> bool:
-    """Return whether this is the domain's QEMU: without the daemon, a pid file outlives it."""
+    """Return whether the process is the domain's QEMU.
+
+    A PID file may be stale without the daemon.
+    """
     words = (process / "cmdline").read_bytes().split(b"\0")
     if any(words):
         return any(word.split(b",")[0] == f"guest={domain}".encode() for word in words)
@@ -241,7 +244,7 @@ def _is_qemu_of(domain: str, process: Path) -> bool:
 
 
 def read_definition(xml: bytes, version: str, *, autostart: bool) -> Definition:
-    """Return what the XML of a domain asks of a server, whose libvirt has this version."""
+    """Return the prerequisites in a domain's XML, for a server with this libvirt version."""
     from xml.etree.ElementTree import fromstring
 
     root = fromstring(xml)  # noqa: S314 - the daemon wrote it
@@ -276,8 +279,10 @@ async def _ask(call: Callable[[], T]) -> T:
 
 
 def _in_thread(call: Callable[[], T]) -> "asyncio.Future[T]":
-    """Make the call in a thread of its own. In asyncio's pool, calls that hang would take all
-    threads, and keep the agent from ending."""
+    """Run the call in a dedicated thread.
+
+    In asyncio's pool, hanging calls would occupy all threads and prevent the agent from exiting.
+    """
     outcome: Future[T] = Future()
 
     def run() -> None:

@@ -1,7 +1,7 @@
 """Mirrors with DRBD as their engine (`ports.mirrors.Mirrors`).
 
-DRBD is a kernel module that its own programs control. As with our own engine, the record and the
-permit decide what it may do. `reconciler.drbd.rules` has the rules.
+DRBD is a kernel module that is controlled with its own tools. As with the built-in engine, the
+record and the permit decide what it may do. `reconciler.drbd.rules` has the rules.
 """
 
 import asyncio
@@ -25,10 +25,10 @@ from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import Decide, EngineView, MirrorPlan, Question, Stopped
 
 SETTLE_LOOKS = 50
-LOOK_AGAIN_S = 0.1
+RECHECK_S = 0.1
 RETRY_S = 0.5
 WATCH_LIMIT_S = 5.0
-"""Look at least this often, so that nothing depends on an event alone."""
+"""Poll at least this often, so that a lost event does no harm."""
 
 NONE = Generations("0" * 16)
 _UNSETTLED = ("Attaching", "Negotiating")
@@ -90,7 +90,7 @@ class LinuxDrbd:
             state = await self._state(side)
             if state.disk not in _UNSETTLED:
                 break
-            await asyncio.sleep(LOOK_AGAIN_S)
+            await asyncio.sleep(RECHECK_S)
         return state
 
     async def _state(self, side: DrbdSide) -> State:
@@ -178,7 +178,7 @@ class LinuxDrbd:
             with suppress(TimeoutError):
                 async with awake_timeout(limit_s):
                     while state.connected and state.pending:
-                        await asyncio.sleep(LOOK_AGAIN_S)
+                        await asyncio.sleep(RECHECK_S)
                         state = await self._state(side)
             handed_over = state.both_current and not state.pending and not is_there(side.alone)
             side.alone.unlink(missing_ok=True)
@@ -201,7 +201,7 @@ class LinuxDrbd:
             side.forget()
 
     async def abort(self, name: str, reason: str) -> None:
-        """Raise if writes are waiting: DRBD cannot let them fail.
+        """Raise if writes are suspended, because DRBD cannot make them fail.
 
         It could only release them as if they were written. That would be a false acknowledgement,
         so the server has to go down instead.
@@ -252,11 +252,11 @@ class LinuxDrbd:
         return known is not None and known.wants_copy
 
     async def _settle(self, side: DrbdSide, asked: Ask, decide: Decide) -> None:
-        """Ask, and let DRBD continue if the question is granted.
+        """Request the change of the record, and resume DRBD if it is granted.
 
-        Otherwise it stays suspended for good.
+        Otherwise DRBD stays suspended permanently.
 
-        Until then the mark never promises more than the record does.
+        At no point does the marker file promise more than the record does.
         """
         if asked.kind == "both":
             await self._name_both(side, asked, decide)

@@ -1,7 +1,7 @@
 """Carries out operators' requests about a mirror with DRBD.
 
-The requests are the same as for the mirror engine of this project (`reconciler.mirror.commands`).
-`drbd` calls this with the mirror locked.
+The requests are the same as for the built-in engine (`reconciler.mirror.commands`). `drbd` calls
+this with the mirror locked.
 """
 
 import time
@@ -44,7 +44,7 @@ async def _verify(request: Request) -> None:
     if reason := comparison.why_not(request.state):
         raise HostError(reason)
     generation = (await request.side.generations()).current
-    # From the first block, also after a run that was interrupted.
+    # Start from the first block, even after an interrupted run.
     await request.side.admin("--", "--start=0", "verify")
     repair = request.fields.get("do") == "resync"
     begun = Comparison(str(request.fields.get("id", "")), generation, repair)
@@ -64,7 +64,7 @@ async def _resync(request: Request) -> None:
         raise HostError("this side does not serve: ask the other one")
     if not request.state.connected:
         raise HostError("the other side is not connected")
-    # From then on, the other side is no candidate, and knows it. The record is updated later.
+    # From then on, the other side knows that it cannot be promoted. The record is updated later.
     await request.side.admin("invalidate-remote")
 
 

@@ -1,7 +1,8 @@
-"""One mirror as DRBD has it on this server: its files, its backing devices, its programs.
+"""The local side of one DRBD mirror: its files, its backing devices, and calls of DRBD's tools.
 
-Used by `drbd`. `<run directory>/mirrors/<name>` holds what ends with the boot. That is `drbd.json`
-(the plan, the epoch that serves), and the marks `alone` and `split`, which DRBD's handlers use too.
+Used by `drbd`. `<run directory>/mirrors/<name>` holds the state that ends with the boot:
+`drbd.json` (the plan and the primary's epoch), and the marker files `alone` and `split`, which
+DRBD's handlers use too.
 """
 
 import asyncio
@@ -44,7 +45,7 @@ DEVICES = "/dev/"
 _HEAD = 4096
 _SECRET_DIGITS = 40
 _SECRET = re.compile(r'(?<=shared-secret=)\w+|(?<=shared-secret ")\w+')
-"""In the resource file, and in the command lines that drbdadm quotes when they fail."""
+"""Matches the secret in the resource file, and in command lines that a failing drbdadm quotes."""
 
 
 class DrbdSide:
@@ -73,8 +74,8 @@ class DrbdSide:
     def may_connect(self, *, serves: bool) -> bool:
         """Return whether this side may connect now.
 
-        After a split brain the serving side tries again from time to time, because the other side
-        may have been given up by now. The other side waits for an operator.
+        After a split brain the primary retries periodically, because the other side may have been
+        discarded by now. The secondary waits for an operator.
         """
         if not is_there(self.split):
             return not self.notes().get("isolated")
@@ -84,7 +85,7 @@ class DrbdSide:
         return True
 
     def end_isolation(self) -> None:
-        """End the isolation if its time is over, as our own engine does."""
+        """End the isolation if it has expired, as the built-in engine does."""
         notes = self.notes()
         if notes.get("isolated") and time.time() > notes.get("isolated_until", 0.0):
             self.note(isolated=False)
@@ -134,8 +135,8 @@ class DrbdSide:
     async def part(self) -> None:
         """Disconnect without the agreement of the other side.
 
-        With its agreement, DRBD would mark the side that does not serve as outdated, and never
-        serve it again. But the record decides which side counts.
+        After a graceful disconnect DRBD would mark the secondary as outdated, and refuse to promote
+        it. But the record, not DRBD, decides which side is current.
         """
         await self.admin("disconnect", "--force")
 
@@ -169,7 +170,7 @@ class DrbdSide:
         await self._up(plan, key, version, "")
 
     async def adopt(self, plan: MirrorPlan, key: Path | None, generation: str) -> None:
-        """Give existing data its id before the first connection, so that it is never a target."""
+        """Give existing data an ID before the first connection, so that it is never overwritten."""
         version = await self._version()
         if (found := await self.state()) is not None:
             await self.down(found)
@@ -178,7 +179,7 @@ class DrbdSide:
         await self._up(plan, key, version, generation)
 
     async def renew_secret(self, plan: MirrorPlan, key: Path | None, state: State) -> None:
-        """Follow a rotation of the cluster's key.
+        """Update the shared secret after a rotation of the cluster's key.
 
         DRBD compares secrets only when it connects, so this does not interrupt the replication.
         """
@@ -343,10 +344,11 @@ def _refuse_lost_data(plan: MirrorPlan) -> None:
 
 
 def refuse_other_engine(plan: MirrorPlan) -> None:
-    """Raise `HostError` if only the engine that is not wanted has metadata of this mirror.
+    """Raise `HostError` if this mirror has metadata only from the other engine.
 
-    The wanted one would take the disk for a new one, and let the other side be copied over it. A
-    device for metadata is the same for both, and neither writes over what it cannot read.
+    The configured engine would treat the disk as new, and let the other side be copied over it. A
+    metadata device is the same for both engines, and neither overwrites metadata that it cannot
+    read.
     """
     files = {"own": plan.metadata, "drbd": _metadata(plan)}
     other = "own" if plan.engine == "drbd" else "drbd"
@@ -384,7 +386,7 @@ def _set_generation(
 
 
 def _metadata(plan: MirrorPlan) -> str:
-    """Return the path of DRBD's metadata: beside the file of our own engine, never the same one."""
+    """Return the path of DRBD's metadata, which is beside that of the built-in engine."""
     return plan.metadata if Path(plan.metadata).is_block_device() else f"{plan.metadata}.drbd"
 
 

@@ -1,6 +1,6 @@
-"""Lists what the pulse's dead-man has to end on this server.
+"""Builds the kill list: what the heartbeat daemon's dead-man switch must end on this server.
 
-The agent asks whenever that may change.
+The agent rebuilds it whenever it may have changed.
 """
 
 import asyncio
@@ -21,8 +21,7 @@ from reconciler.runner import record as records
 async def kill_list(
     host: LinuxHost, terms_of: Callable[[str], Mapping[str, Any]]
 ) -> list[KillEntry]:
-    """Return an entry for every workload that a runner holds, for every unit that a resource
-    started, and for every address that is ours.
+    """Return an entry for each runner's workload, each started unit, and each of our addresses.
 
     `terms_of` returns the terms of a resource: its `group`, what happens when the store is lost
     (`policy`), and whether it may be frozen (`freeze`).
@@ -34,7 +33,7 @@ async def kill_list(
         if record.cgroup:
             entries.append({**kill_cgroup(record.cgroup), **terms})
         elif records.is_alive(record.holder):
-            # Without a cgroup, the workload is everything below its holder.
+            # Without a cgroup, the workload consists of all descendants of its supervisor.
             entries.append({**kill_process(record.holder.pid, record.holder.start), **terms})
         if record.main is not None and record.exit_code is None:
             main = kill_process(record.main.pid, record.main.start)

@@ -19,7 +19,7 @@ AFTER_CHANGE_S = 0.5
 
 
 class Escapes:
-    """Scans in the background, so that the rest of the kill list never waits for it."""
+    """Scans for escaped processes in the background, so that the kill list never waits for it."""
 
     def __init__(self) -> None:
         self._found: Mapping[str, list[FoundProcess]] = {}

@@ -1,4 +1,4 @@
-"""Looks at the data that a resource would hide or overwrite here, before it is applied."""
+"""Inspects the data that a resource would hide or overwrite here, before its spec is applied."""
 
 import asyncio
 import os
@@ -16,7 +16,7 @@ MAX_NAMES = 3
 
 
 class DataInspector:
-    """Reads in a thread. A disk that hangs occupies at most one thread for each resource."""
+    """Inspects data in a thread. A hanging disk occupies at most one thread for each resource."""
 
     def __init__(self, server: str) -> None:
         self._server = server
@@ -58,7 +58,10 @@ def inspect(resource: Resource, server: str) -> ExistingData:
 
 
 def _entries(directory: str) -> tuple[str, ...]:
-    """Return some names in a directory. An existing mount is never covered, and may hang."""
+    """Return some names in a directory, unless it is a mount point.
+
+    An existing mount is never covered, and reading it may hang.
+    """
     with suppress(OSError):
         if mount_table.at(directory) is None:
             with os.scandir(directory) as entries:

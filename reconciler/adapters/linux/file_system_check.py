@@ -1,7 +1,7 @@
 """Checks file systems before a mount, and after one that failed.
 
-Without a person, only repairs that lose nothing are made: the journal is replayed, and e2fsck fixes
-what it calls safe (-p).
+Only safe repairs are made automatically: the journal is replayed, and e2fsck fixes what it
+considers safe (-p).
 """
 
 from reconciler.adapters.linux import blank

@@ -18,7 +18,7 @@ CLOCK_SLACK_S = 1.0
 
 
 def pid_in(path: str) -> int | None:
-    """Return the process of a pid file, if it can be the one that wrote the file.
+    """Return the process named in a PID file, unless the file is stale.
 
     The file may be from an earlier boot, or from another server if it is on the group's disk. Its
     number then belongs to an unrelated process.

@@ -1,4 +1,4 @@
-"""Ethernet frames that ask who uses an address, and that announce one. Pure; used by `network.py`.
+"""Builds and parses Ethernet frames that probe for and announce an address. Used by `network`.
 
 IPv4: ARP probes and announcements of RFC 5227. IPv6: neighbour solicitations of duplicate address
 detection (RFC 4862) and unsolicited neighbour advertisements (RFC 4861).

@@ -28,7 +28,7 @@ class LinuxGauges:
     """The measurements of this server.
 
     `boot_id_file` is written at the first start of an agent after power-on. `realtime` and
-    `watchdog_least_s` return what the pulse found out.
+    `watchdog_least_s` return what the heartbeat daemon found out.
     """
 
     def __init__(

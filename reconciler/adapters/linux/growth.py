@@ -14,9 +14,9 @@ from reconciler.ports.host import HostError
 
 DEVICE_TIMEOUT_S = 20.0
 FILE_SYSTEM_TIMEOUT_S = 600.0
-"""If this interrupts the growth, the next attempt continues it."""
+"""If this timeout interrupts a resize, the next attempt continues it."""
 
-_LOOK = 1 << 17
+_READ_BYTES = 1 << 17
 _BTRFS_AT = 1 << 16
 _UNUSED = 64 << 10
 """Bytes at the end of a device that may be too few for another block of the file system."""
@@ -56,7 +56,7 @@ async def grow_file_system(device: str, directory: str, kind: str, permit: Permi
 def file_system_size(device: Path, kind: str) -> int:
     """Return the size in bytes that the file system on a device reports, or 0 if unknown."""
     with device.open("rb") as opened:
-        head = opened.read(_LOOK)
+        head = opened.read(_READ_BYTES)
     try:
         if kind == "ext4" and head[1080:1082] == b"\x53\xef":
             low, shift = struct.unpack_from("<I", head, 1028)[0], head[1048]

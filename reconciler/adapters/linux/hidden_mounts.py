@@ -1,4 +1,4 @@
-"""Finds a disk's file system that is alive on this server, but not in its own mount table."""
+"""Finds a file system that is still mounted on this server, but not in the agent's namespace."""
 
 import os
 import stat
@@ -33,5 +33,5 @@ def of(disk: str) -> tuple[HiddenMount, ...]:
 
 
 def _has_superblock(node: str) -> bool:
-    """Spare a clean standby the search through the descriptors of all processes."""
+    """Check for a live superblock first, to avoid scanning all processes on a clean standby."""
     return any(Path("/sys/fs", kind, Path(node).name).exists() for kind in ("ext4", "xfs"))

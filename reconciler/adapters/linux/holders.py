@@ -1,6 +1,6 @@
-"""The agent's end of process holders: gets new ones from the fork server, and talks to them.
+"""The agent's client for process supervisors (holders), which it gets from a fork server.
 
-Used by `runners`, which decides what the holders do.
+Used by `runners`, which decides what the supervisors do.
 """
 
 import asyncio
@@ -23,13 +23,13 @@ _CONTROL = 3
 
 
 class Gone(HostError):
-    """The holder closed the connection."""
+    """The supervisor closed the connection."""
 
 
 class Line:
-    """JSON objects, one a line, over a stream socket.
+    """A connection that carries one JSON object per line over a stream socket.
 
-    `holder` is the process at the other end, once known.
+    `holder` is the supervisor process at the other end, once known.
     """
 
     def __init__(self, connection: socket.socket) -> None:
@@ -81,7 +81,7 @@ class Line:
             raise Gone(f"the runner is not understood: {error}") from error
 
     async def hand_over(self, job: dict[str, Any]) -> None:
-        """Give a new holder its job. If it does not get ready, close the line."""
+        """Give a new supervisor its job. If it does not become ready, close the connection."""
         try:
             await self.send({"job": job})
             ready = checked(await self.receive())
@@ -91,13 +91,13 @@ class Line:
             raise
 
     async def kill_holder(self) -> None:
-        """Kill the holder, and return when it is dead."""
+        """Kill the supervisor, and return when it is dead."""
         if self.holder is not None and kill(self.holder):
             await dead(self.holder.pid)
 
 
 class ForkServer:
-    """The process that forks holders for this agent.
+    """The process that forks supervisors for this agent.
 
     It is started when it is first needed, and again whenever it is gone.
     """
@@ -115,9 +115,9 @@ class ForkServer:
             self._spawn()
 
     def holder(self) -> Line:
-        """Return a connection to a new holder in its own session.
+        """Return a connection to a new supervisor in its own session.
 
-        The holder waits for a job, and ends if the connection is closed before that.
+        The supervisor waits for a job, and exits if the connection is closed before that.
         """
         ours, theirs = socket.socketpair()
         with theirs:
@@ -129,7 +129,7 @@ class ForkServer:
         return Line(ours)
 
     def replace(self, generation: int) -> None:
-        """End this process, which is gone or hangs, unless it was replaced already."""
+        """Kill this fork server, which is dead or hangs, unless it was already replaced."""
         if generation == self.generation:
             self.close()
 

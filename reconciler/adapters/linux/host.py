@@ -28,8 +28,8 @@ class LinuxHost:
     """Use it as `async with LinuxHost(run_directory) as host:`. On exit, everything keeps running.
 
     Without a `state_directory` all files are below the run directory. `cluster_key` and `boot` are
-    only for mirrors, `pki` is for mirrors, virtual machines and the keys of reservations. `probes`
-    look at what may hang, and run resource agents.
+    only for mirrors; `pki` is for mirrors, virtual machines and reservation keys. `probes` run the
+    checks that may hang, and resource agents.
     """
 
     def __init__(

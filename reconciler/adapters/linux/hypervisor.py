@@ -6,7 +6,7 @@ _DMI = Path("/sys/class/dmi/id")
 _CPU = Path("/proc/cpuinfo")
 _FIRST_CPU_BYTES = 8192
 _WORDS = ("qemu", "kvm", "vmware", "xen", "virtual", "openstack")
-"""For processors that have no flag for it."""
+"""Firmware names that reveal a hypervisor, for processors that have no flag for it."""
 
 
 def hypervisor(dmi: Path = _DMI, cpu: Path = _CPU) -> str:

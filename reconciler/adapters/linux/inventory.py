@@ -1,4 +1,4 @@
-"""Looks for programs, users, files and devices (`ports.inventory.Inventory`), outside the agent."""
+"""Checks prerequisites (`ports.inventory.Inventory`) in a process outside the agent."""
 
 import asyncio
 import json
@@ -14,17 +14,19 @@ from reconciler.ports.probes import Probes, ProbeUnavailable, Sample
 TIMEOUT_S = 10.0
 GATHER_S = 0.005
 TOGETHER_S = 3.0
-"""After this time each one asks alone, so that a path that hangs spoils no other answer."""
+"""Timeout of a batched check. Then each is repeated alone, so a hanging path affects no other."""
 BATCH_CHARACTERS = 64 * 1024
 PATHS_AT_ONCE = 500
 
 MADE_AT_A_START = ("/run",)
-"""Directories that are empty after a boot. What a resource needs there is made by another one."""
+"""Directories that are empty after a boot. Files needed there are created by other resources."""
 
 
 class LinuxInventory:
-    """What is installed here. `_versions` are (stamp, version) by file, so that none is read twice
-    until it changes."""
+    """Checks what is installed on this server.
+
+    `_versions` caches (stamp, version) by file, so that no file is read again until it changes.
+    """
 
     def __init__(self, probes: Probes) -> None:
         self._probes = probes
@@ -49,9 +51,9 @@ class LinuxInventory:
         return self._read(sample)[0]
 
     async def _with_others(self, question: str) -> StartCheck | None:
-        """Ask together with all who ask at this moment, because each look costs a fork.
+        """Batch this check with all concurrent ones, because each request costs a fork.
 
-        Return None if the question has to be asked alone.
+        Return None if the check has to be run alone.
         """
         if self._batch is None or sum(map(len, self._batch[0])) + len(question) > BATCH_CHARACTERS:
             questions: list[str] = []
@@ -91,7 +93,7 @@ class LinuxInventory:
         return found
 
     async def _ask(self, settings: Mapping[str, Any], timeout_s: float | None = None) -> Sample:
-        """Raises `HostError` if nobody could look."""
+        """Send one request to the probe process. Raises `HostError` if it could not check."""
         try:
             sample = await self._probes.run("inventory", settings, timeout_s or TIMEOUT_S)
         except ProbeUnavailable as error:

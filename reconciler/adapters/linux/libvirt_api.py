@@ -76,8 +76,11 @@ def _call(name: str, *arguments: object) -> Any:
 
 
 class Listener:
-    """Calls `tell` in libvirt's thread with the name of a domain that has changed, or with None
-    when a connection is lost. It must outlive its connections."""
+    """Receives libvirt's events. It must outlive its connections.
+
+    It calls `tell` in libvirt's thread with the name of a domain that has changed, or with None
+    when a connection is lost.
+    """
 
     def __init__(self, tell: Callable[[str | None], None]) -> None:
         def on_event(_connection: int, domain: int, *_: object) -> int:
@@ -113,7 +116,7 @@ class Connection:
         return ".".join(str(number.value // unit % 1000) for unit in (1_000_000, 1000, 1))
 
     def domain(self, name: str) -> "Domain":
-        """Raises `NoDomain`."""
+        """Look up a domain by name. Raises `NoDomain`."""
         return Domain(c_void_p(_call("virDomainLookupByName", self._handle, name.encode())))
 
 
@@ -156,7 +159,7 @@ class Domain:
         _call("virDomainShutdown", self._handle)
 
     def ping(self) -> None:
-        """Ask the guest agent for the time: a raw command would mark the domain as tainted."""
+        """Ask the guest agent for the time. A raw ping would mark the domain as tainted."""
         _call("virDomainGetTime", self._handle, byref(c_longlong()), byref(c_uint()), 0)
 
     def limit_migration(self, downtime_ms: int, mib_a_second: int) -> None:
@@ -164,7 +167,7 @@ class Domain:
         _call("virDomainMigrateSetMaxSpeed", self._handle, c_ulong(mib_a_second), 0)
 
     def migrate(self, uri: str, parameters: Mapping[str, str], *, tunnel: bool) -> None:
-        """Let the daemon copy the running domain to the one at `uri`, where it stays paused."""
+        """Migrate the running domain to the daemon at `uri`, where it stays paused."""
         flags = _LIVE | _PEER_TO_PEER | _PERSIST | _LEAVE_PAUSED | _AUTO_CONVERGE
         flags |= _TUNNELLED if tunnel else _TLS
         items, count, room = c_void_p(), c_int(), c_int()

@@ -31,7 +31,7 @@ class FileLocalState:
         self._latest_store_path = run_directory / "latest-store.json"
 
     def dropped_epochs(self) -> Mapping[str, int]:
-        """Return the epochs. Raises `ValueError` for an unreadable file.
+        """Return the epochs that were given up. Raises `ValueError` for an unreadable file.
 
         Otherwise it would look as if nothing had been given up.
         """
@@ -61,9 +61,9 @@ class FileLocalState:
             (self._dropped_markers / f"{group}@{epoch}").touch(mode=0o600)
 
     def known_store(self) -> KnownStore | None:
-        """Return the known store.
+        """Return the saved identity and revision of the store.
 
-        Raises `ValueError` for an unreadable file, for the same reason.
+        Raises `ValueError` for an unreadable file, which must not count as no known store.
         """
         saved, content = self._durable_store(), read_json(self._latest_store_path)
         if saved is None or content is None:
@@ -97,7 +97,7 @@ class FileLocalState:
                 write_json(self._latest_store_path, asdict(known))
 
     def machine_actions(self) -> tuple[PastAction, ...]:
-        """Return the actions.
+        """Return the saved machine actions.
 
         Raises `ValueError` for an unreadable file, which must not count as none.
         """

@@ -1,4 +1,4 @@
-"""This server as a machine: its boot id, and ways to end it. The agent creates one."""
+"""This server's boot ID, and the ways to reset it or power it off. The agent creates one."""
 
 import asyncio
 import ctypes
@@ -29,9 +29,9 @@ def reboot(command: int) -> None:
 class LinuxMachine:
     """The machine of this process.
 
-    `boot_id_file` is in /run, so it is lost with the power. Only the installed agent sets
-    `allow_reset`: nothing else, and least of all a test, may ever restart its machine. The other
-    arguments are the kernel's ways to end it, which tests replace.
+    `boot_id_file` is in /run, so it is lost at a reboot. Only the installed agent sets
+    `allow_reset`, so that nothing else, especially no test, can restart its machine. The other
+    arguments are the kernel interfaces for that, which tests replace.
     """
 
     def __init__(

@@ -40,9 +40,9 @@ class Binding:
 
     `generation` is that of the complete data when `identity` was read; "" during a copy.
 
-    `retired` means that the disk has got other metadata since. The last two fields are for DRBD,
-    whose metadata has no place for them: `held` is a generation id for existing data that DRBD must
-    not see yet, and `discard` is an operator's consent to overwrite that data.
+    `retired` means that the disk has since been given other metadata. The last two fields are for
+    DRBD, whose metadata cannot store them: `held` is a generation ID for existing data that DRBD
+    must not see yet, and `discard` is an operator's consent to overwrite that data.
     """
 
     metadata: str
@@ -61,7 +61,7 @@ class Binding:
 
     @property
     def checkpoint(self) -> Path:
-        """The file of `mirror_checkpoints`."""
+        """The checkpoint file; see `mirror_checkpoints`."""
         return _file_of(self.metadata).with_suffix(".checkpoint")
 
 
@@ -141,7 +141,7 @@ def seal(binding: Binding) -> None:
 
 
 def discard_drbd(binding: Binding) -> None:
-    """Consent to a full copy onto a detached DRBD side: DRBD never joins unrelated generations."""
+    """Allow a full copy onto a detached DRBD side, since DRBD refuses unrelated generations."""
     save(replace(binding, held="", discard=True))
     path = f"{binding.metadata}.drbd" if is_made(binding.metadata) else binding.metadata
     if _is_written(path):
@@ -271,7 +271,7 @@ def _file_of(metadata: str) -> Path:
 
 
 def is_used(binding: Binding) -> bool:
-    """Return whether there is metadata, or a decision in its place."""
+    """Return whether the path has metadata, or a recorded decision instead of it."""
     files = (binding.metadata, f"{binding.metadata}.drbd")
     return bool(binding.held) or binding.discard or any(map(_is_written, files))
 

@@ -1,8 +1,9 @@
 """Detects that a mirror's metadata was reset to an older state, as by a snapshot of its server.
 
-Data and metadata still agree after such a reset, so no engine can notice it. A counter beside the
-metadata, the *checkpoint*, rises while the disk is written, and `loops.mirror_checkpoints` copies
-it to the store. It is durable here first, so only a reset can make it lower than the store's.
+Data and metadata still agree after such a rollback, so no engine can notice it. A counter beside
+the metadata, the *checkpoint*, increases while the disk is written, and `loops.mirror_checkpoints`
+copies it to the store. It is made durable here first, so only a rollback can make it lower than the
+store's.
 
 Every function blocks on disk I/O, and raises `OSError`.
 """
@@ -26,7 +27,10 @@ _SECTORS_WRITTEN = 6
 
 @dataclass(frozen=True, slots=True)
 class Checkpoint:
-    """`id` survives renames. `writes` is a value that changes with each write to the disk."""
+    """The write counter of one side.
+
+    `id` survives renames; `writes` changes with each disk write.
+    """
 
     id: str
     count: int
@@ -53,7 +57,7 @@ def retire(binding: Binding) -> None:
 
 
 def advance(binding: Binding, published: Mapping[str, int]) -> Checkpoint:
-    """Raise the counter if the disk was written, and return it.
+    """Increment the counter if the disk was written, and return it.
 
     It stays at most one ahead of the store, so a counter that was reset cannot catch up unseen.
     """

@@ -1,4 +1,4 @@
-"""Chooses the engine of each mirror (`ports.mirrors.Mirrors`): our own, or DRBD."""
+"""Chooses the engine of each mirror (`ports.mirrors.Mirrors`): the built-in one, or DRBD."""
 
 import asyncio
 from collections.abc import Mapping

@@ -1,4 +1,4 @@
-"""Engines of mirrors (`ports.mirrors.Mirrors`): separate processes with unix sockets.
+"""Controls built-in mirror engines (`ports.mirrors.Mirrors`): processes with Unix sockets.
 
 They outlive the agent. The next agent finds them by their sockets.
 """
@@ -30,7 +30,7 @@ from reconciler.ports.mirrors import Decide, EngineView, MirrorPlan, Question, S
 START_TIMEOUT_S = 10.0
 CALL_TIMEOUT_S = 5.0
 STOP_TIMEOUT_S = 10.0
-"""Longer than the limit for the other side."""
+"""Timeout for a stop request. It must exceed the time that the secondary gets to respond."""
 LOG_BYTES = 4 << 20
 EXIT_TAKEN = 3
 """The exit code of an engine whose metadata another engine holds."""
@@ -53,7 +53,8 @@ class LinuxMirrors:
         self._starting: dict[str, asyncio.Lock] = {}
 
     async def ensure(self, plan: MirrorPlan) -> None:
-        # The follower and the driver may need the engine at the same time. Only one starts it.
+        # The standby task and the resource driver may need the engine at the same time. Only one
+        # starts it.
         async with self._starting.setdefault(plan.name, asyncio.Lock()):
             await self._ensure(plan)
 
@@ -133,7 +134,7 @@ class LinuxMirrors:
         return child
 
     async def _until(self, name: str, child: "subprocess.Popen[bytes] | None") -> None:
-        """Wait until the engine answers or, without a child, until none does."""
+        """Wait until the engine responds or, if no child is given, until no engine responds."""
         gone = child is None
         try:
             async with awake_timeout(START_TIMEOUT_S):
@@ -196,7 +197,7 @@ class LinuxMirrors:
     async def _until_let_go(self, name: str) -> None:
         """Wait until the engine has released its metadata.
 
-        Its socket closes first. A process that hangs in its disk may live on, and write later.
+        Its socket closes first. A process that hangs on its disk may stay alive, and write later.
         """
         settings = _read(self._root / name / "settings.json")
         if settings is None:

@@ -12,7 +12,7 @@ _ENVIRONMENT = children.environment(DEFAULT_PATH)
 
 
 async def flush(directory: str, timeout_s: float) -> None:
-    """Write a file system back, so that closed files survive a stop that ends in a reset.
+    """Flush a file system, so that closed files survive a stop that ends in a reset.
 
     Exit codes are ignored: a file system whose disk has failed must still be unmounted.
     """

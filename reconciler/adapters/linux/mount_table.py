@@ -13,7 +13,7 @@ from pathlib import Path
 from reconciler.ports.volumes import Mounted
 
 TABLE = "/proc/self/mountinfo"
-LEASHED = 5
+MAX_PREFIX_WORDS = 5
 """Number of words in which to look for a program's name, because `command` puts a prefix before
 it."""
 
@@ -23,7 +23,7 @@ _DEAD = ("emergency_ro", "shutdown")
 
 @dataclass(frozen=True, slots=True)
 class Line:
-    """One line of the table."""
+    """One entry of the mount table."""
 
     number: str
     directory: str
@@ -47,13 +47,13 @@ def at(directory: str) -> str | None:
 
 
 def below(directory: str) -> list[str]:
-    """Return the directories below this one that have a mount, the last first."""
+    """Return the mount points below this directory, most recently mounted first."""
     inside = os.path.normpath(directory) + "/"
     return [line.directory for line in reversed(lines()) if line.directory.startswith(inside)]
 
 
 def of(device: str) -> tuple[Mounted, ...]:
-    """Return where a block device, or a file through a loop device, is mounted, the last first."""
+    """Return the mounts of a block device, or of a file's loop device, newest first."""
     real = Path(device).resolve()
     found = [line for line in reversed(lines()) if _is_of(line, real)]
     return tuple(Mounted(line.directory, line.source, _is_read_only(line)) for line in found)
@@ -66,7 +66,7 @@ def under_way(directory: str) -> bool:
         if entry.name.isdigit():
             with suppress(OSError):  # the process ended meanwhile
                 words = (entry / "cmdline").read_bytes().split(b"\0")
-                programs = [word.rpartition(b"/")[2] for word in words[:LEASHED]]
+                programs = [word.rpartition(b"/")[2] for word in words[:MAX_PREFIX_WORDS]]
                 if b"mount" in programs and wanted in words:
                     return True
     return False

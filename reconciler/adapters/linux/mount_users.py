@@ -1,6 +1,6 @@
 """Ends the programs that use a directory: `python -m … DIRECTORY GRACE_SECONDS`.
 
-`remote_mounts` runs this as a child, because looking at a process that hangs may hang too.
+`remote_mounts` runs this as a child process, because inspecting a hanging process may hang too.
 """
 
 import os
@@ -13,7 +13,7 @@ from reconciler.adapters.linux.mount_table import users
 
 
 def end_users(directory: str, grace_s: float) -> None:
-    """Send SIGTERM, and SIGKILL to those that are left after the grace."""
+    """Send SIGTERM to the users, then SIGKILL to those that remain after the grace period."""
     agent = {os.getppid()}
     for number in (signal.SIGTERM, signal.SIGKILL):
         for pid in set(users(directory)) - agent:

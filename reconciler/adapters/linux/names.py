@@ -1,4 +1,4 @@
-"""Names in the DNS (`ports.names.Names`): tries each server, and tries again."""
+"""Updates DNS names (`ports.names.Names`), trying each name server with retries."""
 
 import asyncio
 import importlib
@@ -14,12 +14,12 @@ if TYPE_CHECKING:
     from reconciler.adapters.linux.dns_update import NameServer
 
 _T = TypeVar("_T")
-PAUSES_S = (0.0, 0.1, 0.4)
-"""Pauses before each round. A server that has just started may fail its first update."""
+BACKOFFS_S = (0.0, 0.1, 0.4)
+"""Backoff before each round. A name server that has just started may fail its first update."""
 
 
 class LinuxNames:
-    """Keeps no state: who owns a name is written in the DNS itself."""
+    """A stateless DNS client: the owner of a name is recorded in the DNS itself."""
 
     async def check(self, servers: NameServers, wanted: HostName) -> None:
         await _with_any(servers, lambda server: server.check(wanted))
@@ -35,13 +35,13 @@ class LinuxNames:
 
 
 async def _with_any(servers: NameServers, work: "Callable[[NameServer], Awaitable[_T]]") -> _T:
-    """Do the work with the first server that can. One that refuses or hangs is asked only once."""
-    # Loading dnspython takes longer than the agent may keep a challenge waiting.
+    """Use the first name server that succeeds. One that refuses or hangs is tried only once."""
+    # Importing dnspython takes longer than the agent may delay its response to a challenge.
     module = await asyncio.to_thread(importlib.import_module, f"{__package__}.dns_update")
     failures: dict[str, str] = {}
     refusal: HostError | None = None
     left = list(servers.addresses)
-    for pause in PAUSES_S:
+    for pause in BACKOFFS_S:
         await asyncio.sleep(pause if left else 0)
         for address in tuple(left):
             try:

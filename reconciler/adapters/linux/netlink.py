@@ -143,7 +143,7 @@ class RouteSocket:
 
 
 class LinkStates:
-    """Derives from the notices of a `notification_socket` which links carry traffic."""
+    """Tracks which links carry traffic, from the messages on a `notification_socket`."""
 
     def __init__(self) -> None:
         self._carries: dict[tuple[int, int], bool] = {}  # by family: a bridge also reports ports

@@ -55,7 +55,7 @@ class LinuxNetwork:
         self._followed: tuple[int, tuple[HeldAddress, ...]] = (-1, ())
         # The last request to the thread, if it is a listing.
         self._listing: Future[tuple[HeldAddress, ...]] | None = None
-        # What `_subnet` has found since the kernel's last notice.
+        # Cached results of `_subnet` since the kernel's last notification.
         self._subnets: dict[tuple[str, str | None], HeldAddress] = {}
         self._links_seen = LinkStates()
         self._waiters: set[asyncio.Future[None]] = set()
@@ -81,7 +81,7 @@ class LinuxNetwork:
         return await _answer(asyncio.shield(asyncio.wrap_future(listing)))
 
     async def followed_addresses(self) -> tuple[HeldAddress, ...]:
-        """As `addresses`, for who asks every second: the kernel is asked only after a change."""
+        """Return `addresses` from a cache that is refreshed after each change, for pollers."""
         self._listen()
         if self._followed[0] != (changes := self._changes):
             self._followed = changes, await self.addresses()
@@ -120,7 +120,7 @@ class LinuxNetwork:
         except OSError as error:
             raise HostError(f"can't probe {address} on {interface}: {error.strerror}") from error
         finally:
-            # Closing waits for all processors (8 ms measured), so do not do it in the loop.
+            # Closing waits for all processors (8 ms measured), so do not do it in the event loop.
             loop.run_in_executor(None, packets.close)
         return frames.mac_text(mac) if mac else None
 
@@ -168,7 +168,7 @@ class LinuxNetwork:
             del self._away[waiter]
 
     def heard_again(self) -> None:
-        """Wake those who wait for `back`: another server is heard again, so clients may be too."""
+        """Wake the waiters of `back`: another server is reachable again, so clients may be too."""
         _wake(self._away)
 
     def _listen(self) -> None:
@@ -257,7 +257,7 @@ class LinuxNetwork:
         if index is None:
             raise HostError(f"there is no interface {held.interface} on this server")
         before = self._known().get(held.address)
-        # Record it first: an address without a record would look as if a person had added it.
+        # Record it first: an address without a record would look as if it had been added manually.
         self._record(held.address, {"owner": held.owner, "epoch": held.epoch})
         keep_secondaries(held.interface)
         try:

@@ -1,4 +1,4 @@
-"""Tells whether a package manager stopped a service, and whether it is still running.
+"""Determines whether a package manager stopped a service, and whether it is still running.
 
 Package scripts stop a service with `systemctl`, as an administrator does. They do not start a
 disabled unit again, and the cluster's units are disabled, so the cluster has to.
@@ -60,7 +60,11 @@ class PackageStops:
         self._stops.pop(unit, None)
 
     def _is_cause(self, unit: str, stopped_wall: float) -> bool:
-        """Go by the `systemctl` that waits for the stop. If it has ended, go by the timing."""
+        """Return whether a package manager caused the stop.
+
+        The `systemctl` process that waits for the stop shows that. If it has exited, the timing
+        decides.
+        """
         processes = (self._root / "proc").glob("[0-9]*")
         callers = {_is_called_by_dpkg(process, unit) for process in processes} - {None}
         if callers and (self._root / "var/lib/dpkg").is_dir():

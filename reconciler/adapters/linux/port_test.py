@@ -31,7 +31,7 @@ async def port_state(address: str, port: int) -> PortState:
 
 
 def _got_icmp(probe: socket.socket) -> bool:
-    """Tell a firewall's `reject` from a closed port, which answers with a TCP reset."""
+    """Distinguish a firewall's `reject` from a closed port, which responds with a TCP reset."""
     try:
         probe.recvmsg(1, 512, socket.MSG_ERRQUEUE)
     except OSError:

@@ -1,7 +1,8 @@
-"""Gives the agent real-time priority for as long as it uses little of a processor.
+"""Gives the agent real-time priority for as long as its CPU usage is low.
 
-The priority is for short answers. An agent that computes for long, as when hundreds of groups
-start, would starve what its own renewals need: etcd, and the threads of its store client.
+The priority is meant for short responses. An agent that computes for long, as when hundreds of
+groups start, would starve what its own lease renewals need: etcd, and the threads of its store
+client.
 """
 
 import os
@@ -36,7 +37,7 @@ def _lower_priority() -> None:
 
 
 async def bound_share(clock: Clock, used_s: Callable[[], float] = time.thread_time) -> None:
-    """Leave real time while this thread is busy, for ever. Without real time, return at once."""
+    """Drop real-time priority whenever this thread is busy. Return at once if it has none."""
     if os.sched_getscheduler(0) & ~os.SCHED_RESET_ON_FORK != os.SCHED_RR:
         return
     is_lowered = False

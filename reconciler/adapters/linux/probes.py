@@ -1,4 +1,4 @@
-"""Makes probes in a separate process (`reconciler.probe`), one for each agent.
+"""Runs probes in a separate process (`reconciler.probe`), one for each agent.
 
 It is started at the first probe. If it does not answer in time, it is killed, and the next probe
 starts a new one.
@@ -22,8 +22,8 @@ from reconciler.runner import cgroup
 from reconciler.runner.record import stat_fields
 
 ANSWER_MARGIN_S = 10.0
-"""Extra time beyond the probe's own time-out, to kill the processes of a command, and for a slow
-server."""
+"""Extra time beyond the probe's timeout, for killing a command's processes and for a slow server.
+"""
 
 LINE_LIMIT = 2 * 1024 * 1024
 _CONTROL = 3
@@ -133,7 +133,7 @@ class _Process:
             _unreaped.add(pid)
 
     def kill(self) -> None:
-        """Kill the process. The holder of each command notices this, and ends the command."""
+        """Kill the process. Each command's supervisor notices this, and ends its command."""
         self._reading.cancel()
         self._end()
 
@@ -179,8 +179,10 @@ def _clear_away() -> None:
 
 
 def _is_working_holder(pid: str) -> bool:
-    """Return whether this is a holder that ends its command itself. It may be that of another
-    probe process in the same cgroup."""
+    """Return whether this is a supervisor that will end its command itself.
+
+    It may belong to another probe process in the same cgroup.
+    """
     try:
         fields = stat_fields(int(pid))
         is_holder = b"reconciler.probe" in Path("/proc", pid, "cmdline").read_bytes()

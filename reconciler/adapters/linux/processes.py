@@ -1,4 +1,4 @@
-"""Finds and ends processes that no runner holds (`ports.processes.Processes`)."""
+"""Finds and ends processes that no runner supervises (`ports.processes.Processes`)."""
 
 import asyncio
 import os
@@ -26,7 +26,10 @@ POLL_S = 0.05
 GATHER_S = 0.02
 CLIENTS_S = 2.0
 NO_ENGINE_S = 1.0
-"""Each running program asks for an engine regularly, and a search takes dozens of system calls."""
+"""Cache time for a missing container engine.
+
+The search is frequent, and takes many system calls.
+"""
 _MARKS = (f"{TOKEN_VARIABLE}=".encode(), b"CLUSTER_EPOCH=")
 _COMM_BYTES = 15
 _Table = dict[bytes, list[tuple[Path, list[bytes]]]]
@@ -71,7 +74,7 @@ class LinuxProcesses:
         footprint = self._own(resource, footprint)
         units = [part for unit in footprint.units for part in await self._units.active_parts(unit)]
         cgroups, found = await unit_cgroups(units), await self._locate(footprint)
-        # An engine that does not answer must not take a running container off the list.
+        # A running container must stay on the kill list when its engine does not respond.
         old = self._tracked.get(resource, Outside())
         known = (*old.processes, *found, *(replace(one, cwd="") for one in also))
         alive = tuple(one for one in dict.fromkeys(known) if identify(one.pid) == one)
@@ -106,7 +109,7 @@ class LinuxProcesses:
         return was_killed
 
     def _own(self, resource: str, footprint: Footprint) -> Footprint:
-        """Leave out the containers of other resources: groups that run apart may share a name."""
+        """Omit the containers of other resources: groups with anti-affinity may share a name."""
         if not footprint.containers:
             return footprint
         taken = {one for outside in self._tracked.values() for one in outside.containers}
@@ -149,7 +152,7 @@ class LinuxProcesses:
         return [found for pid in pids if pid is not None and (found := identify(pid))]
 
     async def _container_pid(self, program: str, name: str) -> int | None:
-        """While its last known process lives, a container is found even if its engine hangs."""
+        """Return the container's PID. A cached live process is used even if the engine hangs."""
         self._seen = {key: one for key, one in self._seen.items() if identify(one.pid) == one}
         try:
             pid = await container_pid(program, name)
@@ -169,7 +172,7 @@ class LinuxProcesses:
         return await asyncio.to_thread(lambda: tuple(_running(command, listed))) if listed else ()
 
     async def _scan(self) -> _Table:
-        """Read /proc once for all who ask at this moment. Nobody gets an older answer."""
+        """Scan /proc once for all concurrent callers. No caller gets an older result."""
         try:
             await asyncio.sleep(GATHER_S)
         finally:

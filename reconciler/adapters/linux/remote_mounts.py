@@ -1,4 +1,4 @@
-"""NFS, CIFS and FUSE mounts (`ports.remote_mounts.RemoteMounts`), touched only by children."""
+"""NFS, CIFS and FUSE mounts (`ports.remote_mounts.RemoteMounts`), handled in child processes."""
 
 import asyncio
 import errno
@@ -14,7 +14,7 @@ from reconciler.ports.host import HostError
 from reconciler.ports.remote_mounts import MountAnswer
 from specs.program import DEFAULT_PATH
 
-LOOK_S = 10.0
+QUERY_TIMEOUT_S = 10.0
 _ENVIRONMENT = {
     "PATH": DEFAULT_PATH,
     "LC_ALL": "C",
@@ -23,11 +23,13 @@ _ENVIRONMENT = {
 _DEAD = (os.strerror(errno.ENOTCONN), os.strerror(errno.ESTALE))
 _COPIES_STAY = "its copies in other mount namespaces do not go away"
 _UMOUNT = ("umount", "--no-canonicalize", "--internal-only")
-"""Without these options, umount asks the server that may be gone."""
+"""Without these options, umount contacts the file server, which may be gone."""
 
 
 class LinuxRemoteMounts:
-    """`_asking` has one question for each directory, so that those that hang do not pile up.
+    """The remote mounts of this server.
+
+    `_asking` holds at most one query for each directory, so that hanging queries do not pile up.
 
     `_leaving` keeps a mount until its copies are gone, so that a repeated stop recognizes them.
     """
@@ -45,7 +47,9 @@ class LinuxRemoteMounts:
 
     async def make_mount_point(self, directory: str) -> None:
         for command in (("mkdir", "-p", "-m", "755"), ("realpath",)):
-            code, output = await run([*command, directory], LOOK_S, _ENVIRONMENT, limit=4096)
+            code, output = await run(
+                [*command, directory], QUERY_TIMEOUT_S, _ENVIRONMENT, limit=4096
+            )
             if code:
                 raise failed(f"{directory} cannot be made", output)
         if output != directory:  # the mount table would have it under the other name
@@ -70,7 +74,7 @@ class LinuxRemoteMounts:
         if self.mounted(directory) is None:
             return ""
         self.remember(directory)
-        problem = await self._unmount_in_order(directory, limit_s * 0.8)
+        problem = await self._unmount_gracefully(directory, limit_s * 0.8)
         if problem and not lazy:
             raise HostError(f"{directory} cannot be unmounted: {problem}")
         for option in ("--force", "--lazy"):
@@ -114,7 +118,7 @@ class LinuxRemoteMounts:
                 return mount.directory + ("" if pid == os.getpid() else f" in /proc/{pid}/ns/mnt")
         return ""
 
-    async def _unmount_in_order(self, directory: str, limit_s: float) -> str:
+    async def _unmount_gracefully(self, directory: str, limit_s: float) -> str:
         """Return why the directory could not be unmounted with all its data written, or ""."""
         clock = asyncio.get_running_loop().time
         deadline = clock() + limit_s

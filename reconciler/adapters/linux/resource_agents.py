@@ -32,31 +32,35 @@ from specs.errors import nearest
 from specs.program import DEFAULT_PATH
 
 TEMPORARY = Path("/run/resource-agents")
-"""Agents keep their state here. It is the directory of the package, so that an agent that a person
-calls by hand sees the same state."""
+"""Agents keep their state here.
+
+This is the package's default, so an agent that is called manually sees the same state.
+"""
 
 BESIDE_TOOLS = ("clvmd", "sm-notify")
-"""Programs of the system that agents look for beside the tools."""
+"""System programs that agents expect in the same directory as the cluster tools."""
 
 METADATA_TIMEOUT_S = 10.0
 VALID_S = 15.0
 PARAMETERS_VALID_S = 600.0
-"""How long the answer of a look is good."""
+"""How long the result of a parameter check is cached."""
 
 LOG_BYTES = 2**20
 _CAN_WAIT = ("monitor", "validate-all", "meta-data")
-"""Only some of these run at once, so that they never hold up a start or a stop. Their time-outs
-begin when they do."""
+"""Actions with limited concurrency, so that they never delay a start or a stop.
+
+Their timeouts exclude the time in the queue.
+"""
 
 _BY_COPY = ("monitor", "stop", "meta-data")
-"""What the copy of a removed agent may do. Nothing is started by it."""
+"""Actions that the saved copy of an uninstalled agent may run. It never starts anything."""
 
 FEATURE_SET = "3.16.2"
 """The version of the environment that we offer: that of Pacemaker 2.1.5."""
 
 
 class LinuxResourceAgents:
-    """The agents below `root`."""
+    """The OCF agents that are installed below `root`."""
 
     def __init__(
         self,
@@ -88,7 +92,7 @@ class LinuxResourceAgents:
     def _placed_tools(self) -> Path:
         """Return the directory with the tools that agents call. It is on no other PATH.
 
-        They are written anew by each agent of the cluster, which may be of another version.
+        Each cluster agent process writes them again, because its version may differ.
         """
         if not self._are_tools_placed:
             try:
@@ -254,8 +258,7 @@ class LinuxResourceAgents:
         return environment, tuple(secrets)
 
     def _program(self, agent: str, root: Path) -> Path:
-        """Return the agent's file. Raises `HostError` if it is missing, or if others than root may
-        change it."""
+        """Return the agent's file. Raises `HostError` if it is missing or writable by non-root."""
         try:
             provider, _, name = agent_name(agent).partition(":")
         except ValueError as error:  # it may come from a command that checks nothing
@@ -296,7 +299,7 @@ class LinuxResourceAgents:
 
 
 def _hint(path: Path) -> str:
-    """Return the nearest agent of the same provider, or the package that brings the usual ones."""
+    """Suggest the most similar agent of the provider, or the package with the standard agents."""
     try:
         near = nearest(path.name, [each.name for each in path.parent.iterdir()])
     except OSError:

@@ -1,6 +1,6 @@
-"""Asks BIRD and FRR over their control sockets (`ports.routing.Routing`).
+"""Queries BIRD and FRR over their control sockets (`ports.routing.Routing`).
 
-Starting `birdc` or `vtysh` for each question would take longer than the route needs to move.
+Starting `birdc` or `vtysh` for each query would take longer than the route needs to move.
 """
 
 import asyncio
@@ -31,7 +31,7 @@ class _NotRunning(HostError):
 
 
 class LinuxRouting:
-    """Opens a connection for each question, so that a restarted daemon needs no care."""
+    """Opens a connection for each query, so that a daemon restart needs no special handling."""
 
     async def sessions(self, daemon: RoutingDaemon) -> tuple[str, ...]:
         if daemon.kind == "frr":
@@ -83,7 +83,7 @@ async def _connected(path: str, limit_s: float | None = ANSWER_S) -> AsyncIterat
 
 
 async def _closed(path: str) -> None:
-    """Return when the daemon closes an idle connection. One that does not run never does."""
+    """Wait until the daemon closes an idle connection. Wait forever if it is not running."""
     try:
         async with _connected(path, None) as (reader, _):
             while await reader.read(4096):
@@ -153,7 +153,7 @@ async def _frr_ospf(directory: str, route: str | None) -> list[str]:
     address = re.escape(route.partition("/")[0])
     for kind, label in (("router", "Net"), ("external", "Link State ID")):
         text = await _ask_frr(directory, "ospfd", f"show ip ospf database {kind} self-originate")
-        # What was withdrawn stays in the database for a while, at the greatest age.
+        # A withdrawn route stays in the database for a while, with the maximum age.
         current = (entry for entry in text.split("LS age: ") if not entry.startswith("3600"))
         if any(re.search(rf"{label}: {address}\s", entry) for entry in current):
             return ["ospf"]
@@ -161,7 +161,7 @@ async def _frr_ospf(directory: str, route: str | None) -> list[str]:
 
 
 async def _frr_rip(directory: str, route: str | None) -> list[str]:
-    """RIP has no sessions. It withdraws a route by giving it the metric 16."""
+    """Check the route in RIP, which has no sessions and withdraws a route with the metric 16."""
     wanted = re.escape(route) if route else r"\S+"
     text = await _ask_frr(directory, "ripd", "show ip rip")
     return ["rip"] if re.search(rf"\) {wanted} +\S+ +(?!16 )\d+ self", text) else []

@@ -1,4 +1,4 @@
-"""Starts, adopts and stops the process holders of this server (`ports.host.Runners`).
+"""Starts, adopts and stops the process supervisors of this server (`ports.host.Runners`).
 
 The state is on disk and in the kernel, never here, so a restarted agent finds the same runners.
 """
@@ -25,14 +25,16 @@ from reconciler.runner import cgroup, tree
 from reconciler.runner import record as records
 
 ANSWER_TIMEOUT_S = 15.0
-"""Time for a holder to start, or to execute a program (which has 10 s). The resource's own time-out
-for its start is normally shorter."""
+"""Timeout for a supervisor to start, or to execute a program (which has 10 s).
+
+The resource's own start timeout is normally shorter.
+"""
 
 GO_TRIES = 5
 ACCEPT_TIMEOUT_S = 2.0
-"""A holder that does not even accept a stop in this time is frozen, so it is killed."""
+"""A supervisor that does not even accept a stop in this time is frozen, so it is killed."""
 
-KILL_PAUSE_S = 0.002
+KILL_BACKOFF_S = 0.002
 STOP_MARGIN_S = tree.KILL_LIMIT_S + 2.0
 
 
@@ -46,7 +48,7 @@ class LinuxRunners:
         self._launches = Throttle()
         self._records: dict[str, tuple[tuple[int, int], records.Record | None]] = {}
         self._waiters: dict[str, set[asyncio.Future[None]]] = {}
-        # Starts that may have been told to go. They continue if their caller gives up.
+        # Starts that may have been sent the `go` message. They continue if their caller gives up.
         self._starting: dict[str, asyncio.Task[None]] = {}
 
     def close(self) -> None:
@@ -95,7 +97,7 @@ class LinuxRunners:
         state, left = RunnerState.LOST, None
         is_held = records.is_alive(record.holder)
         if not is_held and record.state != records.EXITED:
-            # The holder may have recorded the exit and ended since the record was read.
+            # The supervisor may have recorded the exit and ended since the record was read.
             self._records.pop(name, None)
             record = self._read(name) or record
         if record.state == records.EXITED:
@@ -127,7 +129,8 @@ class LinuxRunners:
         starting = asyncio.create_task(self._start(name, workload, permit))
         self._starting[name] = starting
         starting.add_done_callback(lambda done: self._started(name, done))
-        # A go cannot be taken back. If the caller gives up here, `stop` waits for the outcome.
+        # A `go` message cannot be revoked. If the caller gives up here, `stop` waits for the
+        # outcome.
         await asyncio.shield(starting)
 
     def _started(self, name: str, done: "asyncio.Task[None]") -> None:
@@ -155,14 +158,15 @@ class LinuxRunners:
         if not permit.for_start_only and not permit.is_valid():
             record = self._read(name)
             if workload.end and record is not None:
-                # It may have done something already. Whoever stops the group undoes that in order.
+                # The program may have done something already. The group's stop undoes that
+                # gracefully.
                 await asyncio.to_thread(self._kill, record)
             else:
                 await self._stop(name, permit.epoch, StopPlan(grace_s=0.0))
             raise PermitExpired(f"permit for epoch {permit.epoch} ended while starting {name}")
 
     async def _ready(self, job: dict[str, Any]) -> Line:
-        """Return a new holder that has the job. A fork server that dies first is replaced once."""
+        """Return a new supervisor with the job. A fork server that dies first is replaced once."""
         if (spare := self._spares.take(job["name"])) is not None:
             with suppress(Gone):
                 await spare.hand_over(job)
@@ -180,7 +184,8 @@ class LinuxRunners:
     async def _go_or_die(self, line: Line, permit: Permit) -> None:
         """Start the workload.
 
-        If the holder does not answer in time, kill it, so that it cannot start later.
+        If the supervisor does not respond in time, kill it, so that it cannot start the workload
+        later.
         """
         try:
             await self._go(line, permit)
@@ -189,9 +194,9 @@ class LinuxRunners:
             raise
 
     async def _go(self, line: Line, permit: Permit) -> None:
-        """Check the permit and send the go, with nothing in between.
+        """Check the permit and send the `go` message, with nothing in between.
 
-        A holder that gets the go too late refuses it. Then the permit is checked again.
+        A supervisor that gets the message too late refuses it. Then the permit is checked again.
         """
         for _ in range(GO_TRIES):
             permit.check()
@@ -266,7 +271,7 @@ class LinuxRunners:
         return data[-limit_bytes:].decode(errors="replace")
 
     async def _watch(self, record: records.Record | None, line: Line | None) -> None:
-        """Return when the holder reports another state than the recorded one, or is gone."""
+        """Wait until the supervisor is gone, or reports a state other than the recorded one."""
         if record is None or (line is None and not records.is_alive(record.holder)):
             await asyncio.get_running_loop().create_future()  # only this agent can change it now
             return
@@ -279,7 +284,7 @@ class LinuxRunners:
         await dead(record.holder.pid)
 
     async def _ask_to_stop(self, name: str, epoch: int, plan: StopPlan) -> dict[str, Any] | None:
-        """Ask the holder to stop its workload.
+        """Ask the supervisor to stop its workload.
 
         Return its answer, or None if it is gone, hangs, or ends without an answer.
         """
@@ -299,7 +304,7 @@ class LinuxRunners:
         return accepted
 
     def _clear(self, record: records.Record) -> None:
-        """Remove what a dead holder left: processes, cgroup and record. Runs in a thread."""
+        """Remove a dead supervisor's processes, cgroup and record. Runs in a thread."""
         if records.is_alive(record.holder):
             # It does not answer (frozen). Kill it, so that it cannot act after the clean-up.
             kill(record.holder)
@@ -314,7 +319,7 @@ class LinuxRunners:
         (self._root / record.name / records.RECORD).unlink(missing_ok=True)
 
     def _kill(self, record: records.Record) -> None:
-        """Kill everything, and wait until a living holder has recorded that. Runs in a thread."""
+        """Kill everything, and wait until a live supervisor has recorded that. Runs in a thread."""
         deadline = time.monotonic() + tree.KILL_LIMIT_S
         while True:
             if record.cgroup:
@@ -330,11 +335,10 @@ class LinuxRunners:
                 return
             if time.monotonic() > deadline:
                 raise HostError(f"processes of {record.name} do not go: {sorted(left)}")
-            time.sleep(KILL_PAUSE_S)
+            time.sleep(KILL_BACKOFF_S)
 
     def _read(self, name: str) -> records.Record | None:
-        """Return the record. It is read anew only after it was replaced: every second, somebody
-        asks for all of them."""
+        """Return the record, cached until its file is replaced, since all are read every second."""
         directory = f"{self._root}/{name}"
         try:
             file = os.stat(f"{directory}/{records.RECORD}")  # noqa: PTH116 - paths cost more
@@ -368,7 +372,7 @@ class LinuxRunners:
         }
 
     def _connect(self, name: str) -> Line | None:
-        """Return a connection to the holder's socket, or None if none listens."""
+        """Return a connection to the supervisor's socket, or None if nothing listens."""
         connection = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
         try:
             with json_lines.short_path(self._root / name / records.SOCKET) as path:

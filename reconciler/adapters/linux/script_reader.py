@@ -17,7 +17,7 @@ _HEAD_BYTES = 512
 
 
 class ScriptReader:
-    """Uses threads that nothing else waits for, and no second one for a path that hangs."""
+    """Reads scripts in dedicated threads, with at most one thread for a path that hangs."""
 
     def __init__(self) -> None:
         self._reads: dict[str, Future[str | None]] = {}
@@ -51,7 +51,8 @@ def _deliver(path: str, result: Future[str | None]) -> None:
 
 
 def _text(path: str) -> str | None:
-    # Opening a device can act, as with a watchdog. Files of /proc have no size, and may block.
+    # Opening a device can have side effects, as with a watchdog. Files of /proc have no size, and
+    # may block.
     found = Path(path).stat()
     if not stat.S_ISREG(found.st_mode) or not found.st_size:
         return None

@@ -1,4 +1,4 @@
-"""Shuts this server down in order, because an operator asked for it."""
+"""Shuts this server down gracefully at an operator's request."""
 
 from pathlib import Path
 
@@ -11,7 +11,7 @@ _SYSTEMD = Path("/run/systemd/system")
 
 
 async def shut_down(machine: Machine, reboot: bool) -> None:
-    """Ask systemd for it. Without systemd, write all data out and end the machine.
+    """Ask systemd to shut down. Without systemd, flush all data and stop the machine directly.
 
     Raises `HostError`.
     """

@@ -1,7 +1,7 @@
-"""Keeps holders ready for programs that will probably be started in a moment.
+"""Keeps spare supervisors ready for programs that will probably be started soon.
 
-A spare is forked, and has had the kernel read the program. It has no job, lock, record or cgroup,
-and ends when its line is closed.
+A spare is already forked, and has loaded the program into the page cache. It has no job, lock,
+record or cgroup, and exits when its connection is closed.
 """
 
 import asyncio
@@ -10,14 +10,17 @@ from contextlib import suppress
 from reconciler.adapters.linux.holders import ForkServer, Line
 from reconciler.ports.host import HostError, Workload
 
-MOST = 8
+MAX_SPARES = 8
 KEEP_S = 5.0
 WAIT_S = 0.5
 
 
 class SpareHolders:
-    """Spares by resource. One that hangs on a dead disk is never used, and keeps its place, so
-    that no more of them pile up."""
+    """The spare supervisors, by resource.
+
+    A spare that hangs on a dead disk is never used, but keeps its slot, so that no more of them
+    pile up.
+    """
 
     def __init__(self, fork_server: ForkServer) -> None:
         self._fork_server = fork_server
@@ -25,8 +28,8 @@ class SpareHolders:
         self._ready: dict[str, Line] = {}
 
     async def make(self, name: str, workload: Workload) -> None:
-        """Make a spare, unless there is one, or no room. It goes on if the caller gives up."""
-        if name not in self._keeping and len(self._keeping) < MOST:
+        """Create a spare, unless one exists or the limit is reached. Survives cancellation."""
+        if name not in self._keeping and len(self._keeping) < MAX_SPARES:
             over = asyncio.Event()
             self._keeping[name] = asyncio.create_task(self._keep(name, workload, over))
             self._keeping[name].add_done_callback(lambda _: self._keeping.pop(name))

@@ -11,9 +11,9 @@ from pathlib import Path
 
 from reconciler.decide.records.storage_facts import Device, FreeSpace, StorageFacts
 
-MOST_DEVICES = 256
-MOST_NAMES = 16
-MOST_FILE_SYSTEMS = 64
+MAX_DEVICES = 256
+MAX_NAMES = 16
+MAX_FILE_SYSTEMS = 64
 SECTOR = 512
 _UNREAL = ("loop", "ram", "zram", "sr", "fd")
 _NOT_DISKS = {"block", "bus", "char", "cpu", "dri", "fd", "hugepages", "input", "mqueue", "net"}
@@ -41,13 +41,13 @@ def storage(root: Path = Path("/")) -> StorageFacts:
         if entry.startswith(_UNREAL):
             continue
         path = f"/dev/{entry}"
-        known = (path, *sorted(names.get(path, ())))[:MOST_NAMES]
+        known = (path, *sorted(names.get(path, ())))[:MAX_NAMES]
         use = _use(root, entry, known, mounted, fstab, swaps)
         holds = _udev(root, entry).get("ID_FS_TYPE", "")
         devices.append(Device(names=known, size=_size(root, entry), use=use, holds=holds))
     return StorageFacts(
-        devices=tuple(devices[:MOST_DEVICES]),
-        free=tuple(_free(mounted, root))[:MOST_FILE_SYSTEMS],
+        devices=tuple(devices[:MAX_DEVICES]),
+        free=tuple(_free(mounted, root))[:MAX_FILE_SYSTEMS],
         fstab=tuple(sorted({directory for _, directory in fstab if directory.startswith("/")})),
     )
 

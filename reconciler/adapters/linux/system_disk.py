@@ -18,7 +18,7 @@ _STATES = {errno.ENOSPC: "is full", errno.EDQUOT: "is full", errno.EROFS: "is re
 
 
 class SystemDisk:
-    """`problems` names each directory that could not be written at the last check."""
+    """Checks the agent's directories. `problems` names those that were last found unwritable."""
 
     def __init__(self, directories: Sequence[Path], clock: Clock, events: Events) -> None:
         self._directories, self._clock, self._events = directories, clock, events

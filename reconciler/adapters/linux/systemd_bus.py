@@ -21,25 +21,28 @@ PROPERTIES = "org.freedesktop.DBus.Properties"
 _DAEMON = "org.freedesktop.DBus"
 
 ANSWER_TIMEOUT_S = 15.0
-"""For one call. A busy server must not fail a start by it, which has a time-out of its own."""
+"""Timeout for one call. It is generous, so that on a busy server the start timeout decides."""
 CONNECT_TIMEOUT_S = 3.0
 _STEPS_TO_NOTICE = 3
-"""Steps of the event loop until the end of a connection is noticed. Else we would write into it."""
+"""Event loop iterations needed to notice a closed connection before writing to it."""
 
 _CONNECTION_ERRORS = (OSError, EOFError, ValueError, DBusError)
 _RULES = (
-    # systemd was started again, and must be told once more that somebody listens.
+    # systemd was restarted, so subscribe to its signals again.
     f"type='signal',sender='{_DAEMON}',member='NameOwnerChanged',arg0='{SYSTEMD}'",
     f"type='signal',sender='{SYSTEMD}',path='{MANAGER}',member='Reloading'",
 )
 
 
 class Unreachable(HostError):
-    """systemd did not answer over D-Bus. It may have carried the request out all the same."""
+    """Raised when systemd does not respond over D-Bus.
+
+    It may still have carried out the request.
+    """
 
 
 class Refused(HostError):
-    """systemd refused a request. `name` is the name of its error."""
+    """Raised when systemd refuses a request. `name` is the name of its error."""
 
     def __init__(self, name: str, message: str) -> None:
         super().__init__(message)
@@ -61,7 +64,8 @@ class SystemdBus:
         self._rules: set[str] = set()
         self._connecting = asyncio.Lock()
         self.connection = 0
-        """The number of the present connection. systemd forgets with one what it was told on it."""
+        """The number of the current connection. systemd drops a connection's state when it closes.
+        """
         self._tasks: set[asyncio.Task[None]] = set()
 
     async def call(
@@ -74,7 +78,7 @@ class SystemdBus:
         timeout_s: float = ANSWER_TIMEOUT_S,
         check: Callable[[], None] | None = None,
     ) -> list[Any]:
-        """Return the answer's content. Raises `Unreachable`, and `Refused` if systemd says no.
+        """Return the response's content. Raises `Unreachable`, or `Refused` if systemd refuses.
 
         `check` is called right before the request is written, with no `await` between.
         """
@@ -104,7 +108,7 @@ class SystemdBus:
         return {name: value.value for name, value in found.items()}
 
     async def listen(self, *rules: str) -> None:
-        """Hear the signals that match these rules from now on, also after a lost connection."""
+        """Subscribe to the signals that match these rules, also after a reconnect."""
         new = [rule for rule in rules if rule not in self._rules]
         if new or self._bus is None or not self._bus.connected:
             try:
@@ -117,7 +121,7 @@ class SystemdBus:
                 raise Unreachable("D-Bus did not answer in time") from None
 
     def close(self) -> None:
-        """End the connection. systemd goes on with what it was asked for."""
+        """Close the connection. systemd continues the jobs that were requested."""
         bus, self._bus = self._bus, None
         for task in self._tasks:
             task.cancel()
@@ -125,7 +129,7 @@ class SystemdBus:
             bus.disconnect()
 
     async def _connected(self) -> MessageBus:
-        """Return at once, without a pause, if the connection is there."""
+        """Return the connection. If it already exists, this does not yield to other tasks."""
         if self._bus is not None and self._bus.connected:
             return self._bus
         async with self._connecting:
@@ -173,7 +177,7 @@ class SystemdBus:
             self._heard(str(message.path), str(message.member), message.body)
 
     async def _subscribe(self) -> None:
-        """Tell a new systemd that we listen. If that fails, the periodic look finds changes."""
+        """Subscribe to a restarted systemd. If that fails, periodic polling finds changes."""
         with suppress(HostError):
             await self.call("Subscribe")
         self._missed()
@@ -200,7 +204,7 @@ def _manager(member: str) -> Message:
 
 
 async def _ask(bus: MessageBus, request: Message) -> list[Any]:
-    """Return the content of the answer. The request is written before the first pause."""
+    """Return the response's content. The request is written before the first `await`."""
     try:
         answer = await bus.call(request)
     except _CONNECTION_ERRORS as error:

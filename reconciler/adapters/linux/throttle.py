@@ -1,6 +1,7 @@
-"""Lets only a few programs be launched at a time.
+"""Limits how many programs are launched at a time.
 
-Hundreds at once are no sooner done, and leave the agent's store client no time for its renewals.
+Launching hundreds at once is no faster, and leaves the agent's store client no CPU time for its
+lease renewals.
 """
 
 import asyncio
@@ -9,13 +10,13 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 AT_ONCE = 2 * (os.cpu_count() or 1)
-LONGEST_TURN_S = 0.5
+MAX_TURN_S = 0.5
 
 
 class Throttle:
-    """Hands out turns in order. A turn ends by itself, so a launch that hangs blocks no other."""
+    """Hands out slots in order. A slot expires by itself, so a hanging launch blocks no other."""
 
-    def __init__(self, at_once: int = AT_ONCE, longest_s: float = LONGEST_TURN_S) -> None:
+    def __init__(self, at_once: int = AT_ONCE, longest_s: float = MAX_TURN_S) -> None:
         self._free, self._longest_s = asyncio.Semaphore(at_once), longest_s
 
     @asynccontextmanager

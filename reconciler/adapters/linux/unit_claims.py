@@ -1,8 +1,8 @@
-"""The files below /run with which a resource holds units of systemd.
+"""The files below /run with which a resource claims systemd units.
 
-With the drop-in, systemd does not restart a unit by itself, and the unit finds the cluster's
-variables. The claim tells the next agent of this boot which resource started the unit, and at which
-epoch. It is written first and removed last.
+The drop-in stops systemd from restarting the unit, and passes the cluster's variables to it. The
+claim tells the next agent of this boot which resource started the unit, and at which epoch. The
+claim is written first and removed last.
 """
 
 from collections.abc import Mapping
@@ -72,7 +72,7 @@ class UnitClaims:
         """Remove all files of a resource, and return its claim."""
         claim = self.all().get(resource)
         try:
-            # The directories stay: systemd looks for units everywhere when one comes or goes.
+            # Keep the directories: systemd rescans all unit paths when one is created or removed.
             for path in self._units.glob(f"*.d/{MEMBER_DROP_IN.format(resource=resource)}"):
                 path.unlink(missing_ok=True)
             if claim is not None:
@@ -88,7 +88,7 @@ class UnitClaims:
         return self._directory / f"{resource}.env"
 
     def start_block(self, resource: str) -> Path:
-        """Return the file that the dead-man creates. While it exists, the units do not start."""
+        """Return the file that the dead-man switch creates to prevent the units from starting."""
         return self._directory / f"{resource}.blocked"
 
     def is_blocked(self, unit: str) -> bool:
@@ -146,7 +146,7 @@ class UnitClaims:
         ]
 
     def _unit_section(self, resource: str) -> str:
-        # At a shutdown the unit runs until its group was given away.
+        # At a shutdown the unit keeps running until its group was evacuated.
         return f"[Unit]\nBefore={DRAIN}\nConditionPathExists=!{self.start_block(resource)}\n"
 
     def _is_applied(self, resource: str, facts: Facts, timeouts: UnitTimeouts) -> bool:
@@ -183,7 +183,7 @@ def _member_services(units: UnitSet) -> list[str]:
 
 
 def _write(path: Path, text: str) -> bool:
-    """Leave an equal file untouched: systemd would ask people to have the units read again."""
+    """Write the file only if it differs, or systemd would warn that a reload is needed."""
     try:
         if path.exists() and path.read_text() == text:
             return False
@@ -199,7 +199,7 @@ def _not_noted(error: OSError) -> HostError:
 
 
 def _environment_file(variables: Mapping[str, str]) -> str:
-    """Return the variables as systemd reads them: in quotes, with a backslash before these."""
+    """Format the variables for systemd: quoted, with special characters escaped."""
     quoted = (
         (name, value.replace("\\", "\\\\").replace('"', '\\"').replace("$", "\\$"))
         for name, value in sorted(variables.items())

@@ -18,7 +18,7 @@ ENDS = (
 """The properties that tell how a unit ended."""
 
 _TOGETHER_US = 1_000_000
-"""Units that stop one after the other because of each other do so within this time."""
+"""Units that stop as a consequence of each other do so within this time."""
 
 _STOPPING = ("stop", "restart", "try-restart")
 _DOWN = ("inactive", "failed")
@@ -45,10 +45,10 @@ def state_of(active: str, job: str) -> UnitState:
 def was_asked_to_stop(facts: Mapping[str, Any]) -> bool:
     """Return whether an inactive unit ended because systemd was asked to stop it.
 
-    Then the unit began to stop before its main process ended, and not after it. A unit that stays
-    active without processes can only end this way. Of a unit without a main process this is not
-    known, so it counts as one that ended by itself. So does every unit that failed: systemd
-    also begins the stop after a missed watchdog or an OOM kill.
+    In that case the unit began to stop before its main process exited. A unit that stays active
+    without processes can only end this way. For a unit without a main process this is unknown, so
+    it counts as having ended by itself. So does every unit that failed, because systemd also begins
+    a stop after a missed watchdog or an OOM kill.
     """
     stopped_at = facts["ActiveExitTimestampMonotonic"]
     if not stopped_at or facts["Result"] != "success":
@@ -57,13 +57,13 @@ def was_asked_to_stop(facts: Mapping[str, Any]) -> bool:
 
 
 def was_killed(facts: Mapping[str, Any]) -> bool:
-    """Return whether systemd ran out of time and ended the unit by force."""
+    """Return whether systemd killed the unit after a timeout."""
     by_signal = (facts.get("ExecMainCode"), facts.get("ExecMainStatus"))
     return facts.get("Result") in ("timeout", "watchdog") or by_signal == (_KILLED, signal.SIGKILL)
 
 
 def ended_with(need: Mapping[str, Any], facts: Mapping[str, Any]) -> bool:
-    """Return whether a needed unit ended when this one was stopped.
+    """Return whether a required unit ended at the time when this one was stopped.
 
     One that had done its work long before, such as a script that prepares something, did not.
     """
@@ -85,7 +85,7 @@ def ended(facts: Mapping[str, Any]) -> str:
 
 
 def read_shown(output: str) -> dict[str, Any]:
-    """Return the properties that `systemctl show` prints, with numbers and truth values as such."""
+    """Parse the output of `systemctl show`, converting numbers and booleans."""
     words = {"yes": True, "no": False}
     pairs = (line.partition("=")[::2] for line in output.splitlines() if "=" in line)
     return {k: int(v) if v.isdecimal() else words.get(v, v) for k, v in pairs}
@@ -104,7 +104,7 @@ def cgroup_below(slice_name: str, unit: str) -> str:
 
 
 def path_of(unit: str) -> str:
-    """Return the D-Bus path of a unit, in which systemd writes most characters as numbers."""
+    """Return the D-Bus path of a unit, in which most special characters are hex-escaped."""
     shown = "".join(
         c if c.isascii() and (c.isalpha() or (c.isdigit() and place)) else f"_{ord(c):02x}"
         for place, c in enumerate(unit)
@@ -123,7 +123,7 @@ def closest_service(unit: str, names: Iterable[str]) -> str:
 
 
 def last_words(output: str) -> str:
-    """Return the last two lines of a service as the end of a sentence, or "".
+    """Return the last two lines of a service's output, to append to a message, or "".
 
     Many programs end with a summary, such as "test failed", and name the cause just before it.
     """

@@ -1,4 +1,4 @@
-"""Runs jobs of systemd, and waits for them and for changes of units."""
+"""Runs systemd jobs, and waits for them and for state changes of units."""
 
 import asyncio
 import time
@@ -13,8 +13,8 @@ from reconciler.adapters.linux.unit_facts import path_of
 from reconciler.adapters.linux.unit_set import Action, UnitSet
 from reconciler.ports.host import HostError
 
-LOOK_EVERY_S = 1.0
-"""A signal of systemd may be lost with the connection. Then the state is asked for this often."""
+POLL_INTERVAL_S = 1.0
+"""Polling interval for the state, because signals are lost when the connection breaks."""
 KEPT_RESULTS = 100
 MARGIN_S = 30.0
 """The time that a caller gets beyond the unit's timeout, to kill it and to collect the reason."""
@@ -49,13 +49,13 @@ class UnitJobs:
         *more: object,
         check: Callable[[], None] | None = None,
     ) -> str:
-        """Ask systemd to start or stop the unit. Return the result once it is done, as "done"."""
+        """Ask systemd to start or stop the unit. Return the job's result, such as "done"."""
         await self.listen([unit])
         signature = "ssa(sv)a(sa(sv))" if more else "ss"
         (job,) = await self.bus.call(member, signature, unit, mode, *more, check=check)
         while job not in self._results:
             with self.waiter([unit]) as waiter:
-                told, _ = await asyncio.wait({waiter}, timeout=LOOK_EVERY_S)
+                told, _ = await asyncio.wait({waiter}, timeout=POLL_INTERVAL_S)
             if not told and not await self._is_queued(unit, job):
                 return self._results.pop(job, "done")  # its signal was lost: the state will tell
         return self._results.pop(job)
@@ -65,7 +65,7 @@ class UnitJobs:
         try:
             ((found,),) = await self.bus.call("ListUnitsByNames", "as", [unit])
         except HostError:
-            await asyncio.sleep(LOOK_EVERY_S / 10)
+            await asyncio.sleep(POLL_INTERVAL_S / 10)
             return True
         return bool(found[9] == job)
 
@@ -103,7 +103,7 @@ class UnitJobs:
                 waiter.set_result(None)
 
     def _wake_all(self) -> None:
-        """Let everybody look again: signals may have been lost."""
+        """Wake all waiters to check again, because signals may have been lost."""
         for unit in tuple(self._waiters):
             self.wake(unit)
 
@@ -125,11 +125,11 @@ async def finishes(
         await asyncio.wait({work}, timeout=wait_s)
         if work.done() or not limit_s:
             break
-        wait_s = LOOK_EVERY_S
+        wait_s = POLL_INTERVAL_S
         try:
             if not (await read()).is_in_time(action, limit_s):
                 # One unit may just have finished, and the next one not yet begun.
-                await asyncio.wait({work}, timeout=min(limit_s, LOOK_EVERY_S))
+                await asyncio.wait({work}, timeout=min(limit_s, POLL_INTERVAL_S))
                 if work.done() or not (await read()).is_in_time(action, limit_s):
                     break
             confirmed = now()
@@ -140,7 +140,7 @@ async def finishes(
 
 
 def _rules(unit: str) -> tuple[str, str]:
-    """Return what D-Bus is asked to pass on of a unit: its changes, and the ends of its jobs."""
+    """Return the D-Bus match rules for a unit's changes and the ends of its jobs."""
     sender = f"type='signal',sender='{SYSTEMD}'"
     return (
         f"{sender},path='{path_of(unit)}',member='PropertiesChanged'",

@@ -1,4 +1,4 @@
-"""Finds out why the cluster cannot manage a unit of systemd."""
+"""Finds out why the cluster cannot manage a systemd unit."""
 
 import asyncio
 from collections.abc import Mapping
@@ -19,12 +19,12 @@ UNIT_FILES = (
 )
 """Where systemd finds units, below the root directory."""
 
-MOST_STARTERS = 40
+MAX_STARTERS = 40
 _STARTERS = ("RequiredBy", "WantedBy", "BoundBy", "TriggeredBy")
 
 
 async def find_obstacle(bus: SystemdBus, root: Path, unit: str) -> UnitObstacle | None:
-    """Return the gravest obstacle, or None. `root` is the server's root directory."""
+    """Return the most serious obstacle, or None. `root` is the server's root directory."""
     facts = await read_unit(bus, unit)
     if facts["LoadState"] == "not-found":
         names = await asyncio.to_thread(_services, root)
@@ -56,7 +56,7 @@ def _services(root: Path) -> set[str]:
 async def _starter_at_boot(bus: SystemdBus, unit: str, facts: Mapping[str, Any]) -> str:
     """Return the unit that starts this one at boot, maybe itself, or ""."""
     seen, waiting = {unit}, [unit]
-    while waiting and len(seen) <= MOST_STARTERS:
+    while waiting and len(seen) <= MAX_STARTERS:
         name = waiting.pop(0)
         found = facts if name == unit else await bus.get(path_of(name), "Unit")
         if str(found["UnitFileState"]).startswith("enabled"):

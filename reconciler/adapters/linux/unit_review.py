@@ -1,4 +1,4 @@
-"""Reads from a service's units what the cluster cannot cover, and which users run it. Pure."""
+"""Finds in a service's units what the cluster cannot track, and which users run it. Pure."""
 
 import re
 from collections.abc import Iterator
@@ -24,7 +24,7 @@ _SWITCHES_TO = {"pg_ctlcluster": "postgres", "mysqld_safe": "mysql", "mariadbd-s
 
 
 def review(units: UnitSet) -> UnitReview:
-    """Return the gaps and users of a service."""
+    """Return what the cluster cannot track of a service, and the users that run it."""
     services = {name: f for name, f in units.facts.items() if name.endswith(".service")}
     gaps = [gap for name, facts in services.items() for gap in _escapes(name, facts)]
     if units.is_umbrella and not gaps:

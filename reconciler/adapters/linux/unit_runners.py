@@ -1,7 +1,7 @@
-"""Runs programs in units of systemd that exist for one run only (`ports.host.Runners`).
+"""Runs programs in transient systemd units (`ports.host.Runners`).
 
-systemd holds the program, and keeps its output in the journal. What was started is claimed as the
-units of services are.
+systemd supervises the program, and keeps its output in the journal. The units are claimed in the
+same way as those of services.
 """
 
 import asyncio
@@ -22,7 +22,7 @@ _NOT_EXECUTED = range(200, 244)
 
 
 class UnitRunners:
-    """The programs with a unit of their own."""
+    """The programs that run in their own transient unit."""
 
     def __init__(self, units: LinuxUnits) -> None:
         self._units = units
@@ -36,7 +36,7 @@ class UnitRunners:
             raise HostError("this server does not run systemd, which `runtime: unit` needs")
 
     async def warm_up(self, name: str, workload: Workload) -> None:
-        """Do nothing, because systemd forks."""
+        """Do nothing, because systemd starts the process and there is nothing to prepare."""
 
     async def observe(self, name: str) -> RunnerView:
         claim = self._claim(name)
@@ -108,7 +108,7 @@ class UnitRunners:
         return claim if claim is not None and claim.unit == _unit_of(name) else None
 
     async def _ask_to_end(self, claim: UnitClaim, plan: StopPlan) -> None:
-        """Run the stop command as the program was run. Give the program time to end by itself."""
+        """Run the stop command like the program itself, and give the program time to exit."""
         end = asyncio.get_running_loop().time() + plan.grace_s / 2
         code = await self._units.run_beside(claim.unit, plan.command, plan.grace_s)
         if code and plan.must_succeed:
@@ -171,7 +171,8 @@ def _properties(workload: Workload, variables: str) -> list[tuple[str, Variant]]
     if workload.group is not None:
         found.append(("Group", Variant("s", workload.group)))
     if workload.keep_after_exit:
-        # What a program leaves running may stay, whatever its exit code: the type judges that.
+        # Leftover processes may stay, whatever the program's exit code. The resource type decides
+        # about them.
         codes = [code for code in range(1, 256) if code not in _NOT_EXECUTED]
         found.append(("RemainAfterExit", Variant("b", True)))
         found.append(("SuccessExitStatus", Variant("(aiai)", [codes, []])))

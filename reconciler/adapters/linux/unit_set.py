@@ -56,7 +56,7 @@ class UnitSet:
 
     @property
     def is_umbrella(self) -> bool:
-        """Whether the named unit stays active without a process, so that its state says nothing."""
+        """Whether the named unit stays active without a process, so its state is meaningless."""
         return bool(self.facts[self.root]["RemainAfterExit"])
 
     @property
@@ -107,7 +107,7 @@ class UnitSet:
         )
 
     def stop_order(self) -> list[list[str]]:
-        """Return the running units but for triggers, in the steps in which systemd stops them."""
+        """Return the running units except triggers, grouped in systemd's stop order."""
         left, steps = [name for name in self.running if name not in self.triggers], []
         while left:
             step = [n for n in left if set(self.facts[n]["Before"]).isdisjoint(left)] or left

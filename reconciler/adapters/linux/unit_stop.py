@@ -20,14 +20,17 @@ from reconciler.runner import cgroup
 KILL_S = 5.0
 ROUNDS = 3
 """A trigger may start a member just before it is stopped itself."""
-_LOOK_S = 0.01
+_POLL_INTERVAL_S = 0.01
 _NOT_LOADED = 5  # exit code of systemctl
 
 Systemctl = Callable[..., Awaitable[tuple[int, str]]]
 
 
 class UnitStop:
-    """One stop. `directory` maps a cgroup's name to its path; `killed` collects the result."""
+    """One stop of a service.
+
+    `directory` maps a cgroup to its path; `killed` collects the result.
+    """
 
     def __init__(
         self,
@@ -172,7 +175,7 @@ def processes_in(place: str) -> set[int]:
 
 async def _end_all_in(place: str, unit: str) -> None:
     """Kill what is left in the cgroup of a unit. Return when nothing is."""
-    looks = round(KILL_S / _LOOK_S)  # counted, so that a stall does not use up the time
+    looks = round(KILL_S / _POLL_INTERVAL_S)  # counted, so that a stall does not use up the time
     while pids := processes_in(place):
         if not cgroup.kill(place):
             for pid in pids:
@@ -181,4 +184,4 @@ async def _end_all_in(place: str, unit: str) -> None:
         if (looks := looks - 1) < 0:
             named = ", ".join(map(str, sorted(pids)))
             raise HostError(f"processes of {unit} do not end: {named}")
-        await asyncio.sleep(_LOOK_S)
+        await asyncio.sleep(_POLL_INTERVAL_S)

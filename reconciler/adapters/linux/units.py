@@ -1,6 +1,6 @@
 """The services that systemd manages on this server (`ports.units.Units`).
 
-A service is a set of units (`unit_set`), which a resource holds by a claim (`unit_claims`).
+A service is a set of units (`unit_set`), which a resource owns through a claim (`unit_claims`).
 """
 
 import asyncio
@@ -29,7 +29,7 @@ from reconciler.adapters.linux.unit_facts import (
     state_of,
     was_asked_to_stop,
 )
-from reconciler.adapters.linux.unit_jobs import LOOK_EVERY_S, MARGIN_S, UnitJobs, finishes
+from reconciler.adapters.linux.unit_jobs import MARGIN_S, POLL_INTERVAL_S, UnitJobs, finishes
 from reconciler.adapters.linux.unit_obstacles import UNIT_DIRECTORY, find_obstacle
 from reconciler.adapters.linux.unit_review import review
 from reconciler.adapters.linux.unit_set import UnitSet, has_job, read_set, read_unit
@@ -53,7 +53,7 @@ from reconciler.runner import cgroup
 RELOAD_TIMEOUT_S = 60.0
 JOURNAL_S = 2.0
 JOURNAL_LOOKS = 4
-JOURNAL_PAUSE_S = 0.1
+JOURNAL_DELAY_S = 0.1
 
 _NEEDS = ("Requires", "BindsTo")
 _SHOWN = ("ActiveState", "Job", "ControlGroup", *ENDS)
@@ -61,7 +61,7 @@ _SHOWN = ("ActiveState", "Job", "ControlGroup", *ENDS)
 
 @dataclass(frozen=True, slots=True)
 class SystemdPlaces:
-    """Where this server's systemd is reached. `command` is what `systemctl` is run with."""
+    """The addresses and paths of this server's systemd. `command` is how `systemctl` is run."""
 
     bus: str = "unix:path=/run/dbus/system_bus_socket"
     units: Path = Path("/", UNIT_DIRECTORY)
@@ -70,7 +70,7 @@ class SystemdPlaces:
 
 
 class LinuxUnits:
-    """The units of this server. Nothing is connected before the first question about a unit."""
+    """The units of this server. The connection to systemd is opened on first use."""
 
     def __init__(self, run_directory: Path, places: SystemdPlaces | None = None) -> None:
         self._places = places or SystemdPlaces()
@@ -143,13 +143,13 @@ class LinuxUnits:
         return UnitClaim(units.root, epoch, own, places, tuple(sorted(watched)), stop_s)
 
     async def _forget_unit(self, unit: str) -> None:
-        """Let systemd forget a stopped unit, and how it ended."""
+        """Let systemd discard a stopped unit, together with its exit status."""
         for member in ("ResetFailedUnit", "UnrefUnit"):
             with suppress(HostError):  # without a connection it is forgotten anyway
                 await self._bus.call(member, "s", unit)
 
     def variables(self, resource: str) -> Path:
-        """Return the file with the variables of what the resource starts."""
+        """Return the environment file for the units that the resource starts."""
         return self._claims.variables(resource)
 
     def start_block(self, resource: str) -> Path:
@@ -225,7 +225,7 @@ class LinuxUnits:
         if state is UnitState.ACTIVE:
             self._packages.forget(unit)
         if (active, job) == ("deactivating", "stop") and self._is_held(unit):
-            # A package script that stops the unit is certain to be running only now.
+            # Check now, because a package script that stops the unit may have exited later.
             await self._upgrade(unit, await self._bus.get(path_of(unit), "Unit"))
         if state is not UnitState.INACTIVE:
             return UnitView(state, doing=job)
@@ -235,7 +235,7 @@ class LinuxUnits:
         if is_member and active != "failed" and facts["TriggeredBy"]:
             return UnitView(UnitState.ACTIVE)  # it is idle, and starts on demand
         view = UnitView(state, left=len(processes_in(self._cgroup(facts["ControlGroup"]))))
-        # Of a unit that nobody holds, systemd knows no end.
+        # systemd discards the exit status of a unit that nobody references.
         is_known = self._is_held(unit) or active == "failed"
         if not is_known and self._claims.of_unit(unit):
             # The same upgrade may have restarted the agent or D-Bus.
@@ -243,7 +243,7 @@ class LinuxUnits:
         return await self._with_cause(view, unit, facts) if is_known else view
 
     async def _with_cause(self, view: UnitView, unit: str, facts: Mapping[str, Any]) -> UnitView:
-        """Add why a unit is inactive. Nobody asked for it unless a job brought it down."""
+        """Add why a unit is inactive. It counts as stopped on request only if a job stopped it."""
         down_at = facts.get("InactiveEnterTimestampMonotonic", 0)
         had_job = self._jobs.finished_since(unit, down_at)
         # A program may exit with an error when it is stopped, but that job was no failed start.
@@ -262,7 +262,7 @@ class LinuxUnits:
         return await self._packages.upgrade(unit, facts.get("ActiveExitTimestamp", 0) / 1e6)
 
     async def _look_by_command(self, unit: str) -> UnitView:
-        """Ask `systemctl`, which reaches systemd without D-Bus."""
+        """Read the unit's state with `systemctl`, which reaches systemd without D-Bus."""
         names = f"--property={','.join(_SHOWN)}"
         code, output = await self._systemctl(ANSWER_TIMEOUT_S, "show", names, "--", unit)
         if code:
@@ -301,7 +301,7 @@ class LinuxUnits:
             while not waiter.done():
                 # The end of a package upgrade sends no signal.
                 is_upgraded = self._packages.was_running(names)
-                await asyncio.wait({waiter}, timeout=LOOK_EVERY_S)
+                await asyncio.wait({waiter}, timeout=POLL_INTERVAL_S)
                 if is_upgraded:
                     return
 
@@ -340,7 +340,7 @@ class LinuxUnits:
             await self._forget_unit(beside)
 
     async def _hold(self, unit: str) -> None:
-        """Let systemd remember how the unit ends. It forgets a stopped unit that nobody holds."""
+        """Keep a reference to the unit, or systemd discards its exit status when it stops."""
         if not self._is_held(unit):
             await self._bus.call("RefUnit", "s", unit)
             self._held[unit] = self._bus.connection
@@ -358,7 +358,7 @@ class LinuxUnits:
     async def obstacle(self, unit: str) -> UnitObstacle | None:
         if not self.has_systemd:
             return UnitObstacle(Obstacle.NO_SYSTEMD, unit)
-        # Held meanwhile: systemd would read the unit again for each question.
+        # Keep a reference meanwhile, or systemd would load the unit again for each query.
         with suppress(Refused):  # it is missing or masked
             await self._bus.call("RefUnit", "s", unit)
         try:
@@ -423,7 +423,7 @@ class LinuxUnits:
                 units = await self._set(root)
                 if not any(has_job(units.facts[name]) for name in units.workers):
                     break
-                await asyncio.wait({waiter}, timeout=LOOK_EVERY_S)
+                await asyncio.wait({waiter}, timeout=POLL_INTERVAL_S)
         for name in units.started_workers:
             if units.facts[name]["ActiveState"] == "failed":
                 return name, "failed"
@@ -474,7 +474,8 @@ class LinuxUnits:
         """Return the end of what the unit wrote to the journal since its last start, or ""."""
         try:
             facts = await self._bus.get(path_of(unit), "Unit")
-            # Not by the run's id: the journal does not know that of a program that ended at once.
+            # Do not filter by invocation ID: the journal lacks it for a program that exited at
+            # once.
             since = f"--since=@{facts['InactiveExitTimestamp'] // 1_000_000}"
             options = ("--quiet", "--no-pager", "--output=cat", "--lines=30", since)
             words = (*self._places.command, "journalctl", *options, f"_SYSTEMD_UNIT={unit}")
@@ -482,7 +483,7 @@ class LinuxUnits:
                 code, output = await run(words, JOURNAL_S, limit=4000)
                 if output or code:
                     break
-                await asyncio.sleep(JOURNAL_PAUSE_S)  # it may still be on its way
+                await asyncio.sleep(JOURNAL_DELAY_S)  # it may still be on its way
         except HostError:
             return ""
         return "" if code else output
@@ -490,7 +491,7 @@ class LinuxUnits:
     async def _apply_drop_ins(
         self, resource: str, units: UnitSet, timeouts: UnitTimeouts
     ) -> UnitSet:
-        """Let systemd read all units again, unless it knows the drop-ins. Return the new set."""
+        """Reload systemd, unless it has already read the drop-ins. Return the new set."""
         if self._claims.unapplied(resource, units, timeouts):
             patience.extend(RELOAD_TIMEOUT_S + MARGIN_S)
             async with self._reloading:
@@ -526,7 +527,7 @@ class LinuxUnits:
         try:
             await stop.run(grace_s)
         except Unreachable:
-            # Without D-Bus, too, a stop must work: one that fails costs the server.
+            # A stop must work without D-Bus too, because a failed stop resets the server.
             claim = self._claims.of_unit(unit) or UnitClaim(unit, 0)
             await stop.run_by_command(self._systemctl, claim, self._claims.foreign(unit), grace_s)
         return tuple(sorted(stop.killed))

@@ -106,14 +106,15 @@ class LinuxVirtualMachines:
 
     async def load_certificates(self, name: str, end: Literal["client", "server"]) -> None:
         await self.unload_certificates(name)
-        # Beside the machine's own directory, where its user could put links in the way.
+        # Keep this outside the machine's own directory, where its user could plant symlinks.
         directory = self._root / f"{name}.tls"
         properties = {
             "dir": f"../{directory.name}",  # its user can't see the directories above
             "endpoint": end,
             "verify-peer": True,
             "priority": PRIORITY,
-            # It wants a usage that only RSA keys need, and says nothing about the peer.
+            # The sanity check requires a key usage that only RSA keys need, and does not verify the
+            # peer.
             "sanity-check": False,
         }
         named = {"qom-type": "tls-creds-x509", "id": CERTIFICATES}
@@ -126,7 +127,7 @@ class LinuxVirtualMachines:
             shutil.rmtree(directory, ignore_errors=True)
 
     def _copy_certificates(self, directory: Path, end: str, machine: Path) -> None:
-        """Copy them under the names that QEMU looks for, readable by its user only."""
+        """Copy the certificates under the names that QEMU expects, readable only by its user."""
         if self._pki is None:
             raise HostError("there are no certificates to encrypt the copy with")
         shutil.rmtree(directory, ignore_errors=True)
@@ -220,11 +221,11 @@ class LinuxVirtualMachines:
 
 
 async def _connect(path: str) -> socket.socket:
-    """Connect as soon as there is room. Raises `OSError` if nobody listens.
+    """Connect as soon as the socket's backlog has room. Raises `OSError` if nobody listens.
 
-    Two clients can wait for a QEMU that is slow, and those that gave up still count. A third one is
-    refused for the moment, which asyncio would take for a connection that ends at once: as if there
-    were no QEMU.
+    Two clients can wait for a slow QEMU, including those that gave up. A third one is temporarily
+    refused, which asyncio would report as a connection that closes at once, as if there were no
+    QEMU.
     """
     while True:
         connection = socket.socket(socket.AF_UNIX)
@@ -249,7 +250,7 @@ class _Gone(HostError):
 
 
 class _Line(json_lines.Stream):
-    """One connection: requests and answers, with events in between."""
+    """One connection to QEMU, which carries requests, responses and events."""
 
     def attach(self, descriptor: int) -> None:
         """Send a descriptor, which QEMU keeps for the next request."""

@@ -7,7 +7,7 @@ from reconciler.adapters.linux.command import run
 from reconciler.ports.host import HostError
 
 TIMEOUT_S = 300.0
-"""The program runs at the lowest priority."""
+"""A generous timeout, because the program runs at the lowest priority."""
 
 
 async def describe_vocabulary() -> bytes:

@@ -1,4 +1,4 @@
-"""Loop devices, checks and mounts with the usual programs (`ports.volumes.Volumes`)."""
+"""Manages loop devices, checks and mounts with the standard tools (`ports.volumes.Volumes`)."""
 
 import asyncio
 import os
@@ -28,7 +28,7 @@ from reconciler.ports.volumes import UNMOUNT_LIMIT_S, FileSystem, HiddenMount, M
 
 _T = TypeVar("_T")
 _LOOKERS = ThreadPoolExecutor(4, "mounts")
-"""Threads of their own, because reading about a process that hangs may hang too."""
+"""A dedicated thread pool, because inspecting a hanging process may hang too."""
 
 KILL_LIMIT_S = 3.0
 FREE_LIMIT_S, FREE_LOOKS = 5.0, 100
@@ -268,7 +268,7 @@ def _elsewhere(directory: str) -> str | None:
 
 
 def _close_late(attaching: "asyncio.Future[tuple[str, int]]") -> None:
-    """Close a device that nobody waits for any more. Otherwise it would keep its lock for ever."""
+    """Close a device whose caller has given up. Otherwise it would keep its lock forever."""
     if not attaching.cancelled() and attaching.exception() is None:
         os.close(attaching.result()[1])
 

@@ -1,9 +1,10 @@
-"""The open descriptor of this server's hardware watchdog, which the supervisor keeps.
+"""Keeps this server's hardware watchdog open across agent restarts.
 
-The agent creates one `WatchdogKeeper`, and passes its descriptor to the pulse, which feeds the
-device. systemd keeps the descriptor during a restart of the agent (its file descriptor store), but
-not after a stop. Then the pulse, which outlives the agent, still has it, and the next agent borrows
-it from there. Closing the device would feed or disarm it, and it cannot be opened twice.
+The agent creates one `WatchdogKeeper`, and passes its descriptor to the heartbeat daemon, which
+feeds the device. systemd keeps the descriptor during a restart of the agent (its file descriptor
+store), but not after a stop. In that case the heartbeat daemon, which outlives the agent, still has
+it, and the next agent borrows it from there. Closing the device would feed or disarm it, and it
+cannot be opened twice.
 """
 
 import os
@@ -21,7 +22,7 @@ _CONNECT_S = 1.0
 _CLASS = Path("/sys/class/watchdog")
 _MISC_MAJOR = 10
 _SOFTDOG = "Software Watchdog"
-_TCO_LEAST_S = 3  # four ticks of 0.6 s; some versions need more
+_TCO_MIN_S = 3  # four ticks of 0.6 s; some versions need more
 
 
 class WatchdogKeeper:
@@ -41,7 +42,7 @@ class WatchdogKeeper:
         return self._descriptor
 
     def adopt(self, descriptor: int) -> None:
-        """Continue with a device that a pulse has held. This object owns the descriptor."""
+        """Take over a descriptor from the heartbeat daemon. This object then owns it."""
         self.forget()
         self._descriptor = descriptor
         keep_descriptor(_NAME, descriptor)
@@ -56,12 +57,12 @@ class WatchdogKeeper:
 
     @property
     def is_virtual(self) -> bool:
-        """Whether it is paused with a virtual machine. A stand-in behind a socket is not."""
+        """Whether the watchdog pauses with a virtual machine. A stand-in on a socket does not."""
         return self._descriptor is not None and not self.is_hardware and bool(hypervisor())
 
     @property
     def turns(self) -> int:
-        """How often the device may count down before it resets; 1 while it is not open."""
+        """How many timeouts the device needs before it resets; 1 while it is not open."""
         return 1 if self._descriptor is None else KernelWatchdog(self._descriptor).turns
 
     def forget(self) -> None:
@@ -82,11 +83,11 @@ def least_time_out(device: str, known: Path = _CLASS) -> float:
         least = int((folder / "min_timeout").read_text())
     except (OSError, ValueError):
         return 0.0
-    return 2.0 * max(least, _TCO_LEAST_S) if identity in TWO_TURNS else float(least)
+    return 2.0 * max(least, _TCO_MIN_S) if identity in TWO_TURNS else float(least)
 
 
 def turns_of(device: str, known: Path = _CLASS) -> int:
-    """Return how often the device may count down before it resets, without opening it."""
+    """Return how many timeouts the device needs before it resets, without opening it."""
     try:
         identity = (_folder(device, known) / "identity").read_text().strip()
     except (OSError, ValueError):
@@ -109,7 +110,7 @@ def _open(path: Path) -> int:
 
 
 def _inherited() -> int | None:
-    """Return the descriptor that the supervisor kept from the previous agent (sd_listen_fds)."""
+    """Return the descriptor that systemd kept from the previous agent (sd_listen_fds)."""
     if os.environ.get("LISTEN_PID") != str(os.getpid()):
         return None
     names = os.environ.get("LISTEN_FDNAMES", "").split(":")
@@ -121,7 +122,7 @@ def _inherited() -> int | None:
 
 
 def is_hardware(descriptor: int, root: Path = Path("/")) -> bool:
-    """Return whether this watchdog surely runs on while the machine stands still.
+    """Return whether this watchdog certainly keeps running while the machine is frozen.
 
     That of a virtual machine is paused with it, and `softdog` hangs with the kernel. Only x86
     reliably reports a hypervisor. A stand-in behind a socket runs outside the machine.

@@ -19,7 +19,7 @@ CLOSE_S = 2.0
 
 
 async def scan(disk: str, begin: int, end: int | None) -> Scanned:
-    """Do one step. Raises `HostError`."""
+    """Scan the next part of the range. Raises `HostError`."""
     step = asyncio.ensure_future(asyncio.to_thread(_step, disk, begin, end))
     step.add_done_callback(lambda done: done.cancelled() or done.exception())
     try:
@@ -49,7 +49,7 @@ def _step(path: str, begin: int, end: int | None) -> Scanned:
 
 
 class _Uncached(OsBlockFile):
-    """Reads past the page cache, which does not show what another server has written."""
+    """Reads with direct I/O, since the page cache does not show what another server has written."""
 
     def __init__(self, path: str) -> None:
         fd = open_uncached(path)

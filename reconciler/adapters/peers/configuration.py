@@ -1,4 +1,4 @@
-"""What the agent sends to its pulse: paths, timing, keys, and what to end in an emergency."""
+"""What the agent sends to its heartbeat daemon: paths, timing, keys, and the kill list."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import asdict, dataclass, field
@@ -12,11 +12,11 @@ KillEntry = dict[str, Any]
 
 @dataclass(frozen=True, slots=True)
 class PulseConfiguration:
-    """The configuration of the pulse. Times are in seconds.
+    """The configuration of the heartbeat daemon. Times are in seconds.
 
-    `keys` are hexadecimal, newest first, and never appear in our texts. `dead_man` is the deadline
-    D. `session_ttl` is the TTL of the session's lease, which only pulses of older versions require.
-    `confirm_within` is how long groups run on after the contact with the other servers was lost,
+    `keys` are hexadecimal, newest first, and never appear in messages. `dead_man` is the deadline
+    D. `session_ttl` is the TTL of the session's lease, which only older daemons require.
+    `confirm_within` is how long groups keep running after contact with the other servers was lost,
     unless the store confirms them; with 0 they are never frozen. For `neighbours` see
     `pulse.neighbours`.
     """

@@ -1,10 +1,10 @@
-"""The agent's link to the pulse process (`ports.peers.Peers`).
+"""The agent's connection to the heartbeat daemon (`ports.peers.Peers`).
 
 The agent creates one and runs `run()`.
 
-It connects, configures the pulse, and repeats everything after a reconnect. It starts a pulse if
-there is none, and replaces one that hangs. Closing it leaves the pulse alive, so that the
-heartbeats of this server continue while the agent restarts.
+It connects, configures the daemon, and repeats everything after a reconnect. It starts a daemon if
+there is none, and replaces one that hangs. Closing it leaves the daemon running, so that this
+server's heartbeats continue while the agent restarts.
 """
 
 import asyncio
@@ -45,17 +45,17 @@ from reconciler.pulse.link import receive_message
 _CHECK_EVERY_S = 0.25
 _RETRY_S = 0.1
 _START_S = 5.0
-_LONGEST_PAUSE_S = 2.0
+_MAX_BACKOFF_S = 2.0
 _REARM_S = 0.5
 _HANG_FACTOR = 2  # a pulse that is silent for twice as long as promised will not recover
 
 
 class PulseError(Exception):
-    """The pulse cannot be started, or refuses a message. The text is one sentence."""
+    """The heartbeat daemon cannot be started, or refuses a message. The text is one sentence."""
 
 
 class LentWatchdog:
-    """Hands the open watchdog descriptor from a surviving pulse to a restarted agent.
+    """Passes the open watchdog descriptor from a running heartbeat daemon to a restarted agent.
 
     `asked` is set once this connection has sent its request.
     """
@@ -75,18 +75,18 @@ class LentWatchdog:
         return self._descriptors.pop() if self._descriptors else None
 
     def forget(self) -> None:
-        """Close what nobody took, because the connection has ended."""
+        """Close unclaimed descriptors, because the connection has ended."""
         while (descriptor := self.take()) is not None:
             os.close(descriptor)
         self.asked = False
 
 
 class PulsePeers:
-    """The link to the pulse.
+    """The connection to the heartbeat daemon.
 
-    `socket_path` is the pulse's socket, and `state_path` the file with its state. `log_path` is its
-    log; by default it uses our standard error. `heard_again` is called when a server is heard on a
-    path on which it was silent.
+    `socket_path` is the daemon's socket, and `state_path` its state file. `log_path` is its log; by
+    default it uses our standard error. `heard_again` is called when a server's heartbeats resume on
+    a path.
     """
 
     def __init__(
@@ -130,7 +130,7 @@ class PulsePeers:
     # -- the port -------------------------------------------------------------------------------
 
     def view(self) -> PeersView:
-        """Return the newest view. `pulse_alive` is judged now."""
+        """Return the newest view, with `pulse_alive` evaluated now."""
         alive, paused = self._is_alive(), self._status.paused
         if (alive, paused) != (self._view.pulse_alive, self._view.paused):
             self._view = replace(self._view, pulse_alive=alive, paused=paused)
@@ -159,22 +159,22 @@ class PulsePeers:
     def stretch(self, hold: str, until: float) -> None:
         """See `ports.peers.Peers.stretch`.
 
-        Not repeated: the next view shows whether it is needed.
+        It is not resent after a reconnect: the next view shows whether it is needed.
         """
         self._send({"op": "stretch", "hold": hold, "until": until})
 
     def confirm(self, groups: Sequence[str], sent_at: float) -> None:
-        """See `ports.peers.Peers.confirm`. Not repeated, because it is only valid for a moment."""
+        """See `ports.peers.Peers.confirm`. It is valid only briefly, so it is never resent."""
         self._send({"op": "confirm", "groups": list(groups), "sent_at": sent_at})
 
     def end_frozen(self, groups: Sequence[str]) -> None:
-        """See `ports.peers.Peers.end_frozen`. Not repeated: the view shows what is still frozen."""
+        """See `ports.peers.Peers.end_frozen`. Never resent: the view shows what is still frozen."""
         self._send({"op": "end-frozen", "groups": list(groups)})
 
     # -- beyond the port ------------------------------------------------------------------------
 
     def configure(self, configuration: PulseConfiguration) -> None:
-        """Configure the pulse. This is repeated after each reconnect."""
+        """Configure the heartbeat daemon. This is repeated after each reconnect."""
         same = configuration == self._configuration and self._refusal is None
         if same and self._configured.is_set():
             return  # otherwise each `apply` would make the pulse look dead for a moment
@@ -184,23 +184,24 @@ class PulsePeers:
         self._send(configuration.message())
 
     def register(self, entries: Sequence[KillEntry]) -> None:
-        """Replace the list of what the dead-man ends (see `configuration.kill_*`)."""
+        """Replace the kill list of the dead-man switch (see `configuration.kill_*`)."""
         self._kill_list = list(entries)
         self._send({"op": "register-kill", "entries": self._kill_list})
 
     def arm(self, descriptor: int, timeout_s: float, stall_s: float = 0.0) -> None:
-        """Let the pulse feed this watchdog. This is repeated after each reconnect.
+        """Let the heartbeat daemon feed this watchdog. This is repeated after each reconnect.
 
-        The descriptor remains ours: while we hold it, the device stays open even if the pulse ends.
+        The descriptor remains ours: while we hold it, the device stays open even if the daemon
+        exits.
         """
         self._watchdog = descriptor, timeout_s, stall_s
         self._send_watchdog()
 
     def borrow_watchdog(self) -> int | None:
-        """Return the device that the pulse feeds, as a descriptor that the caller owns.
+        """Return the watchdog that the daemon feeds, as a descriptor that the caller owns.
 
-        This is None until the pulse has answered, and for ever if it has none. Ask again at the
-        next look.
+        This is None until the daemon has responded, and always if it has no watchdog. Try again at
+        the next poll.
         """
         if not self._lent.asked and self._socket is not None:
             self._lent.asked = True
@@ -213,15 +214,15 @@ class PulsePeers:
         self._send({"op": "hold", "hold": wanted})
 
     def set_self_fencing(self, wanted: bool) -> None:
-        """See `ports.peers.Peers.set_self_fencing`. Not repeated: a new pulse inherits it."""
+        """See `ports.peers.Peers.set_self_fencing`. Never resent: a new daemon inherits it."""
         self._send({"op": "self-fencing", "wanted": wanted})
 
     def status(self) -> PulseStatus:
-        """Return what the pulse last reported about itself."""
+        """Return what the heartbeat daemon last reported about itself."""
         return self._status
 
     async def ready(self, timeout_s: float = _START_S) -> None:
-        """Return once a pulse uses our configuration. Needs `run()`. Raises `PulseError`."""
+        """Wait until the daemon uses our configuration. Needs `run()`. Raises `PulseError`."""
         try:
             await asyncio.wait_for(self._configured.wait(), timeout_s)
         except TimeoutError:
@@ -232,7 +233,7 @@ class PulsePeers:
     # -- supervision ----------------------------------------------------------------------------
 
     async def run(self) -> None:
-        """Keep a working pulse connected, for ever. Cancel this to stop; the pulse stays."""
+        """Stay connected to a working daemon until cancelled. The daemon then keeps running."""
         pause = _RETRY_S
         try:
             while True:
@@ -242,7 +243,7 @@ class PulsePeers:
                     await self._supervise()
                 except OSError as error:
                     self._emit("pulse_unreachable", reason=str(error))
-                    pause = min(pause * 2, _LONGEST_PAUSE_S)
+                    pause = min(pause * 2, _MAX_BACKOFF_S)
                 self._disconnect()
                 self._notice()
                 await asyncio.sleep(pause * secrets.SystemRandom().uniform(0.5, 1.0))
@@ -250,7 +251,7 @@ class PulsePeers:
             self._disconnect()
 
     async def stop_pulse(self, timeout_s: float = _START_S) -> None:
-        """End the pulse too, because this server leaves. Call this after `run()` was cancelled."""
+        """Stop the daemon because this server leaves. Call this after cancelling `run()`."""
         try:
             sock = try_connect(self._socket_path)
         except OSError:
@@ -268,7 +269,7 @@ class PulsePeers:
         self._reaped()
 
     async def _connect(self) -> None:
-        """Connect, and start a pulse first if none listens. Raises `OSError`."""
+        """Connect, starting a heartbeat daemon first if none listens. Raises `OSError`."""
         deadline = self._clock.now() + _START_S
         self._reaped()
         while True:
@@ -303,7 +304,7 @@ class PulsePeers:
             self._send({"op": "register-kill", "entries": self._kill_list})
 
     async def _supervise(self) -> None:
-        """Return when the connection is gone. Kill a pulse that hangs."""
+        """Return when the connection is gone. Kill a heartbeat daemon that hangs."""
         checked_at = self._clock.now()
         while self._socket is not None:
             await asyncio.wait({self._lost}, timeout=until_tick(checked_at, _CHECK_EVERY_S))
@@ -422,7 +423,7 @@ class PulsePeers:
         self._notice()
 
     def _is_armed_otherwise(self) -> bool:
-        """Return whether the watchdog's time-out is not the wanted one, although it could be."""
+        """Return whether the watchdog's timeout differs from the wanted one, and could match."""
         if self._watchdog is None:
             return False
         wanted, is_now = self._watchdog[1], self._status.watchdog_s
@@ -456,7 +457,7 @@ class PulsePeers:
         return max(1.0, configuration.misses * configuration.interval)
 
     def _is_alive(self) -> bool:
-        """Return whether the last view with peers is as recent as the pulse promises."""
+        """Return whether the last view with peers is as recent as the daemon promises."""
         return self._is_reporting() and self._configured.is_set()
 
     def _is_reporting(self) -> bool:
@@ -465,7 +466,7 @@ class PulsePeers:
 
     def _notice(self) -> None:
         alive = self._is_alive()
-        # A pulse that is only taking a new configuration, such as a rotated key, is no incident.
+        # A daemon that is only applying a new configuration, such as a rotated key, has not failed.
         reporting = alive or (
             self._was_reporting and self._is_reconfigured and self._is_reporting()
         )

@@ -1,4 +1,4 @@
-"""Starts the pulse process, connects to it, and ends it. `pulse_peers` uses this."""
+"""Starts, connects to and stops the heartbeat daemon. `pulse_peers` uses this."""
 
 import os
 import signal
@@ -14,9 +14,9 @@ MAX_MESSAGE = 256 * 1024
 
 
 def spawn_pulse(socket_path: Path, state_path: Path | None, log_path: Path | None) -> int:
-    """Start a pulse that outlives this process, and return its pid.
+    """Start a heartbeat daemon that outlives this process, and return its PID.
 
-    It has its own session, and inherits nothing but the log. It exits by itself if another pulse
+    It has its own session, and inherits nothing but the log. It exits by itself if another daemon
     holds the socket. Raises `OSError`.
     """
     argv = children.command("reconciler.pulse", "--socket", str(socket_path), safe_path=True)
@@ -42,7 +42,7 @@ def spawn_pulse(socket_path: Path, state_path: Path | None, log_path: Path | Non
 
 
 def try_connect(path: Path) -> socket.socket:
-    """Return a connection to the pulse that listens on this socket. Raises `OSError`."""
+    """Return a connection to the heartbeat daemon on this socket. Raises `OSError`."""
     sock = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
     try:
         sock.setblocking(False)
@@ -79,7 +79,7 @@ def pulse_pid(sock: socket.socket) -> int:
 
 
 def kill_pulse(pid: int) -> bool:
-    """Send SIGKILL to `pid` if it is a pulse. Return False if it is not, or is gone."""
+    """Send SIGKILL to `pid` if it is a heartbeat daemon. Return False if it is not, or is gone."""
     try:
         descriptor = os.pidfd_open(pid)
     except OSError:
@@ -99,7 +99,7 @@ def kill_pulse(pid: int) -> bool:
 
 
 def lock_holder(socket_path: Path) -> int | None:
-    """Return the pid that the pulse wrote to its lock file, or None."""
+    """Return the PID that the heartbeat daemon wrote to its lock file, or None."""
     try:
         return int(Path(f"{socket_path}.lock").read_text(encoding="ascii"))
     except (OSError, ValueError):

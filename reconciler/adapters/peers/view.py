@@ -1,4 +1,4 @@
-"""Parses the `view` messages of a pulse. `pulse_peers` uses this."""
+"""Parses the `view` messages of the heartbeat daemon. `pulse_peers` uses this."""
 
 import json
 from dataclasses import dataclass
@@ -10,11 +10,11 @@ from reconciler.decide.hearing import PathView, PeersView, PeerView
 
 @dataclass(frozen=True, slots=True)
 class PulseStatus:
-    """The state of the pulse itself, for status and events.
+    """The state of the heartbeat daemon itself, for status and events.
 
-    `pauses` counts its pauses (a tick that was late by more than one interval) since it was
-    configured. While `paused`, it blames nobody. `watchdog_least_s` is the watchdog's time-out if
-    it accepts no shorter one.
+    `pauses` counts its stalls (a tick that was late by more than one interval) since it was
+    configured. While `paused`, it suspects no other server. `watchdog_least_s` is the watchdog's
+    timeout if it accepts no shorter one.
     """
 
     pid: int | None = None
@@ -34,7 +34,7 @@ class PulseStatus:
 
 
 def parse_view(message: dict[str, Any], *, pulse_alive: bool = False) -> PeersView:
-    """Return what is heard of the other servers, from a `view` message."""
+    """Return the heartbeat state of the other servers from a `view` message."""
     contact = message.get("contact", {})
     servers = tuple(message.get("servers", ()))
     peers = {name: _parse_peer(name, raw, servers) for name, raw in message["peers"].items()}
@@ -89,7 +89,7 @@ def _parse_peer(name: str, raw: dict[str, Any], servers: tuple[str, ...]) -> Pee
 
 
 def parse_status(message: dict[str, Any], known: PulseStatus) -> PulseStatus:
-    """Return the state of the pulse itself, from a `view` message.
+    """Return the state of the heartbeat daemon itself from a `view` message.
 
     Fields that only a `hello` message has are kept.
     """
@@ -113,7 +113,7 @@ def parse_status(message: dict[str, Any], known: PulseStatus) -> PulseStatus:
 
 
 def is_heard_again(before: PeersView, now: PeersView, misses: int) -> bool:
-    """Return whether a server is heard on a path on which it was silent.
+    """Return whether a server's heartbeats have resumed on a path on which it was silent.
 
     Silent means that `misses` heartbeats or more were missed.
     """

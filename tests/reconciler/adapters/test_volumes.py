@@ -86,7 +86,7 @@ async def test_a_start_that_is_ended_leaves_no_loop_device(
 
 
 def test_what_works_on_a_disk_ends_with_a_killed_agent(tmp_path: Path) -> None:
-    if not command._leash():
+    if not command._pdeathsig_prefix():
         pytest.skip("needs setpriv")
     text = (
         "import asyncio, sys\n"

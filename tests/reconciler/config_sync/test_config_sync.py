@@ -123,7 +123,7 @@ async def test_half_a_file_is_not_published(
     servers: Servers, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(_synchronising, "REPORTED_AFTER_S", 0.0)
-    monkeypatch.setattr(reading, "WRITER_PATIENCE_S", 3600.0)
+    monkeypatch.setattr(reading, "WRITER_TIMEOUT_S", 3600.0)
     servers.write(a="1", b="[1]")
     driver = await servers.start(watching=True, format="json")
     with (servers.folder / "a").open("wb", buffering=0) as file:

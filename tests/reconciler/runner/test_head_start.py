@@ -51,7 +51,7 @@ async def test_spares_are_few_and_end_unused(
     missing = workload(mark, "/no/such/program")
     warming = asyncio.gather(*(runners.warm_up(f"r{number}", missing) for number in range(20)))
     await asyncio.sleep(0)
-    assert len(runners._spares._keeping) == spare_holders.MOST
+    assert len(runners._spares._keeping) == spare_holders.MAX_SPARES
     await warming
     await until(lambda: not runners._spares._keeping, "their time is over")
     await until(lambda: not tree.below(runners._fork_server._pid or 0), "they have ended")

@@ -35,7 +35,7 @@ def load(file: Path, selections: tuple[Selection, ...]) -> Baseline:
 
 
 def _read(file: Path) -> Baseline:
-    """Return a baseline that covers nothing if the file is missing or damaged."""
+    """Read a baseline. Return an empty one if the file is missing or damaged."""
     try:
         return Baseline.from_bytes(file.read_bytes())
     except (OSError, ValueError):
@@ -43,7 +43,10 @@ def _read(file: Path) -> Baseline:
 
 
 def save(file: Path, baseline: Baseline) -> None:
-    """Flush the files first: one that a power loss reverted would look like a local change."""
+    """Save the baseline, after flushing the files.
+
+    Otherwise a file that a power loss reverted would look like a local change.
+    """
     pairs = differences(_read(file).entries, baseline.entries)
     paths = {Path(entry.path) for pair in pairs for entry in pair if entry}
     for path in paths | {path.parent for path in paths}:
@@ -56,7 +59,7 @@ def save(file: Path, baseline: Baseline) -> None:
         latest = max(saved_at(file.parent).values()) + _TICK_NS  # even if the clock was set back
         os.utime(file, ns=(latest, latest))
     except OSError:
-        # An outdated one could make an old file look like an edit, and so could an inherited one.
+        # An outdated or inherited baseline could make an old file look like an edit.
         file.touch(0o600)
         os.truncate(file, 0)
         raise

@@ -1,4 +1,4 @@
-"""Reads, writes and watches in threads, so that a slow disk never holds up the agent."""
+"""Reads, writes and watches files in threads, so that a slow disk never blocks the agent."""
 
 import asyncio
 import threading
@@ -67,7 +67,8 @@ class LinuxConfigFiles:
         self, resource: str, plan: RestorePlan, contents: Mapping[str, bytes], permit: Permit
     ) -> RestoreResult:
         given_up, lock = threading.Event(), self._writing.setdefault(resource, threading.Lock())
-        # A thread cannot be cancelled, but it must rename nothing once nobody waits for it.
+        # A thread cannot be cancelled, but it must not rename anything after its caller has given
+        # up.
         awaited = Permit(permit.epoch, lambda: not given_up.is_set() and permit.is_valid())
 
         def work() -> RestoreResult:

@@ -32,7 +32,7 @@ from reconciler.config_sync.single_keys import read_keys
 from reconciler.ports.host import HostError
 from specs.scalars import format_size, is_plain_line
 
-WRITER_PATIENCE_S = 10.0
+WRITER_TIMEOUT_S = 10.0
 """Some programs never close their file. It counts as complete after this time without a write."""
 SETTLED_S = 1.5
 """Two changes within this time may leave a file with the same time stamp."""
@@ -115,7 +115,7 @@ def scan(
 
 
 class _Reader:
-    """Collects one scan."""
+    """Collects the results of one scan."""
 
     def __init__(self, last: Scan, tracked: frozenset[str], over_limit: frozenset[str]) -> None:
         self._last, self._tracked, self._over_limit = last, tracked, over_limit
@@ -155,7 +155,7 @@ class _Reader:
                 self.unsupported.add(path)
 
     def _check_limits(self, selection: Selection, path: str, found: os.stat_result) -> None:
-        """Make room for one more path at the expense of the folder that has grown the most."""
+        """Enforce the limits for one more path, by dropping the folder that has grown the most."""
         is_whole_file = stat.S_ISREG(found.st_mode) and not selection.keys
         size = found.st_size if is_whole_file and found.st_size <= FILE_BYTES else 0
         if path != selection.path and path not in self._tracked:
@@ -218,7 +218,7 @@ class _Reader:
     def _read_file(self, selection: Selection, path: str, descriptor: int) -> None:
         found = os.fstat(descriptor)
         content = read_content(descriptor, KEYED_FILE_BYTES if selection.format else FILE_BYTES)
-        is_fresh = abs(time.time() - found.st_mtime) < WRITER_PATIENCE_S
+        is_fresh = abs(time.time() - found.st_mtime) < WRITER_TIMEOUT_S
         is_open, after = is_fresh and _has_writer(descriptor), os.fstat(descriptor)
         if is_open or (after.st_ctime_ns, after.st_size) != (found.st_ctime_ns, len(content)):
             raise _Unfinished("it is still being written")
@@ -250,7 +250,7 @@ def _owner(uid: int, gid: int) -> dict[str, str]:
 
 
 def _has_writer(descriptor: int) -> bool:
-    """Return whether a program has the file open for writing: then the kernel grants no lease."""
+    """Return whether a program has the file open for writing, by trying to take a lease."""
     try:
         # A writer that comes during the lease would send us SIGIO, which ends a process.
         fcntl.fcntl(descriptor, fcntl.F_SETSIG, signal.SIGURG)

@@ -1,4 +1,4 @@
-"""Marks the saved copies that a person has to review, and prunes the others."""
+"""Marks the saved copies that an operator has to review, and prunes the others."""
 
 import shutil
 from collections.abc import Sequence
@@ -29,7 +29,7 @@ def prune(copies: Path) -> None:
 
 
 def unresolved(copies: Path, selections: tuple[Selection, ...]) -> Conflicts:
-    """Include the conflicts that the same files had under an earlier name of the resource."""
+    """Return the unresolved conflicts, including those under the resource's earlier names."""
     found = {}
     for marker in sorted(copies.parent.glob(f"*/*/{MARKER}")):
         with suppress(FileNotFoundError):  # resolved in the meantime

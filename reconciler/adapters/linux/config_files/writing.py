@@ -1,8 +1,8 @@
-"""Makes the files those of a version, in two steps.
+"""Updates the local files to a version, in two steps.
 
-First everything that is new is written under a staged name, so a full disk or an unknown owner
-changes nothing. Then it is renamed into place. A crash in between is put right by the next start,
-before any workload runs.
+First all new content is written under staging names, so a full disk or an unknown owner changes
+nothing. Then it is renamed into place. After a crash in between, the next start completes the
+update before any workload runs.
 """
 
 import errno
