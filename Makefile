@@ -76,6 +76,7 @@ docs: setup ## write the generated pages under docs/
 	@$(PYTHON) -m reconciler.reference
 	@$(PYTHON) -m reconciler.events
 	@$(PYTHON) -m clusterctl.cli.reference > docs/reference/cli.md
+	@$(PYTHON) packaging/tools/error_codes.py > docs/reference/error-codes.md
 
 translations: setup ## bring the catalogues up to date, and list the texts that lack a translation
 	@$(PYTHON) -m tests.clusterctl.language

@@ -70,8 +70,20 @@ def page(topic: str, types: Registry) -> str:
     text = [f"# {topic}\n\n{inspect.getdoc(model) or ''}\n", _table(title, topic, own, types)]
     if common:
         shared = [key for key in fields_of(spec) if key in common]
-        text.append(_table(f"Fields of every {family}", topic, shared, types))
+        table = _table(f"Fields of every {family}", topic, shared, types)
+        text.append(_link_to_common(table, types) if family == "monitor" else table)
     return "\n".join(text)
+
+
+def _link_to_common(table: str, types: Registry) -> str:
+    """Replace the rows that the Monitor page has too with a link to that page."""
+    title, _, rows = table.partition(_HEADER)
+    common = page("Monitor", types)
+    different = "".join(row for row in rows.splitlines(keepends=True) if row not in common)
+    link = f"{title}See [Monitor]({file_name('Monitor')})."
+    return (
+        f"{link} These differ for this type:\n\n{_HEADER}{different}" if different else f"{link}\n"
+    )
 
 
 def _model(topic: str, types: Registry) -> type[BaseModel]:

@@ -2,6 +2,8 @@
 
 import inspect
 import re
+import subprocess
+import sys
 from pathlib import Path
 
 import pytest
@@ -12,12 +14,13 @@ from reconciler.decide.records import Ownership
 from reconciler.decide.servers import expiry
 from reconciler.events import CATALOGUE
 from specs.cluster import PROFILES, Timing
+from specs.errors import CODES
 from specs.loading.load import Source, load
 from specs.rules.timing_rules import timing_sums
+from tests.support.docs.blocks import PAGES
 from tests.support.resources.places import REGISTRY
 
 ROOT = Path(__file__).parents[2]
-PAGES = [*sorted((ROOT / "docs").rglob("*.md")), ROOT / "README.md", ROOT / "CHANGELOG.md"]
 WRITTEN = [page for page in PAGES if page.name != "cli.md"]  # that one is made of the commands
 WORDS = {word for words in COMMANDS.values() for word in words}
 
@@ -30,6 +33,37 @@ def text_of(path: str) -> str:
 def test_links_lead_somewhere(page: Path) -> None:
     links = re.findall(r"\]\(([^)#:]+)(?:#[^)]*)?\)", page.read_text(encoding="utf-8"))
     assert [link for link in links if not (page.parent / link).exists()] == []
+
+
+def anchors_of(page: Path) -> set[str]:
+    """The anchors that GitHub gives the headings of a page."""
+    text = re.sub(r"^```.*?^```", "", page.read_text(encoding="utf-8"), flags=re.M | re.S)
+    headings = re.findall(r"^#+ (.*)", text, re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def test_links_lead_to_headings_that_exist() -> None:
+    broken = [
+        f"{page.relative_to(ROOT)}: {path}#{anchor}"
+        for page in PAGES
+        for path, anchor in re.findall(r"\]\(([^)#:]*)#([^)]*)\)", page.read_text(encoding="utf-8"))
+        if anchor not in anchors_of(page.parent / path if path else page)
+    ]
+    assert broken == []
+
+
+def test_the_index_links_to_every_page() -> None:
+    index = text_of("docs/README.md")
+    folders = ("start", "concepts", "guides", "operating", "reference", "internals")
+    pages = [f"{f}/{page.name}" for f in folders for page in (ROOT / "docs" / f).glob("*.md")]
+    assert [page for page in pages if f"]({page})" not in index] == []
+
+
+def test_the_page_of_error_codes_is_up_to_date() -> None:
+    command = [sys.executable, "packaging/tools/error_codes.py"]
+    made = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True, timeout=60)
+    assert text_of("docs/reference/error-codes.md") == made.stdout, "run: make docs"
+    assert set(re.findall(r"^\| `(\w+)` ", made.stdout, re.MULTILINE)) == set(CODES)
 
 
 @pytest.mark.parametrize("page", WRITTEN, ids=lambda page: page.name)
@@ -61,7 +95,7 @@ def keys_by_the_code() -> set[str]:
 
 def test_the_table_of_keys_is_the_code() -> None:
     row = r"^\| `((?:/clusterctl|spec|run|config|status|events|tokens|access)/[^`]*)` \|"
-    rows = re.findall(row, text_of("docs/concepts/objects.md"), re.MULTILINE)
+    rows = re.findall(row, text_of("docs/internals/store-keys.md"), re.MULTILINE)
     assert set(rows) == keys_by_the_code()
     assert len(rows) == len(set(rows))
 

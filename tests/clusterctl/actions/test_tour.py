@@ -125,7 +125,7 @@ def failover(day: Day) -> None:
 
 def maintenance(day: Day) -> None:
     text = (
-        "During a [pause](../operating/maintenance.md#pause) nothing is repaired. "
+        "During a [pause](../operating/maintenance.md#maintenance-mode) nothing is repaired. "
         "`resume` looks first."
     )
     day.section("Work on the network", text)

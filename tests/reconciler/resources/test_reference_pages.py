@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from reconciler.reference import DIRECTORY, main, pages, stale
+from specs.monitor import MonitorSpec
 from tests.support.resources.places import REGISTRY
 
 ROOT = Path(__file__).parents[3]
@@ -21,6 +22,19 @@ def test_each_type_has_a_page_with_its_example_and_all_its_fields() -> None:
         assert "```yaml" in page
         for info in found.model_fields.values():
             assert f"`{info.alias}`" in page
+
+
+def test_a_monitor_page_links_to_the_common_fields_and_shows_those_that_differ() -> None:
+    made = pages(REGISTRY)
+    common = made["monitor.md"]
+    for found in REGISTRY.monitor_types():
+        page = made[f"monitor-{found.tag()}.md"]
+        assert "(monitor.md)" in page
+        assert "| `recovery.scriptTimeout` |" not in page
+        for name, info in found.model_fields.items():
+            base = MonitorSpec.model_fields.get(name)
+            inherited = base is not None and base.default == info.default
+            assert f"| `{info.alias}` |" in (page + common if inherited else page)
 
 
 def test_a_stale_page_is_named_and_written_again(

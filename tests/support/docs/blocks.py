@@ -23,6 +23,7 @@ PAGES = (
     ROOT / "README.md",
     ROOT / "CHANGELOG.md",
     *sorted((ROOT / "docs").rglob("*.md")),
+    ROOT / "examples/README.md",
     *sorted((ROOT / "examples").glob("*/README.md")),
 )
 

@@ -10,8 +10,28 @@ from tests.system.packaging.installed_servers import (
     eventually,
 )
 
-INSTALL = (Path(__file__).parents[3] / "docs/start/install.md").read_text(encoding="utf-8")
+DOCS = Path(__file__).parents[3] / "docs"
 SERVICE = "http://10.77.2.100:8080/"
+
+
+def section(page: str, heading: str) -> str:
+    """Return the text of a page from this heading to the next one of any level."""
+    (text,) = (DOCS / page).read_text(encoding="utf-8").split(f"# {heading}\n")[1:]
+    return text.partition("\n##")[0]
+
+
+INSTALL = (DOCS / "start/install.md").read_text(encoding="utf-8")
+LIFE_CYCLE = "".join(
+    (
+        INSTALL,
+        section("operating/upgrade.md", "Rolling upgrade"),
+        section("operating/maintenance.md", "Rebooting with systemctl"),
+        section("operating/certificates.md", "Renew certificates"),
+        section("operating/certificates.md", "Rotate the heartbeat key"),
+        section("operating/backup.md", "Save a backup"),
+        section("operating/servers.md", "Remove a server"),
+    )
+)
 
 
 def lines_to_type(text: str) -> list[tuple[str, str]]:
@@ -24,7 +44,7 @@ def lines_to_type(text: str) -> list[tuple[str, str]]:
 class Walk:
     """Runs commands as the page has them and keeps account of them."""
 
-    def __init__(self, servers: InstalledServers, page: str = INSTALL) -> None:
+    def __init__(self, servers: InstalledServers, page: str = LIFE_CYCLE) -> None:
         self.servers = servers
         self.lines = lines_to_type(page)
         self.open = list(self.lines)

@@ -1,5 +1,5 @@
-"""The package on three servers that boot their own systemd, along docs/start/install.md: every
-command of that page runs here, and the test fails for one that was not run."""
+"""The package on three servers that boot their own systemd, along docs/start/install.md and the
+sections that page_walk.py lists. The test fails for a command there that was not run."""
 
 import json
 import re

@@ -1,7 +1,6 @@
 """Three servers go from Debian 12 to 13, one at a time, while a client uses the group.
 
-Once by hand along docs/operating/runbook.md, and once by `update run` along
-docs/operating/maintenance.md.
+Once by hand and once by `update run`, both along docs/operating/upgrade.md.
 """
 
 import json
@@ -28,6 +27,7 @@ from tests.system.packaging.page_walk import (
     first_group,
     healthy,
     make_cluster,
+    section,
 )
 
 pytestmark = [
@@ -37,12 +37,8 @@ pytestmark = [
     pytest.mark.timeout(3600),
 ]
 
-PAGE = (Path(__file__).parents[3] / "docs/operating/runbook.md").read_text(encoding="utf-8")
-SECTION = PAGE.partition("### From Debian 12 to 13\n")[2].partition("\n### ")[0]
-MAINTENANCE = (Path(__file__).parents[3] / "docs/operating/maintenance.md").read_text(
-    encoding="utf-8"
-)
-UPDATE = MAINTENANCE.partition("### A new release of Debian\n")[2].partition("\n## ")[0]
+SECTION = section("operating/upgrade.md", "From Debian 12 to 13")
+UPDATE = section("operating/upgrade.md", "From Debian 12 to 13 with one command")
 APT_TIMEOUT_S = 600.0
 LONGEST_OUTAGE_S = 20.0
 """Planned moves take a second; the limit is for a machine with other work."""
