@@ -7,8 +7,8 @@ from specs.errors import CODES
 INTRODUCTION = """# Error codes
 
 Each problem that is found in specs ends with a code in brackets, such as `[E0312]`. An error (`E`)
-rejects the whole change, so nothing is applied. A warning (`W`) does not. The meaning of a code never
-changes. `make docs` generates this page.
+rejects the whole change, so nothing is applied. A warning (`W`) does not. The meaning of a code
+never changes. `make docs` generates this page.
 """
 
 
