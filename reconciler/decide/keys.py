@@ -1,6 +1,6 @@
 """Builds every key of the store.
 
-No other module does (docs/concepts/objects.md tells who writes which).
+No other module does (docs/internals/store-keys.md lists who writes each).
 """
 
 from dataclasses import dataclass
