@@ -28,82 +28,87 @@ _OBJECTS_BETWEEN_COLLECTIONS = 100_000  # imports make many objects and no garba
 
 # Short help is kept here, so that `--help` and completion import no command.
 COMMANDS: dict[str, dict[str, str]] = {
-    "Specs": {
-        "apply": "Apply specs from files to the cluster.",
-        "create": "Print the YAML of a new group, with comments.",
-        "diff": "Show what apply would change (exit 1 if anything).",
-        "plan": "Show what apply would stop and start, and for how long.",
-        "check": "Check spec files without a cluster.",
-        "validate": "The same as check.",
-        "edit": "Change an object in an editor.",
-        "set": "Change single fields of an object.",
-        "drift": "Compare the files with the specs, and those with the servers.",
-        "convert": "Rewrite spec files in their usual form.",
-        "delete": "Delete an object that is no longer used.",
-        "history": "List the revisions of the specs.",
-        "rollback": "Go back to the specs of an earlier revision.",
-        "sync": "Follow a folder or a branch of git.",
-        "override": "Hold one object off the followed files for a time.",
-        "schema": "Print the JSON Schema of a kind.",
-        "explain": "Explain a kind or a field of a spec.",
-    },
-    "See": {
-        "status": "Show the whole cluster on one screen, worst first.",
-        "get": "List objects with their state.",
-        "top": "Show live what servers and resources use.",
-        "topology": "Show servers, groups and resources as a tree.",
+    "Everyday commands": {
+        "status": "Show the state of the whole cluster, problems first.",
+        "get": "List objects, events or mirrors.",
+        "describe": "Show the details of one object.",
+        "why": "Explain why an object is in its current state.",
         "logs": "Show the output of programs, from all servers.",
-        "describe": "Show everything about one object.",
-        "why": "Explain the last decision about an object.",
-        "events": "Show what happened, in order of time.",
-        "doctor": "Check whether the next failover would work (exit 1 if not).",
-        "wait": "Wait until an object reaches a state.",
-    },
-    "Operate": {
-        "move": "Move a group to another server.",
+        "doctor": "Check whether the next failover would work.",
+        "apply": "Apply specs from files to the cluster.",
         "start": "Start a group or a resource.",
         "stop": "Stop a group or a resource, and keep it stopped.",
-        "operation": "List open operations, or cancel one.",
-        "clear": "Forget the failures of a group, so that it can start again.",
-        "barrier": "Start groups without waiting for missing servers.",
-        "fence": "Power off a server, test fencing, or confirm a server off.",
-        "mirror": "Show mirrored disks; copy, compare, or choose a side.",
-        "config": "List, compare and restore versions of synchronised files.",
-        "event": "Post a message or a failure from outside.",
-        "notify": "Send a test notice, or switch a warning lamp off.",
-        "agent": "Put an agent on hold for maintenance; show all agents.",
-        "drain": "Move all groups off a server, and keep it free.",
-        "undrain": "Let a drained server take groups again.",
-        "pause": "Start, stop, move and fence nothing for a time.",
-        "resume": "Say what the end of a pause would do, and end it.",
-        "update": "Update the servers one at a time.",
-        "server": "Reboot a server or shut it down, in a safe order.",
+        "restart": "Restart a group or a resource on the same server.",
+        "move": "Move a group to another server.",
+        "drain": "Move all groups off a server for maintenance.",
     },
-    "Look ahead": {
-        "simulate": "Tell what faults would do (exit 1 if a group stays down).",
-        "rehearse": "Try faults in a lab that is made of your specs.",
-        "replay": "Make a past decision again, from its inputs.",
+    "Specs": {
+        "create": "Print commented YAML for a new group.",
+        "diff": "Show what apply would change (exit 1 if anything).",
+        "plan": "Show what apply would stop and start, and the downtime.",
+        "check": "Validate spec files without a cluster.",
+        "validate": "Alias for check.",
+        "edit": "Edit an object in a text editor.",
+        "set": "Change individual fields of an object.",
+        "drift": "Compare the files, the stored specs and the servers.",
+        "convert": "Rewrite spec files in their canonical form.",
+        "delete": "Delete objects that are no longer used.",
+        "history": "List the revisions of the specs.",
+        "rollback": "Restore the specs of an earlier revision.",
+        "sync": "Synchronise the specs from a directory or a git branch.",
+        "override": "Exempt an object from sync temporarily.",
+        "schema": "Print the JSON Schema of a kind.",
+        "explain": "Explain a kind, a field or an error code.",
+    },
+    "Monitoring": {
+        "top": "Show the live CPU and memory use of servers and resources.",
+        "topology": "Show servers, groups and resources as a tree.",
+        "events": "Show the cluster's events in chronological order.",
+        "wait": "Wait until an object reaches a state.",
+        "event": "Post a message or an external failure.",
+        "notify": "Send a test notification, or turn off a warning lamp.",
+    },
+    "Operations": {
+        "operation": "List unfinished operations, or cancel one.",
+        "clear": "Reset a group's failure count, so that it can start again.",
+        "barrier": "Start groups without waiting for missing servers.",
+        "fence": "Fence a server, test fencing, or confirm a power-off.",
+        "mirror": "Show, resynchronise, verify and repair mirrored disks.",
+        "config": "List, compare and restore versions of synchronised files.",
+    },
+    "Maintenance": {
+        "undrain": "Allow a drained server to run groups again.",
+        "pause": "Enter maintenance mode: suspend automatic actions.",
+        "resume": "Leave maintenance mode.",
+        "update": "Run a rolling update, one server at a time.",
+        "server": "Reboot or shut down a server gracefully.",
+        "agent": "Show the agents, or put one on hold for maintenance.",
+    },
+    "Failure analysis": {
+        "simulate": "Predict the effect of faults (exit 1 if a group stays down).",
+        "rehearse": "Inject faults into a lab that is built from your specs.",
+        "replay": "Replay a past decision from its recorded inputs.",
     },
     "Servers": {
-        "cluster": "Create a cluster, join servers to it, or shut it down.",
-        "cert": "Show and renew the certificates of servers.",
-        "backup": "Back up the store, and restore it.",
-        "store": "Confirm a restored store; free space in the store.",
-        "disk": "Prepare a shared device for heartbeats.",
+        "cluster": "Create a cluster, add or remove servers, or shut it down.",
+        "cert": "Show and renew the servers' certificates.",
+        "backup": "Back up or restore the store.",
+        "store": "Recover, repair or protect the store.",
+        "disk": "Prepare a shared device for disk heartbeats.",
         "volume": "Protect the cluster's disks on this server, or unlock one.",
         "lab": "Run a cluster of simulated servers on this machine.",
-        "demo": "Watch a failover in a lab.",
+        "demo": "Demonstrate a failover in a lab.",
     },
     "Console and API": {
-        "console": "Print a link that opens the console in a browser.",
-        "user": "Add, change and remove people who may log in.",
-        "token": "Create and revoke tokens for programs.",
-        "audit": "Show who did what.",
+        "console": "Print a login link for the web console.",
+        "user": "Manage the users of the console and the API.",
+        "token": "Create and revoke API tokens.",
+        "audit": "Show the audit log.",
     },
     "Help": {
         "completion": "Print a shell completion script.",
-        "report": "Write an archive for support, without secrets.",
-        "version": "Print versions.",
+        "report": "Write a support archive, without secrets.",
+        "version": "Print version information.",
     },
 }
 
@@ -114,17 +119,13 @@ class LazyCommands(click.Group):
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002
         return [name for names in COMMANDS.values() for name in names if _installed(name)]
 
-    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
+    def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:  # noqa: ARG002
         if not any(cmd_name in names for names in COMMANDS.values()) or not _installed(cmd_name):
             return None
         module = importlib.import_module(f"clusterctl.cli.commands.{cmd_name}")
         command = module.command
         if not isinstance(command, click.Command):
             raise TypeError(f"{module.__name__}.command is not a command")
-        if ctx.resilient_parsing:  # a shell asks for completions
-            from clusterctl.cli.completion import complete_names
-
-            complete_names(command)
         return command
 
     def resolve_command(
@@ -137,6 +138,11 @@ class LazyCommands(click.Group):
 
             hint = nearest(args[0], self.list_commands(ctx))
             raise click.UsageError(f"no such command: {args[0]}{hint}", ctx) from error
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """List the commands first, and the global options after them."""
+        self.format_commands(ctx, formatter)
+        click.Command.format_options(self, ctx, formatter)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:  # noqa: ARG002
         for heading, names in COMMANDS.items():
@@ -193,7 +199,7 @@ def _invoke(argv: list[str], context: CliContext) -> int:
     except click.UsageError as error:
         from clusterctl.cli.corrections import corrected
 
-        if meant := corrected(error, argv, context):
+        if meant := corrected(error, argv):
             raise Failure(error.format_message(), ExitCode.USAGE, meant) from error
         raise
     sys.stdout.flush()

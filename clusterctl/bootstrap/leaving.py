@@ -146,6 +146,6 @@ async def _forget_spec(connection: "Connection", types: "TypeCatalogue", ref: Re
     from clusterctl.planning.apply import apply_plan, refuse_unconfirmed
     from clusterctl.planning.plan import plan_removal
 
-    plan = await plan_removal(connection, ref, types)
+    plan = await plan_removal(connection, [ref], types)
     refuse_unconfirmed(plan, f"confirm it first: clusterctl delete {ref.short} --yes")
     await apply_plan(connection, plan, author=who(), message=f"{ref.name} leaves the cluster")

@@ -14,13 +14,19 @@ from clusterctl.access.audit import Auditor
 from clusterctl.access.roles import Caller, Method, Role
 from clusterctl.access.vault import Vault
 from clusterctl.actions.operations import who
+from clusterctl.cli.grammar import GROUP
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.text.table import clean, table
 
 _T = TypeVar("_T")
 
 group_option = click.option(
-    "--group", "groups", multiple=True, metavar="GROUP", help="Limit the role to these groups."
+    "--group",
+    "groups",
+    type=GROUP,
+    multiple=True,
+    metavar="GROUP",
+    help="Limit the role to these groups.",
 )
 
 
@@ -30,7 +36,7 @@ def role_option(default: Role | None) -> Callable[[Any], Any]:
         type=click.Choice([role.value for role in Role]),
         default=default and default.value,
         show_default=True,
-        help="Each role includes those before it.",
+        help="Role; each role includes the permissions of those listed before it.",
     )
 
 

@@ -16,7 +16,8 @@ from typing import Any
 import click
 
 from clusterctl.actions.operations import DEFAULT_WAIT_S, who
-from clusterctl.cli.global_options import SECONDS, output_option
+from clusterctl.cli.global_options import output_option, timeout_option
+from clusterctl.cli.grammar import reason_option
 from clusterctl.cli.spec_files import RevisionNumber
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
@@ -54,24 +55,21 @@ class ApplyOptions:
 
 
 _OPTIONS = (
-    click.option("--dry-run", is_flag=True, help="Check everything, change nothing."),
+    click.option("--dry-run", is_flag=True, help="Run all checks, but change nothing."),
     click.option("-y", "--yes", is_flag=True, help="Confirm that a service stops or stays down."),
-    click.option("--message", default="", metavar="TEXT", help="Kept with the revision."),
+    reason_option("message", "Reason, recorded with the revision."),
     click.option(
-        "--if-revision", type=RevisionNumber(0), help="Refuse (exit 4) at any other revision."
+        "--if-revision",
+        type=RevisionNumber(0),
+        help="Refuse (exit 4) unless the specs are at this revision.",
     ),
     click.option(
         "--wait/--no-wait",
         default=None,
-        help="Follow the stops and starts (default: on a terminal). With --wait, exit 6 if one"
-        " fails.",
+        help="Wait for the resulting stops and starts (default: on a terminal). With --wait, exit "
+        "6 if one fails.",
     ),
-    click.option(
-        "--wait-timeout",
-        type=SECONDS,
-        default=DEFAULT_WAIT_S,
-        help=f"How long to wait for stops and starts (default {DEFAULT_WAIT_S:.0f}s).",
-    ),
+    timeout_option("wait_timeout", DEFAULT_WAIT_S, "Timeout for the stops and starts"),
     output_option("text", "json"),
 )
 

@@ -1,65 +1,42 @@
 """Completes the names of the cluster's objects in a shell.
 
-Commands need not know of it: their parameters are recognised by name. A cluster that does not
-answer at once gives no names and no error.
+A cluster that does not respond promptly gives no names and no error.
 """
 
 import asyncio
+from collections.abc import Iterable
 from dataclasses import replace
 
 import click
 from click.shell_completion import CompletionItem
-from click.types import StringParamType
 
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.failure import Failure
-from clusterctl.client.objects import KINDS, Ref, refs_of
+from clusterctl.client.objects import Ref, refs_of
 from reconciler.ports.store import StoreError
 from specs.errors import SpecError
 
 PATIENCE_S = 1.5
 
-_KIND_OF = {
-    "group": "Group",
-    "resource": "Resource",
-    "server": "Server",
-    "servers": "Server",
-    "to": "Server",
-    "kill": "Server",
-    "no_fence": "Server",
-}
-_ANY_KIND = ("ref", "refs", "what", "target")
-_TOPIC = "topic"
+
+def object_names(cli: CliContext, kind: str | None, typed: str) -> list[CompletionItem]:
+    """Return the names of the objects of one kind, or of all kinds, that start with `typed`."""
+    refs = [ref for ref in asyncio.run(read_refs(cli)) if kind in (None, ref.kind)]
+    words = [ref.name if kind and "/" not in typed else ref.short for ref in refs]
+    if kind is None and typed:
+        words = matching(words, typed) or sorted({ref.name for ref in refs})
+    return [CompletionItem(word) for word in matching(words, typed)]
 
 
-def complete_names(command: click.Command) -> None:
-    """Let the parameters of this command, and of those below it, offer names."""
-    for param in command.params:
-        if param.type is click.STRING and param.name in (*_KIND_OF, *_ANY_KIND, _TOPIC):
-            param.type = _Name()
-    for below in command.commands.values() if isinstance(command, click.Group) else ():
-        complete_names(below)
+def complete_topic(ctx: click.Context, _param: click.Parameter, typed: str) -> list[str]:
+    """Return the kinds and types that start with `typed`."""
+    from specs.schema import topics
+
+    return matching(map(str.lower, topics(ctx.ensure_object(CliContext).types())), typed)
 
 
-class _Name(StringParamType):
-    def shell_complete(
-        self, ctx: click.Context, param: click.Parameter, incomplete: str
-    ) -> list[CompletionItem]:
-        words = _words(ctx.ensure_object(CliContext), str(param.name), incomplete)
-        return [CompletionItem(word) for word in words if word.startswith(incomplete)]
-
-
-def _words(cli: CliContext, parameter: str, typed: str) -> list[str]:
-    if parameter == _TOPIC:
-        from specs.schema import topics
-
-        return [topic.lower() for topic in topics(cli.types())]
-    if parameter == "what" and "/" not in typed:
-        return ["all", *(names[1] for names in KINDS.values())]
-    refs = asyncio.run(read_refs(cli))
-    if parameter in _ANY_KIND:
-        return [ref.short for ref in refs]
-    return [r.short if "/" in typed else r.name for r in refs if r.kind == _KIND_OF[parameter]]
+def matching(words: Iterable[str], typed: str) -> list[str]:
+    return [word for word in words if word.startswith(typed)]
 
 
 async def read_refs(cli: CliContext) -> list[Ref]:

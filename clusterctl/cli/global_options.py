@@ -1,6 +1,7 @@
 """Defines the options that every command takes, before or after its name. They fill the
 `CliContext`."""
 
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
@@ -8,6 +9,7 @@ from typing import Any
 
 import click
 
+from clusterctl.cli.grammar import aliased_option, spellings, with_joined_kind
 from clusterctl.cli.terminal import output_of
 from clusterctl.client.connection import CliContext
 from clusterctl.client.failure import UsageError
@@ -105,8 +107,8 @@ def global_options(*, top: bool) -> list[click.Parameter]:
             " default /etc/clusterctl/context.yaml).",
             metavar="FILE",
         ),
-        flag(["--no-color"], "CLUSTERCTL_NO_COLOR", "no_color", "No colours (also NO_COLOR)."),
-        flag(["--ascii"], "CLUSTERCTL_ASCII", "ascii_only", "ASCII marks only."),
+        flag(["--no-color"], "CLUSTERCTL_NO_COLOR", "no_color", "Disable colours (also NO_COLOR)."),
+        flag(["--ascii"], "CLUSTERCTL_ASCII", "ascii_only", "Use only ASCII symbols."),
         flag(["--debug"], "CLUSTERCTL_DEBUG", "debug", "Show details of an internal error."),
     ]
     # A command with a --timeout of its own (how long it waits for a result) keeps that one.
@@ -115,7 +117,7 @@ def global_options(*, top: bool) -> list[click.Parameter]:
             ["--timeout"],
             "CLUSTERCTL_TIMEOUT",
             "timeout_s",
-            "How long to wait for an answer from the store (default 5s).",
+            "Timeout for each request to the store (default 5s).",
             type=SECONDS,
             metavar="DURATION",
         )
@@ -137,20 +139,54 @@ class ClusterCommand(click.Command):
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        taken = {name for param in self.params for name in param.opts}
+        taken = {name for param in self.params for name in spellings(param)}
         for option in global_options(top=False):
             if not taken & set(option.opts):
                 self.params.append(option)
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         with _usage_of(ctx):
-            return super().parse_args(ctx, args)
+            return super().parse_args(ctx, with_joined_kind(args, self.params))
+
+    def get_short_help_str(self, limit: int = 45) -> str:  # noqa: ARG002
+        """Return the whole first sentence. A list of commands wraps it instead of cutting it."""
+        return super().get_short_help_str(sys.maxsize)
 
     def invoke(self, ctx: click.Context) -> Any:
         context = ctx.find_object(CliContext)
         ascii_only = context is not None and context.ascii_only
         with output_of(ctx, ascii_only=ascii_only), _usage_of(ctx):
             return super().invoke(ctx)
+
+
+def timeout_option(name: str, default_s: float, text: str, *aliases: str) -> Callable[[Any], Any]:
+    """Return `--timeout` for a command on which earlier releases took it as the global option.
+
+    Scripts pass a few seconds there to limit requests to the store. That must not cut a stop or a
+    join short, so the value keeps its old meaning and can only extend the wait. `--wait-timeout`
+    and its `aliases` set the wait exactly.
+    """
+
+    def remember(ctx: click.Context, param: click.Parameter, seconds: float | None) -> None:
+        _choose("timeout_s")(ctx, param, seconds)
+        ctx.meta[__name__] = seconds or 0.0
+
+    def wait_s(ctx: click.Context, _param: click.Parameter, seconds: float | None) -> float:
+        return max(default_s, ctx.meta.get(__name__, 0.0)) if seconds is None else seconds
+
+    shown = click.option(
+        "--timeout",
+        type=SECONDS,
+        is_eager=True,
+        expose_value=False,
+        callback=remember,
+        help=f"{text} (default {default_s:.0f}s). A lower value limits only each request to the"
+        " store; to wait less, use --wait-timeout.",
+    )
+    exact = aliased_option(
+        "--wait-timeout", name, aliases=aliases, type=SECONDS, hidden=True, callback=wait_s
+    )
+    return lambda command: shown(exact(command))
 
 
 def output_option(*formats: str) -> Callable[[Any], Any]:

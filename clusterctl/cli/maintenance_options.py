@@ -10,6 +10,7 @@ import click
 
 from clusterctl.actions.maintenance.records import LONGEST_REASON, LONGEST_S
 from clusterctl.cli.global_options import SECONDS
+from clusterctl.cli.grammar import reason_option
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from specs.scalars import format_duration
@@ -21,23 +22,19 @@ def _short(_ctx: click.Context, _param: click.Parameter, text: str) -> str:
     return text
 
 
-reason_option = click.option(
-    "--reason",
-    "--why",
-    "why",
-    default="",
-    metavar="TEXT",
-    callback=_short,
-    help="Shown to everybody.",
-)
+comment_option = reason_option("why", "Reason, shown in the status.", callback=_short)
 move_back_option = click.option(
-    "--move-back", is_flag=True, help="Afterwards move the groups back to where they ran."
+    "--move-back", is_flag=True, help="Afterwards, move the groups back to their original servers."
 )
 stop_groups_option = click.option(
-    "--stop-groups", is_flag=True, help="Meanwhile stop groups that no other server can run."
+    "--stop-groups", is_flag=True, help="Temporarily stop groups that cannot run on another server."
 )
-dry_run_option = click.option("--dry-run", is_flag=True, help="Only say what would be done.")
-wait_option = click.option("--wait/--no-wait", default=True, help="Watch it until it has ended.")
+dry_run_option = click.option(
+    "--dry-run", is_flag=True, help="Show what would be done, but change nothing."
+)
+wait_option = click.option(
+    "--wait/--no-wait", default=True, help="Wait and show the progress until it has finished."
+)
 
 
 def _checked(_ctx: click.Context, _param: click.Parameter, seconds: float) -> float:
@@ -58,7 +55,7 @@ def duration_option(flag: str, name: str, default_s: float, text: str) -> Callab
 
 
 step_timeout_option = duration_option(
-    "--step-timeout", "step_timeout_s", 900.0, "How long a move, a boot or a doubt may last"
+    "--step-timeout", "step_timeout_s", 900.0, "Timeout for each step"
 )
 
 

@@ -11,6 +11,7 @@ import click
 from clusterctl.actions.operations import DEFAULT_WAIT_S, finished, reason_of, request, require
 from clusterctl.actions.verbs import Call, action_of, check, named_objects, perform
 from clusterctl.cli.global_options import SECONDS, output_option
+from clusterctl.cli.grammar import reason_option
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
@@ -44,14 +45,16 @@ async def carry_out(
     """Wait for the result if `options` say so, print it, and return the exit code."""
     output = options.output
     if not options.wait:
-        _print(Operation(id=operation_id, kind=OperationKind.CLEAR, target=""), output, cli, True)
+        print_operation(
+            Operation(id=operation_id, kind=OperationKind.CLEAR, target=""), output, cli, True
+        )
         return ExitCode.DONE
     operation = await finished(connection, operation_id, options.timeout_s)
     if output == "json":
-        _print(operation, output, cli, False)
+        print_operation(operation, output, cli, False)
     if operation.phase is OperationPhase.DONE:
         if output != "json":
-            _print(operation, output, cli, False)
+            print_operation(operation, output, cli, False)
         return ExitCode.DONE
     text, following = reason_of(operation)
     if not operation.begun:  # ended before it began: a guard of the coordinator said no
@@ -60,7 +63,7 @@ async def carry_out(
     raise Failure(f"failed: {text.removeprefix('failed: ')}", ExitCode.FAILED, following)
 
 
-def _print(operation: Operation, output: str, cli: CliContext, only_id: bool) -> None:
+def print_operation(operation: Operation, output: str, cli: CliContext, only_id: bool) -> None:
     if output == "json":
         shown = {"id": operation.id}
         if not only_id:
@@ -124,14 +127,14 @@ def _say_if_blocked(view: GroupView) -> None:
 def preempt_option(command: Any) -> Any:
     """Add --preempt to a command whose operation waits for other groups, or for a recovery."""
     text = (
-        "Wait neither for other groups (`after`, `stopAfter`) nor for a monitor's recovery of the "
-        "group, which ends."
+        "Do not wait for other groups (`after`, `stopAfter`), and abort a monitor's recovery of "
+        "the group."
     )
     return click.option("--preempt", is_flag=True, help=text)(command)
 
 
 def operation_options(command: Any, wait_s: float = DEFAULT_WAIT_S) -> Any:
-    """Add --wait, --timeout, --why and -o to a command that writes an operation.
+    """Add --wait, --timeout, --reason and -o to a command that writes an operation.
 
     The command receives them as one value, `options`.
     """
@@ -146,17 +149,19 @@ def operation_options(command: Any, wait_s: float = DEFAULT_WAIT_S) -> Any:
     wrapped: Any = with_options
     for option in (
         output_option("text", "json"),
-        click.option("--why", default="", metavar="TEXT", help="Reason, kept with the operation."),
+        reason_option("why", "Reason, recorded with the operation."),
         click.option(
             "--timeout",
             "timeout_s",
             type=SECONDS,
             default=wait_s,
             metavar="DURATION",
-            help=f"How long to wait for the result (default {wait_s:.0f}s).",
+            help=f"Timeout for the result (default {wait_s:.0f}s).",
         ),
         click.option(
-            "--wait/--no-wait", default=True, help="Wait for the result, or print the id only."
+            "--wait/--no-wait",
+            default=True,
+            help="Wait for the result, or print only the operation's ID.",
         ),
     ):
         wrapped = option(wrapped)

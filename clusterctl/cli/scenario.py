@@ -7,6 +7,7 @@ from typing import Any, TypeVar
 
 import click
 
+from clusterctl.cli.grammar import SERVER
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
@@ -24,12 +25,14 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 def scenario_options(command: F) -> F:
     for names, metavar, text in (
-        (("-f", "--file", "paths"), "PATH", "Use these specs; with a Cluster, no store is asked."),
-        (("--no-fence",), "SERVER", "Its fence devices fail, as when it loses all power."),
-        (("--cut",), "[SERVER/]NETWORK", "A network fails, or one cable; SERVER/all: all of them."),
-        (("--kill",), "SERVER", "This server dies; or all those of a server group."),
+        (("-f", "--file", "paths"), "PATH", "Use these specs; with a Cluster, no store is needed."),
+        (("--no-fence",), "SERVER", "Its fence devices fail, as in a total power loss."),
+        (("--cut",), "[SERVER/]NETWORK", "A network or one link fails; SERVER/all cuts all links."),
+        (("--kill",), "SERVER", "This server fails, or every server of this server group."),
     ):
-        command = click.option(*names, multiple=True, metavar=metavar, help=text)(command)
+        kind = SERVER if metavar == "SERVER" else None
+        option = click.option(*names, type=kind, multiple=True, metavar=metavar, help=text)
+        command = option(command)
     return command
 
 

@@ -40,22 +40,27 @@ def path_options(command: Any) -> Any:
     def with_paths(*args: Any, paths: tuple[str, ...], more: tuple[str, ...], **others: Any) -> Any:
         return command(*args, paths=(*paths, *more), **others)
 
-    path, text = click.Path(readable=False), "File, directory or -."
+    path, text = click.Path(readable=False), "Spec file or directory; - reads standard input."
     option = click.option("-f", "--file", "paths", multiple=True, type=path, help=text)
     return option(click.argument("more", nargs=-1, type=path, metavar="[PATH]...")(with_paths))
 
 
 source_option = click.option(
-    "--source", default="cli", show_default=True, help="Who owns the objects applied."
+    "--source", default="cli", show_default=True, help="Source name that owns the applied objects."
 )
 prune_option = click.option(
     "--prune", is_flag=True, help="Remove objects of this source that the files do not contain."
 )
 stop_option = click.option(
-    "--stop", is_flag=True, help="First stop what is removed, or changes its group, if it runs."
+    "--stop",
+    is_flag=True,
+    help="First stop running objects that are removed or moved to another group.",
 )
 force_option = click.option(
-    "--force-conflicts", "force", is_flag=True, help="Take over objects of other sources."
+    "--force-conflicts",
+    "force",
+    is_flag=True,
+    help="Take over objects that belong to other sources.",
 )
 
 

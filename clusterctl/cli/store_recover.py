@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 import click
 
 from clusterctl.bootstrap.backup_summary import revival_json, revival_lines
-from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.global_options import ClusterCommand, output_option, timeout_option
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 
@@ -26,21 +26,32 @@ if TYPE_CHECKING:
 
 @click.command(cls=ClusterCommand)
 @click.option(
-    "--lost", required=True, metavar="SERVER,...", help="The servers that are off for good."
+    "--lost",
+    required=True,
+    metavar="SERVER,...",
+    help="Servers that are permanently lost and powered off.",
 )
 @click.option(
-    "--accept-data-loss", is_flag=True, help="Accept that the store's last changes may be lost."
+    "--accept-data-loss",
+    is_flag=True,
+    help="Accept that the store's most recent changes may be lost.",
 )
-@click.option("--yes-i-mean", "said", metavar="SERVER,...", help="Repeat the lost servers' names.")
-@click.option("--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for etcd.")
+@click.option(
+    "--yes-i-mean",
+    "said",
+    metavar="SERVER,...",
+    help="Confirm by repeating the names of the lost servers.",
+)
+@timeout_option("wait_s", 60.0, "Timeout for etcd to start", "--wait")
 @output_option("text", "json")
 def recover(
     lost: str, accept_data_loss: bool, said: str | None, wait_s: float, output: str
 ) -> ExitCode:
-    """Rebuild the store from this server's copy, after a majority was lost for good.
+    """Rebuild the store from this server's copy, after a majority of its members was permanently
+    lost.
 
-    This is refused while a lost server answers. The old data are kept. No group is started before
-    `clusterctl store restored`. If this command was interrupted, repeat it.
+    This is refused while a lost server still responds. The old data is kept. No group starts until
+    you run `clusterctl store restored`. If this command is interrupted, run it again.
     """
     from clusterctl.bootstrap import departed
     from clusterctl.host.layout import BootstrapError, Layout

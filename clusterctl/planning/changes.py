@@ -136,13 +136,15 @@ def guard_removals(
         guard_half(proposal)
 
 
-def guard_half(proposal: Proposal) -> None:
+def guard_half(
+    proposal: Proposal, how: str = "check with clusterctl diff --prune, then add --yes"
+) -> None:
     """Raise `Failure` (5) if more than half of all objects would be removed."""
     if len(proposal.removed) * 2 > len(proposal.old.objects):
         raise Failure(
             f"refused: this removes {len(proposal.removed)} of {len(proposal.old.objects)} objects",
             ExitCode.REFUSED,
-            "check with clusterctl diff --prune, then add --yes",
+            how,
         )
 
 

@@ -156,14 +156,30 @@ async def admitted_plan(
     return Plan(request, proposal, head, records, connection.clock.wall(), admission)
 
 
-async def plan_removal(connection: Connection, ref: ObjectRef, types: TypeCatalogue) -> Plan:
-    """Plan to remove one object. Raises `Failure` (5) while other objects need it."""
+async def plan_removal(
+    connection: Connection,
+    refs: Collection[ObjectRef],
+    types: TypeCatalogue,
+    *,
+    cascade: bool = False,
+) -> Plan:
+    """Plan to remove objects; with `cascade`, also the resources and monitors that belong to them.
+
+    Raises `Failure` (5) while other objects need them, and (4) if their sources differ.
+    """
     head, stored = await read_stored_specs(connection)
-    if str(ref) not in stored.objects:
-        raise Failure(f"{short(ref)} was removed meanwhile", ExitCode.CONFLICT)
-    refuse_running_group(ref, await read_run(connection))
-    request = Request(SpecSet.of(()), stored.objects[str(ref)].source, remove=frozenset({ref}))
-    proposal = removal(stored, types, ref)
+    records = await read_run(connection)
+    for ref in refs:
+        if str(ref) not in stored.objects:
+            raise Failure(f"{short(ref)} was removed meanwhile", ExitCode.CONFLICT)
+        refuse_running_group(ref, records)
+    proposal = removal(stored, types, refs, cascade=cascade)
+    by_source = {stored.objects[str(ref)].source: ref for ref in sorted(proposal.removed)}
+    if len(by_source) > 1:
+        owners = ", ".join(f"{short(ref)} to {source!r}" for source, ref in by_source.items())
+        text = f"the objects belong to different sources ({owners}); nothing was deleted"
+        raise Failure(text, ExitCode.CONFLICT, "delete the objects of each source separately")
+    request = Request(SpecSet.of(()), next(iter(by_source)), remove=proposal.removed)
     return await admitted_plan(connection, request, proposal, head, types, Entrance.DELETE)
 
 

@@ -87,6 +87,7 @@ say "adding commands, units, examples"
 mkdir -p "$stage/usr/bin" "$stage/lib/systemd/system" "$stage/usr/share/doc/clusterctl" \
   "$stage/DEBIAN"
 ln -s $home/bin/clusterctl "$stage/usr/bin/clusterctl"
+ln -s $home/bin/haclusterctl "$stage/usr/bin/haclusterctl"
 ln -s $home/bin/reconciler "$stage/usr/bin/reconciler"
 cp "$root"/packaging/systemd/*.service "$stage/lib/systemd/system/"
 cp -r "$root"/docs/* "$stage/usr/share/doc/clusterctl/"

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 import click
 
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.grammar import SERVER, aliased_option
 from clusterctl.cli.operations import OperationOptions, operate, operation_options
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
@@ -18,36 +19,40 @@ from clusterctl.views.cluster_state import ClusterState, read_cluster_state
 from clusterctl.views.server import ServerView
 from reconciler.decide.records import OperationKind
 
-_SERVER = click.option("--server", metavar="NAME", help="Which server (default: this one).")
+_SERVER = click.option(
+    "--server", type=SERVER, metavar="NAME", help="Server of the agent (default: this server)."
+)
 
 
 @click.group()
 def command() -> None:
-    """Show the servers' agents, and hold one for maintenance."""
+    """Show the agents, or put one on hold for maintenance."""
 
 
 def _named(server: str | None) -> Ref:
-    return Ref("Server", (server or socket.gethostname().split(".")[0]).removeprefix("server/"))
+    return Ref("Server", (server or socket.gethostname().split(".")[0]))
 
 
 @command.command(cls=ClusterCommand)
-@click.option(
-    "--until",
+@aliased_option(
+    "--for",
     "for_s",
+    aliases=("--until",),
     type=SECONDS,
     required=True,
     metavar="DURATION",
-    help="How long the hold lasts, such as 10m; at most 4h.",
+    help="Duration of the hold, such as 10m; at most 4h.",
 )
 @_SERVER
 @operation_options
 @click.pass_obj
 def hold(cli: CliContext, for_s: float, server: str | None, options: OperationOptions) -> ExitCode:
-    """Let the agent of a server be stopped for longer than the dead-man deadline.
+    """Allow a server's agent to stay stopped beyond the dead-man deadline.
 
-    If the server is cut off, it keeps only groups that no other server can take over. Even a short
-    cut freezes the others until the agent is back. It gets no new groups, and is still fenced if
-    its heartbeats stop. The hold ends by itself.
+    If the server is cut off during the hold, it keeps only the groups that no other server can take
+    over. Even a short network outage freezes its other groups until the agent is back. The server
+    receives no new groups, and is still fenced if its heartbeats stop. The hold expires
+    automatically.
     """
     return operate(cli, OperationKind.HOLD, _named(server), options, for_s=for_s)
 
@@ -62,11 +67,11 @@ def release(cli: CliContext, server: str | None, options: OperationOptions) -> E
 
 
 @command.command(cls=ClusterCommand)
-@click.argument("server", required=False)
+@click.argument("server", type=SERVER, required=False)
 @output_option("text", "json")
 @click.pass_obj
 def status(cli: CliContext, server: str | None, output: str) -> ExitCode:
-    """Show each agent: whether it is connected, its version, and its hold."""
+    """Show the connection state, version and hold of each agent."""
 
     async def work() -> ClusterState:
         async with connected(cli) as connection:
@@ -74,7 +79,7 @@ def status(cli: CliContext, server: str | None, output: str) -> ExitCode:
 
     cluster = asyncio.run(work())
     names = [ref.name for ref in cluster.refs("Server")]
-    wanted = server.removeprefix("server/") if server else None
+    wanted = server
     if wanted is not None and wanted not in names:
         raise Failure(
             f"there is no server/{wanted}", ExitCode.USAGE, "clusterctl agent status"

@@ -33,7 +33,11 @@ class ApplyCommand(ClusterCommand):
 
 @click.command(cls=ApplyCommand)
 @path_options
-@click.option("--plan", type=click.Path(path_type=Path), help="Apply what `plan --save` wrote.")
+@click.option(
+    "--plan",
+    type=click.Path(path_type=Path),
+    help="Apply a plan that was saved with `plan --save`.",
+)
 @click.option("--check-only", is_flag=True, hidden=True)
 @prune_option
 @stop_option
@@ -52,11 +56,11 @@ def command(
     force: bool,
     options: ApplyOptions,
 ) -> ExitCode:
-    """Apply the specs in the given files and directories: all of them, or none.
+    """Apply the specs in the given files and directories, either all or none.
 
-    On a terminal, a change that stops a service is shown first and needs your answer. Without a
-    terminal nothing is asked. --yes is then required if a running group would stay down. It is
-    always required for --prune to remove more than half of all objects.
+    On a terminal, a change that stops a service is shown first and needs confirmation. Without a
+    terminal there is no prompt, and --yes is required if a running group would stay down. --yes is
+    always required if --prune would remove more than half of all objects.
     """
     if check_only:
         context = click.get_current_context()

@@ -17,12 +17,17 @@ _HEADERS = ("TIME", "KIND", "WHO", "FROM", "ON", "ACTION", "TARGET", "DETAIL")
 
 
 @click.command(cls=ClusterCommand)
-@click.option("--user", default="", metavar="NAME", help="Only this user, or token:NAME.")
-@click.option("--since", type=SECONDS, metavar="DURATION", help="Only the last 2h, 7d ...")
+@click.option("--user", default="", metavar="NAME", help="Show only this user, or token:NAME.")
+@click.option(
+    "--since",
+    type=SECONDS,
+    metavar="DURATION",
+    help="Show only recent entries, such as those of the last 2h or 7d.",
+)
 @output_option("text", "json")
 @click.pass_obj
 def command(cli: CliContext, user: str, since: float | None, output: str) -> ExitCode:
-    """Show who did what through the console and the API, and to accounts; oldest first."""
+    """Show the audit log of the console, the API and account changes, oldest first."""
 
     async def work() -> list[AuditEntry]:
         async with connected(cli) as connection:

@@ -9,7 +9,8 @@ import click
 
 from clusterctl.bootstrap.backup_summary import omitted_text, revival_json, revival_lines
 from clusterctl.bootstrap.explained import explained
-from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.global_options import ClusterCommand, output_option, timeout_option
+from clusterctl.cli.grammar import SERVER
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 
@@ -22,7 +23,7 @@ NEXT = "clusterctl store restored"
 
 @click.group()
 def command() -> None:
-    """Save the store's specs to a file, and start a new store from one."""
+    """Back up the store to a file, or restore it from one."""
 
 
 @command.command(cls=ClusterCommand)
@@ -34,9 +35,10 @@ def command() -> None:
 @click.pass_obj
 @explained
 def save(cli: CliContext, file: Path, with_secrets: bool, output: str) -> ExitCode:
-    """Write specs, accounts, the audit, pauses, drains and sync state into FILE (mode 0600).
+    """Write a backup to FILE (mode 0600).
 
-    A backup with secrets lets its reader become a server of the cluster: keep it like a password.
+    It contains the specs, accounts, audit log, pauses, drains and sync state. Anyone who can read a
+    backup with secrets can act as a server of the cluster, so protect it like a password.
     """
     saved = asyncio.run(_save(cli, file, with_secrets=with_secrets))
     manifest = saved.manifest
@@ -62,7 +64,7 @@ async def _save(cli: CliContext, file: Path, *, with_secrets: bool) -> "Backup":
 @output_option("text", "json")
 @explained
 def show(file: Path, output: str) -> ExitCode:
-    """Check FILE and show what it contains."""
+    """Verify the backup FILE and show its contents."""
     from clusterctl.bootstrap import backup, restoring
 
     found = backup.read(file)
@@ -90,20 +92,22 @@ def _report(
 
 @command.command(cls=ClusterCommand)
 @click.argument("file", type=FILE)
-@click.option("--server", default=None, help="Name of this server (default: as it was).")
+@click.option(
+    "--server", type=SERVER, default=None, help="Name of this server (default: as in the backup)."
+)
 @click.option(
     "--address",
     "addresses",
     multiple=True,
-    help="Address of this server; the store's network first (default: as they were).",
+    help="Address of this server, starting with the store's network (default: as in the backup).",
 )
 @click.option(
     "--without",
     multiple=True,
     metavar="KIND/NAME",
-    help="Leave out what was revoked or ended since, such as token/ci or drain/n2.",
+    help="Omit an item that was revoked or ended after the backup, such as token/ci or drain/n2.",
 )
-@click.option("--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for etcd.")
+@timeout_option("wait_s", 60.0, "Timeout for etcd to start", "--wait")
 @output_option("text", "json")
 @explained
 def restore(
@@ -114,10 +118,10 @@ def restore(
     wait_s: float,
     output: str,
 ) -> ExitCode:
-    """Start a new store on this server from FILE, after the old one was lost.
+    """Create a new store on this server from FILE, after the old store was lost.
 
-    The other servers must join the new store. No group is started before `clusterctl store
-    restored`. If this command was interrupted, repeat it.
+    The other servers must join the new store. No group starts until you run `clusterctl store
+    restored`. If this command is interrupted, run it again.
     """
     from clusterctl.bootstrap.departed import rotate_command
 

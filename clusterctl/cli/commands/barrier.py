@@ -11,12 +11,12 @@ from reconciler.decide.records import OperationKind
 
 @click.group()
 def command() -> None:
-    """Manage the startup barrier: after a cold start, groups wait for all servers."""
+    """Manage the startup barrier, which makes groups wait for all servers after a cold start."""
 
 
 @command.command(cls=ClusterCommand)
 @operation_options
 @click.pass_obj
 def bypass(cli: CliContext, options: OperationOptions) -> ExitCode:
-    """Start the groups now, without the servers that are still missing."""
+    """Start the groups now, without waiting for the missing servers."""
     return operate(cli, OperationKind.BYPASS_BARRIER, None, options)

@@ -19,17 +19,17 @@ RENEW = "clusterctl cert renew"
 
 @click.group()
 def command() -> None:
-    """Show how long the certificates are valid, and renew those of this server."""
+    """Show when certificates expire, or renew this server's certificates."""
 
 
 @command.command(cls=ClusterCommand)
 @output_option("text", "json")
 @click.pass_obj
 def status(cli: CliContext, output: str) -> ExitCode:
-    """Show the certificates of this server, and those that the other servers report.
+    """Show this server's certificates and those that the other servers report.
 
-    WARN means less than 30 days. Exit 1 if one has expired. Without the store, only this server is
-    shown.
+    WARN means that a certificate expires in less than 30 days. Exit 1 if one has expired. If the
+    store is unreachable, only this server is shown.
     """
     from clusterctl.host.layout import BootstrapError, Layout
 
@@ -110,14 +110,14 @@ async def _others(cli: CliContext, own: str, now: datetime) -> tuple[list[dict[s
 
 @command.command(cls=ClusterCommand)
 @click.option(
-    "--timeout", "timeout_s", type=SECONDS, default="60s", help="How long to wait for an answer."
+    "--timeout", "timeout_s", type=SECONDS, default="60s", help="Timeout for the response."
 )
 @output_option("text", "json")
 def renew(timeout_s: float, output: str) -> ExitCode:
     """Renew this server's certificates, even if they have expired.
 
-    A server without the CA key asks one that has it, so begin with the voting servers. Nothing is
-    restarted. `clusterctl cluster rotate-ca` replaces the CA itself.
+    A server without the CA key requests them from a server that has it, so renew the voting servers
+    first. Nothing is restarted. To replace the CA itself, use `clusterctl cluster rotate-ca`.
     """
     from clusterctl.host.layout import BootstrapError, Layout
 
@@ -160,9 +160,9 @@ def _config(layout: Any) -> Any:
 @command.command("restore-ca", cls=ClusterCommand)
 @click.argument("file", type=click.Path(path_type=Path))
 def restore_ca(file: Path) -> None:
-    """Take the CA key from FILE, a backup with secrets, if no server has it any more.
+    """Restore the CA key from FILE, a backup with secrets.
 
-    The store and the groups are not touched.
+    Use this if no server has the key any more. The store and the groups are not affected.
     """
     from clusterctl.bootstrap import backup, renewal, units
     from clusterctl.host.layout import BootstrapError, Layout

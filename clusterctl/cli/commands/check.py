@@ -31,7 +31,7 @@ from specs.rules.partial import check_partial, references, unchecked
     "--against",
     multiple=True,
     type=click.Path(readable=False),
-    help="Specs that the cluster has already, as saved by `get all -o yaml`.",
+    help="Specs that are already in the cluster, as saved by `get all -o yaml`.",
 )
 @click.option("--strict", is_flag=True, help="Exit 1 if there are warnings.")
 @output_option("text", "json")
@@ -39,9 +39,9 @@ from specs.rules.partial import check_partial, references, unchecked
 def command(
     cli: CliContext, paths: tuple[str, ...], against: tuple[str, ...], strict: bool, output: str
 ) -> ExitCode:
-    """Check spec files, and the references between them, without a cluster.
+    """Validate spec files and the references between them, without a cluster.
 
-    Exit 0 if they are valid, 2 if not. -o json prints each object as it was understood.
+    Exit 0 if they are valid, 2 if not. -o json prints each object as it was parsed.
     """
     require_paths(paths, "check")
     types, given = cli.types(), SpecSet.of(())

@@ -3,23 +3,24 @@
 import click
 
 from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.cli.grammar import OBJECT
+from clusterctl.cli.lookup import object_of
 from clusterctl.cli.operations import OperationOptions, act, operation_options
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
-from clusterctl.client.objects import Ref, parse_ref
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("target")
+@click.argument("target", type=OBJECT, metavar="[KIND/]NAME")
 @operation_options
 @click.pass_obj
 def command(cli: CliContext, target: str, options: OperationOptions) -> ExitCode:
-    """Forget the failures of a group (group/NAME) or the final actions of a server (server/NAME).
+    """Reset the failure count of a group, or the count of final actions of a server.
 
-    The group may then start again where it failed. The final actions of a server, such as reboots,
-    count towards its reboot limit.
+    The group may then start again on the servers where it failed. A server's final actions, such as
+    reboots, count towards its reboot limit.
 
-    A start that `status` shows as held for a possible stray instance goes ahead.
+    This also releases a start that `status` shows as held because of a possible stray instance.
     """
-    ref = parse_ref(target) if "/" in target else Ref("Group", target)
+    ref = object_of(cli, target, ("Group", "Server"))
     return act(cli, "clear", ref, options)

@@ -10,10 +10,11 @@ from typing import Any, TypeVar
 import click
 
 from clusterctl.bootstrap.explained import explained
-from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option, timeout_option
+from clusterctl.cli.grammar import SERVER, aliased_option
 from clusterctl.cli.maintenance_options import (
+    comment_option,
     dry_run_option,
-    reason_option,
     step_timeout_option,
     wait_option,
 )
@@ -33,30 +34,30 @@ TOKEN_LIMIT = 16 * 1024
 
 @click.group()
 def command() -> None:
-    """Create a cluster, let servers join and leave it, or shut it down."""
+    """Create a cluster, add or remove servers, or shut the cluster down."""
 
 
 @command.command(cls=ClusterCommand)
 @click.argument("name")
-@click.option("--server", required=True, help="Name of this server.")
+@click.option("--server", type=SERVER, required=True, help="Name of this server.")
 @click.option(
     "--address",
     "addresses",
     required=True,
     multiple=True,
-    help="Address of this server; once per network.",
+    help="Address of this server; repeat it for each network.",
 )
-@click.option("--private", required=True, help="Network that carries the store, as a CIDR.")
-@click.option("--public", default=None, help="Network of the clients, as a CIDR.")
+@click.option("--private", required=True, help="Network for the store's traffic, in CIDR notation.")
+@click.option("--public", default=None, help="Network of the clients, in CIDR notation.")
 @click.option(
     "--profile",
     type=click.Choice(["default", "fast-lan", "no-realtime", "virtual", "wan"]),
     default="default",
     show_default=True,
-    help="Timing profile of the store; name the same one in the Cluster.",
+    help="Timing profile of the store; use the same profile in the Cluster spec.",
 )
 @store_ports_option
-@click.option("--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for etcd.")
+@timeout_option("wait_s", 60.0, "Timeout for etcd to start", "--wait")
 @output_option("text", "json")
 @explained
 def init(
@@ -70,10 +71,11 @@ def init(
     wait_s: float,
     output: str,
 ) -> None:
-    """Create a cluster on this server. If this command was interrupted, repeat it.
+    """Create a cluster on this server.
 
-    It writes /etc/clusterctl, starts the installed units, and sets up users and TLS of etcd.
-    Without installed units, a supervisor of yours has to start etcd while this command waits.
+    This writes /etc/clusterctl, starts the installed systemd units, and sets up etcd's users and
+    TLS. If the units are not installed, your own supervisor must start etcd while this command
+    waits. If this command is interrupted, run it again.
     """
     from clusterctl.bootstrap import first_server, units
     from clusterctl.host.facts import Facts
@@ -123,25 +125,35 @@ def init(
 
 
 @command.command(cls=ClusterCommand)
-@click.option(
-    "--ttl",
+@aliased_option(
+    "--for",
     "ttl_s",
+    aliases=("--ttl",),
     type=SECONDS,
     default="1h",
     show_default=True,
-    help="How long the token is valid.",
-)
-@click.option("--server", default=None, help="Let only the server of this name use the token.")
-@click.option(
-    "--replace", is_flag=True, help="Let the new server replace a lost one of the same name."
+    help="Lifetime of the token.",
 )
 @click.option(
-    "--admin/--no-admin", default=True, help="Whether clusterctl may administer from that server."
+    "--server", type=SERVER, default=None, help="Restrict the token to the server with this name."
+)
+@click.option(
+    "--replace",
+    is_flag=True,
+    help="Allow the new server to replace a lost server of the same name.",
+)
+@click.option(
+    "--admin/--no-admin",
+    default=True,
+    help="Whether the new server may administer the cluster with clusterctl.",
 )
 @output_option("text", "json")
 @explained
 def token(ttl_s: float, server: str | None, replace: bool, admin: bool, output: str) -> None:
-    """Print a one-time token that lets one server join. It is a secret: use a secure channel."""
+    """Print a one-time token that lets one server join.
+
+    The token is a secret; transfer it over a secure channel.
+    """
     from clusterctl.host.layout import Layout
 
     if not 60 <= ttl_s <= 7 * 86400:
@@ -195,21 +207,19 @@ async def _token(layout: Any, request: _TokenRequest) -> str:
 
 @command.command(cls=ClusterCommand)
 @click.argument("token", default="-")
-@click.option("--server", required=True, help="Name of this server.")
+@click.option("--server", type=SERVER, required=True, help="Name of this server.")
 @click.option(
     "--address",
     "addresses",
     required=True,
     multiple=True,
-    help="Address of this server; once per network, the store's network first.",
+    help="Address of this server; repeat it for each network, starting with the store's network.",
 )
-@click.option(
-    "--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for etcd's vote."
-)
+@timeout_option("wait_s", 60.0, "Timeout for becoming a voting member", "--wait")
 @click.option(
     "--discard-store",
     is_flag=True,
-    help="Move the data of a lost store aside, to join its replacement.",
+    help="Move the data of a lost store aside in order to join its replacement.",
 )
 @output_option("text", "json")
 @explained
@@ -221,10 +231,11 @@ def join(
     discard_store: bool,
     output: str,
 ) -> None:
-    """Join this server to a cluster. TOKEN is read from standard input by default.
+    """Join this server to a cluster.
 
-    If the server has joined already, nothing is changed.
-    Other users of this machine can see the arguments of a command, so do not give the token there.
+    By default, TOKEN is read from standard input. Do not pass it as an argument, because other
+    users of this machine can see command arguments. If the server has already joined, nothing is
+    changed.
     """
     from clusterctl.bootstrap import first_server, joining, tokens, units
     from clusterctl.host.layout import Layout
@@ -269,21 +280,23 @@ def join(
 
 
 @command.command(cls=ClusterCommand)
-@click.argument("server")
-@click.option("--yes-i-mean", "said", metavar="SERVER", help="Repeat the server's name.")
+@click.argument("server", type=SERVER)
+@click.option(
+    "--yes-i-mean", "said", metavar="SERVER", help="Confirm by repeating the server's name."
+)
 @output_option("text", "json")
 @click.pass_obj
 @explained
 def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
-    """Remove SERVER from the cluster for good: its spec, its vote in the store, its access.
+    """Remove SERVER from the cluster permanently.
 
-    Run this on another server. SERVER must run no group (`clusterctl drain SERVER`), and its agent
-    must be stopped. The other servers must keep the store's quorum. If this command was
-    interrupted, repeat it.
+    This removes its spec, its store membership and its access. Run it on another server. SERVER
+    must run no groups (`clusterctl drain SERVER`), and its agent must be stopped. The remaining
+    servers must keep the store's quorum. If this command is interrupted, run it again.
     """
     from clusterctl.bootstrap import departed
 
-    name = server.removeprefix("server/")
+    name = server
     if said != name:
         text = f"refused: {name} leaves for good. Say so by repeating its name"
         raise Failure(text, ExitCode.REFUSED, f"--yes-i-mean {name}")
@@ -316,16 +329,17 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
 @click.option(
     "--allow-outage",
     is_flag=True,
-    help="Restart the member even if the store has fewer than 3 and stops meanwhile.",
+    help="Restart the store member even if the store has fewer than 3 members and is "
+    "unavailable meanwhile.",
 )
 @output_option("text", "json")
 @explained
 def refresh(allow_outage: bool, output: str) -> None:
-    """Update this server's list of store members, its keys, and the settings of its etcd.
+    """Update this server's list of store members, its keys and its etcd settings.
 
-    Run this on every server after an upgrade or a change of the timing profile, and when another
-    command asks for it. etcd is restarted only if it needs that, one member at a time, and only if
-    the store keeps its quorum.
+    Run this on every server after an upgrade, after a change of the timing profile, or when another
+    command asks for it. etcd is restarted only if necessary, one member at a time, and only if the
+    store keeps its quorum.
     """
     from clusterctl.bootstrap import joining, member_restart, units, upkeep
     from clusterctl.host.layout import Layout
@@ -361,14 +375,17 @@ def refresh(allow_outage: bool, output: str) -> None:
 
 
 @command.command("rotate-key", cls=ClusterCommand)
-@click.option("--lost", is_flag=True, help="Make a new key after every cluster.key was lost.")
+@click.option(
+    "--lost", is_flag=True, help="Generate a new key after all copies of cluster.key were lost."
+)
 @output_option("text", "json")
 @explained
 def rotate_key(lost: bool, output: str) -> None:
-    """Replace the key that signs heartbeats, in two steps that do not interrupt them.
+    """Rotate the key that signs heartbeats, without interrupting them.
 
-    Run this twice, on any server with the CA key; the other servers fetch the keys by themselves. A
-    step is refused until every server uses the keys of the step before.
+    The rotation has two steps, so run this twice, on any server with the CA key. The other servers
+    fetch the keys automatically. A step is refused until every server uses the keys of the previous
+    step.
     """
     from clusterctl.bootstrap import certificates, cluster_key, rotation
     from clusterctl.host.layout import Layout
@@ -393,17 +410,18 @@ def rotate_key(lost: bool, output: str) -> None:
 
 
 @command.command("rotate-ca", cls=ClusterCommand)
-@click.option("--yes-i-mean", "said", metavar="CLUSTER", help="Repeat the cluster's name.")
 @click.option(
-    "--wait", "wait_s", type=SECONDS, default="60s", help="How long to wait for the other servers."
+    "--yes-i-mean", "said", metavar="CLUSTER", help="Confirm by repeating the cluster's name."
 )
+@timeout_option("wait_s", 60.0, "Timeout for the other servers", "--wait")
 @output_option("text", "json")
 @explained
 def rotate_ca(said: str | None, wait_s: float, output: str) -> None:
-    """Replace the CA, all certificates and the other keys, so that all former keys stop working.
+    """Replace the CA, all certificates and all other keys, which invalidates the old ones.
 
-    Begin with --yes-i-mean. Twice this stops with exit 5 and names the servers whose store member
-    must be restarted. Then repeat it without that option, on any voting server.
+    Start the rotation with --yes-i-mean. The command stops twice with exit 5 and lists the servers
+    whose store member must be restarted. After each stop, run it again without that option, on any
+    voting server.
     """
     from clusterctl.bootstrap import rotation
     from clusterctl.host.layout import Layout
@@ -469,14 +487,16 @@ def _checked_cidr(text: str, where: str) -> str:
 
 
 @command.command(cls=ClusterCommand)
-@click.option("--yes-i-mean", "said", metavar="CLUSTER", help="Repeat the cluster's name.")
-@click.option("--reboot", is_flag=True, help="Boot all servers again at once.")
-@click.option("--resume", "way", flag_value="resume", help="Go on with a shutdown that has halted.")
 @click.option(
-    "--cancel", "way", flag_value="cancel", help="Call it off, and start the groups again."
+    "--yes-i-mean", "said", metavar="CLUSTER", help="Confirm by repeating the cluster's name."
 )
+@click.option(
+    "--reboot", is_flag=True, help="Reboot all servers instead of leaving them powered off."
+)
+@click.option("--resume", "way", flag_value="resume", hidden=True)
+@click.option("--cancel", "way", flag_value="cancel", hidden=True)
 @step_timeout_option
-@reason_option
+@comment_option
 @dry_run_option
 @wait_option
 @click.pass_obj
@@ -489,9 +509,11 @@ def shutdown(
     wait: bool,
     **settings: Any,
 ) -> ExitCode:
-    """Stop all groups in their order, then power all servers off.
+    """Stop all groups in dependency order, then power off all servers.
 
-    When the servers are switched on again, each group that ran starts where it ran.
+    When the servers are powered on again, each group that was running starts on the same server.
+    Use `cluster cancel` to cancel the shutdown, and `cluster resume` to continue one that has
+    halted.
     """
     from clusterctl.actions.maintenance.procedures import Order
     from clusterctl.cli import procedures
@@ -506,3 +528,18 @@ def shutdown(
         return procedures.resume(cli, kind, wait=wait)
     order = Order(kind, settings, said=said, dry_run=dry_run, wait=wait)
     return procedures.begin(cli, order)
+
+
+@command.command(cls=ClusterCommand)
+@click.pass_context
+def cancel(ctx: click.Context) -> ExitCode:
+    """Cancel a cluster shutdown, and start the groups again."""
+    return ExitCode(ctx.invoke(shutdown, way="cancel"))
+
+
+@command.command(cls=ClusterCommand)
+@wait_option
+@click.pass_context
+def resume(ctx: click.Context, wait: bool) -> ExitCode:
+    """Continue a cluster shutdown that has halted."""
+    return ExitCode(ctx.invoke(shutdown, way="resume", wait=wait))

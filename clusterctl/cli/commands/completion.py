@@ -1,20 +1,30 @@
 """`completion`: prints a script with which a shell completes commands, options and names."""
 
+import sys
+from pathlib import Path
+
 import click
 from click.shell_completion import get_completion_class
 
 from clusterctl.cli.global_options import ClusterCommand
 from clusterctl.client.exit_codes import ExitCode
 
+SECOND_NAME = "haclusterctl"
+"""For machines on which Cluster API's program is also called `clusterctl`."""
+
 
 @click.command(cls=ClusterCommand)
 @click.argument("shell", type=click.Choice(["bash", "zsh", "fish"]))
 @click.pass_context
 def command(ctx: click.Context, shell: str) -> ExitCode:
-    """Print the completion script for SHELL: eval "$(clusterctl completion bash)"."""
+    """Print the completion script for SHELL.
+
+    Load it with: eval "$(clusterctl completion bash)"
+    """
     made = get_completion_class(shell)
     if made is None:
         raise click.UsageError(f"no completion for {shell}")
     root = ctx.find_root().command
-    click.echo(made(root, {}, "clusterctl", "_CLUSTERCTL_COMPLETE").source())
+    program = SECOND_NAME if Path(sys.argv[0]).name == SECOND_NAME else "clusterctl"
+    click.echo(made(root, {}, program, "_CLUSTERCTL_COMPLETE").source())
     return ExitCode.DONE

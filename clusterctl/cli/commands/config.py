@@ -10,6 +10,7 @@ import click
 from clusterctl.actions.operations import who
 from clusterctl.bootstrap.protection import open_archive, reset_files_key
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.grammar import RESOURCE
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
@@ -44,17 +45,17 @@ class VersionNumber(click.ParamType[int]):
         return self.fail(f"{value!r} is not a version, write it as 7 or v7", param, ctx)
 
 
-_resource = click.argument(
-    "resource", callback=lambda _, __, text: text and text.removeprefix("resource/")
-)
+_resource = click.argument("resource", type=RESOURCE)
 _secrets = click.option(
-    "--show-secrets", is_flag=True, help="Also show the content of files that not all may read."
+    "--show-secrets",
+    is_flag=True,
+    help="Also show the contents of files that are not world-readable.",
 )
 
 
 @click.group()
 def command() -> None:
-    """List, compare and restore the versions of files that a config-sync resource keeps."""
+    """List, compare and restore the file versions of a config-sync resource."""
 
 
 @command.command(cls=ClusterCommand)
@@ -91,9 +92,9 @@ def history(cli: CliContext, resource: str, output: str) -> ExitCode:
 def diff(
     cli: CliContext, resource: str, old: int | None, new: int | None, show_secrets: bool
 ) -> ExitCode:
-    """Show what changed from version OLD to NEW (exit 1 if anything).
+    """Show the changes from version OLD to NEW (exit 1 if there are any).
 
-    NEW is the newest version unless it is given. Without both, this shows the last change.
+    NEW defaults to the latest version. Without OLD and NEW, this shows the latest change.
     """
 
     async def work(_: Connection, archive: ConfigArchive) -> ExitCode:
@@ -108,17 +109,18 @@ def diff(
 
 @command.command(cls=ClusterCommand)
 @_resource
-@click.option("--to", "number", type=VersionNumber(), required=True, help="Version to go back to.")
-@click.option("--dry-run", is_flag=True, help="Show what would change, change nothing.")
-@click.option("--timeout", type=SECONDS, default="30s", help="How long to wait for the server.")
+@click.option("--to", "number", type=VersionNumber(), required=True, help="Version to restore.")
+@click.option("--dry-run", is_flag=True, help="Show what would change, but change nothing.")
+@click.option("--timeout", type=SECONDS, default="30s", help="Timeout for the server's response.")
 @_secrets
 @click.pass_obj
 def restore(
     cli: CliContext, resource: str, number: int, dry_run: bool, timeout: float, show_secrets: bool
 ) -> ExitCode:
-    """Make the files of RESOURCE those of an earlier version, as a new version.
+    """Restore the files of RESOURCE from an earlier version, as a new version.
 
-    The server that runs it writes them at once. No program is restarted or told to read them.
+    The server that runs the resource writes the files immediately. No program is restarted or
+    reloaded.
     """
 
     async def work(connection: Connection, archive: ConfigArchive) -> ExitCode:
@@ -149,14 +151,18 @@ def restore(
 @command.command(cls=ClusterCommand)
 @_resource
 @click.option(
-    "--yes-i-mean", "said", metavar="RESOURCE", help="Repeat the name if it still exists."
+    "--yes-i-mean",
+    "said",
+    metavar="RESOURCE",
+    help="Confirm by repeating the name, if the resource still exists.",
 )
 @click.pass_obj
 def forget(cli: CliContext, resource: str, said: str | None) -> ExitCode:
-    """Remove all versions of a deleted RESOURCE from the store. Files on servers stay.
+    """Remove all versions of a deleted RESOURCE from the store.
 
-    If its list of versions is damaged, RESOURCE may still exist. The server that runs it, or starts
-    it next, then publishes its files as the first version.
+    The files on the servers are kept. If the list of versions is damaged, this also works while
+    RESOURCE exists. The server that runs it, or starts it next, then publishes its files as the
+    first version.
     """
 
     async def forget_damaged() -> bool:
@@ -193,13 +199,16 @@ def forget(cli: CliContext, resource: str, said: str | None) -> ExitCode:
 
 
 @command.command("reset-key", cls=ClusterCommand)
-@click.option("--yes-i-mean", "said", metavar="CLUSTER", help="Repeat the cluster's name.")
+@click.option(
+    "--yes-i-mean", "said", metavar="CLUSTER", help="Confirm by repeating the cluster's name."
+)
 @click.pass_obj
 def reset_key(cli: CliContext, said: str | None) -> ExitCode:
-    """Begin again after the key of synchronised files was lost. Files on servers stay.
+    """Start over after the encryption key for synchronised files was lost.
 
-    This deletes the stored versions that no server can decrypt. The server that runs a resource,
-    or starts it next, then publishes its files as the first version.
+    This deletes the stored versions that no server can decrypt. The files on the servers are kept.
+    The server that runs a resource, or starts it next, then publishes its files as the first
+    version.
     """
 
     async def work() -> list[str]:
@@ -215,7 +224,10 @@ def reset_key(cli: CliContext, said: str | None) -> ExitCode:
 @command.command(cls=ClusterCommand)
 @click.pass_obj
 def allow(cli: CliContext) -> ExitCode:
-    """Let servers that joined under version 0.1.0 publish files. This is needed once."""
+    """Allow servers that joined under version 0.1.0 to publish files.
+
+    Run this once after upgrading from 0.1.0.
+    """
 
     async def work() -> None:
         from clusterctl.bootstrap.etcd_member import admit_agent

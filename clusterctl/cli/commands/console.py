@@ -23,19 +23,27 @@ from reconciler.ports.store import Indeterminate, NoLeader, Unavailable
 
 
 @click.command(cls=ClusterCommand)
-@click.option("--print-url", is_flag=True, help="Print the link and nothing else.")
+@click.option("--print-url", is_flag=True, help="Print only the link.")
 @role_option(Role.ADMIN)
-@click.option("--local", is_flag=True, help="Serve it from here, even if a Listener serves it.")
-@click.option("--port", type=click.IntRange(1, 65535), help="Serve it from here, on this port.")
-@click.option("--stop", is_flag=True, help="End the console that is served from here.")
+@click.option(
+    "--local",
+    is_flag=True,
+    help="Serve the console from this machine, even if a Listener serves it.",
+)
+@click.option(
+    "--port",
+    type=click.IntRange(1, 65535),
+    help="Serve the console from this machine, on this port.",
+)
+@click.option("--stop", is_flag=True, help="Stop the console that this machine serves.")
 @click.pass_obj
 def command(
     cli: CliContext, print_url: bool, role: str, local: bool, port: int | None, stop: bool
 ) -> ExitCode:
-    """Print a link that opens the console in a browser and logs in, once.
+    """Print a one-time login link for the web console.
 
     If no Listener serves the console, or the store has no quorum, this machine serves it on
-    127.0.0.1, in the background, until nobody has looked for half an hour.
+    127.0.0.1 in the background, until it has been idle for 30 minutes.
     """
     if stop:
         ran = local_console.ask(cli.settings(), {"stop": True}, start=False) is not None

@@ -27,16 +27,18 @@ from specs.loading.yaml_text import split
 @click.command(cls=ClusterCommand)
 @path_options
 @click.option("--in-place", is_flag=True, help="Rewrite the files instead of printing them.")
-@click.option("--encoding", metavar="NAME", help="Code page of files that are not Unicode: cp932.")
+@click.option(
+    "--encoding", metavar="NAME", help="Encoding of files that are not Unicode, such as cp932."
+)
 @click.option("--to", type=click.Choice([API_VERSION]), expose_value=False, help="API version.")
 @output_option("yaml", "json")
 @click.pass_obj
 def command(
     cli: CliContext, paths: tuple[str, ...], in_place: bool, encoding: str | None, output: str
 ) -> ExitCode:
-    """Rewrite spec files as YAML in UTF-8, with the full names of types and keys in camelCase.
+    """Rewrite spec files as UTF-8 YAML, with full type names and camelCase keys.
 
-    Comments and order stay, and so does the meaning. No cluster is needed.
+    Comments, order and meaning are preserved. No cluster is needed.
     """
     require_paths(paths, "convert")
     if in_place and (output == "json" or "-" in paths):

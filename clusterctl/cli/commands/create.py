@@ -56,9 +56,10 @@ def _command_of(recipe: RecipeCommand) -> click.Command:
 
 @click.group(cls=_Recipes)
 def command() -> None:
-    """Print the YAML of a new group, with comments. Nothing is changed, and no cluster is needed.
+    """Print commented YAML for a new group.
 
-    A cluster that answers is asked for installed versions and free ports.
+    Nothing is changed, and no cluster is needed. If a cluster is reachable, it is queried for
+    installed versions and free ports.
 
-    Keep it in git, or pipe it to `clusterctl apply -f -`.
+    Keep the output in git, or pipe it to `clusterctl apply -f -`.
     """

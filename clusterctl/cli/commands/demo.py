@@ -36,22 +36,25 @@ STALL_S = 2.0
 
 
 @click.command(cls=ClusterCommand)
-@click.option("--data", is_flag=True, help="Use PostgreSQL on a mirrored disk, and a power loss.")
-@click.option("--keep", is_flag=True, help="Leave the lab up and print what to try on it.")
-@click.option("--console", is_flag=True, help="Leave the lab up with its console open.")
+@click.option(
+    "--data", is_flag=True, help="Demonstrate a power loss with PostgreSQL on a mirrored disk."
+)
+@click.option("--keep", is_flag=True, help="Leave the lab running, and print commands to try.")
+@click.option("--console", is_flag=True, help="Leave the lab running with its console open.")
 @click.option(
     "--dir",
     "directory",
     type=click.Path(path_type=Path),
-    help="Where the lab lives (default: a new directory under the system's temporary one).",
+    help="Directory of the lab (default: a new temporary directory).",
 )
 @click.pass_obj
 def command(
     cli: CliContext, data: bool, keep: bool, console: bool, directory: Path | None
 ) -> ExitCode:
-    """Show a stall, a power loss, a crash and a move on three simulated servers. Needs root.
+    """Demonstrate a stall, a power loss, a crash and a move on three simulated servers.
 
-    With --data a client inserts rows into a database, and counts them after each outage.
+    This requires root. With --data, a client inserts rows into a database and counts them after
+    each outage.
     """
     if os.geteuid() != 0:
         raise Failure(

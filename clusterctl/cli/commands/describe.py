@@ -8,6 +8,7 @@ import click
 
 from clusterctl.actions.operations import require
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.grammar import OBJECT
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.objects import Ref, find_ref, parse_ref
@@ -24,11 +25,11 @@ _LAST_EVENTS = 10
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("ref", metavar="KIND/NAME")
+@click.argument("ref", type=OBJECT, metavar="[KIND/]NAME")
 @output_option("text", "json")
 @click.pass_obj
 def command(cli: CliContext, ref: str, output: str) -> ExitCode:
-    """Show everything about KIND/NAME: spec, state with reasons, operations, last events."""
+    """Show an object's spec, its state with reasons, its operations and its recent events."""
     named = parse_ref(ref) if "/" in ref else None  # a wrong kind is named without a cluster
 
     async def work() -> tuple[Ref, ClusterState, list[EventRecord]]:

@@ -24,7 +24,9 @@ _Shown = tuple[Sequence[ObjectChange], list[str], str]
 
 @click.command(cls=ClusterCommand)
 @path_options
-@click.option("--rev", metavar="A[..B]", help="Compare two revisions; B is the current by default.")
+@click.option(
+    "--rev", metavar="A[..B]", help="Compare two revisions; B defaults to the current one."
+)
 @click.option("--prune", is_flag=True, help="Show what apply --prune would remove.")
 @source_option
 @output_option("text", "json")
@@ -32,7 +34,10 @@ _Shown = tuple[Sequence[ObjectChange], list[str], str]
 def command(
     cli: CliContext, paths: tuple[str, ...], rev: str | None, prune: bool, source: str, output: str
 ) -> ExitCode:
-    """Compare files with the cluster. Order, comments and omitted defaults do not matter."""
+    """Compare spec files with the specs in the cluster.
+
+    Order, comments and omitted defaults are ignored.
+    """
     if rev is None:
         request = Request(read_specs(paths, cli.types(), "compare"), source, prune)
         changes, lines, following = asyncio.run(_of_files(cli, paths, request))

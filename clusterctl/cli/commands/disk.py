@@ -30,20 +30,23 @@ _CHUNK = 64 * 1024
 
 @click.group()
 def command() -> None:
-    """Prepare a shared device for heartbeats, or show the state of one."""
+    """Prepare a shared device for disk heartbeats, or show its state."""
 
 
 @command.command(cls=ClusterCommand)
 @click.argument("device")
 @click.option(
-    "--erase", "said", metavar="DEVICE", help="Overwrite what the device holds. Repeat its name."
+    "--erase",
+    "said",
+    metavar="DEVICE",
+    help="Overwrite existing data on the device; confirm by repeating its name.",
 )
 @click.pass_obj
 def prepare(cli: CliContext, device: str, said: str | None) -> ExitCode:
-    """Make DEVICE (on this server) a heartbeat disk of the cluster.
+    """Initialise DEVICE on this server as a heartbeat disk of the cluster.
 
-    Run this once, on one server. Heartbeats use the first 772 KiB. A device that holds anything
-    else is refused unless its name is repeated with --erase.
+    Run this once, on one server. Heartbeats use the first 772 KiB. A device that contains other
+    data is refused unless you repeat its name with --erase.
     """
     cluster = cli.settings().cluster
     with _opened(device, os.O_RDWR | os.O_EXCL) as descriptor:
@@ -70,7 +73,7 @@ def prepare(cli: CliContext, device: str, said: str | None) -> ExitCode:
 @click.argument("device")
 @output_option("text", "json")
 def show(device: str, output: str) -> ExitCode:
-    """Show which cluster DEVICE belongs to, and which of its slots hold heartbeats."""
+    """Show which cluster DEVICE belongs to, and which of its slots contain heartbeats."""
     with _opened(device, os.O_RDONLY) as descriptor:
         cluster = owner_of(_read(descriptor, 0, BLOCK))
         used = []

@@ -29,9 +29,10 @@ _ORDER = (Result.FAIL, Result.WARN, Result.PASS)
 @output_option("text", "json")
 @click.pass_obj
 def command(cli: CliContext, everything: bool, output: str) -> ExitCode:
-    """Check whether the next failover would work: quorum, fencing, timing, paths, clocks.
+    """Check whether the next failover would work.
 
-    Exit 1 if a check fails, else 0.
+    The checks cover quorum, fencing, timing, network paths and clocks. Exit 1 if a check fails,
+    otherwise 0.
     """
     checks = asyncio.run(_run(cli))
     failed = any(check.result is Result.FAIL for check in checks)

@@ -8,6 +8,7 @@ import click
 from clusterctl.actions.maintenance.shutdown_drain import wait_for_groups
 from clusterctl.actions.operations import request, require
 from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.cli.grammar import SERVER, aliased_option
 from clusterctl.cli.maintenance_options import move_back_option, seconds_until
 from clusterctl.cli.operations import (
     OperationOptions,
@@ -26,22 +27,25 @@ RESULT_S = 10.0
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("server", required=False)
+@click.argument("server", type=SERVER, required=False)
 @click.option(
     "--this-server",
     is_flag=True,
-    help="Drain the server that this runs on, with its own certificate.",
+    help="Drain the local server, using its own certificate.",
 )
 @click.option(
     "--for-shutdown",
     is_flag=True,
-    help="Drain only until the next boot. Groups that can run nowhere else are stopped. "
-    "--timeout does not count the time in which groups are stopping.",
+    help="Drain only until the next boot, and stop groups that cannot run elsewhere. The time "
+    "that groups take to stop does not count towards --timeout.",
 )
-@click.option(
-    "--until",
-    metavar="WHEN",
-    help="End the drain by itself: after 2h, at 18:00, or at '2026-03-01 06:00' (local time).",
+@aliased_option(
+    "--for",
+    "until",
+    aliases=("--until",),
+    metavar="DURATION",
+    help="End the drain automatically after this duration, such as 2h. For a local time, use "
+    "--until 18:00 or --until '2026-03-01 06:00'.",
 )
 @move_back_option
 @operation_options
@@ -55,7 +59,7 @@ def command(
     move_back: bool,
     options: OperationOptions,
 ) -> ExitCode:
-    """Move all groups away from SERVER. It gets none until `clusterctl undrain SERVER`."""
+    """Move all groups off SERVER, and keep groups off it until `clusterctl undrain SERVER`."""
     if (server is None) != this_server:
         raise click.UsageError("name a SERVER, or --this-server")
     if for_shutdown and not this_server:
@@ -63,7 +67,7 @@ def command(
     if for_shutdown and (until is not None or move_back):
         raise click.UsageError("--for-shutdown goes with neither --until nor --move-back")
     for_s = seconds_until(until, cli.clock.wall()) if until is not None else None
-    name = (server or "").removeprefix("server/")
+    name = server or ""
     boot_id = None
     if this_server:
         name, boot_id = myself(cli)

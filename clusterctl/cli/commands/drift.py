@@ -19,13 +19,18 @@ from reconciler.spec_revisions import load_stored
 
 @click.command(cls=ClusterCommand)
 @path_options
-@click.option("--source", help="Whose objects belong in the files (default: as those in them).")
+@click.option(
+    "--source",
+    help="Source whose objects the files should contain (default: that of the objects in the "
+    "files).",
+)
 @output_option("text", "json")
 @click.pass_obj
 def command(cli: CliContext, paths: tuple[str, ...], source: str | None, output: str) -> ExitCode:
-    """Show spec drift (store against files) apart from state drift (servers against store).
+    """Show spec drift (files against store) and state drift (store against servers).
 
-    The files are those that `sync` follows, or PATH. Exit 1 if there is any drift.
+    The files are those in PATH, or by default those that `sync` follows. Exit 1 if there is any
+    drift.
     """
     types = cli.types()
     given = read_specs(paths, types, "compare") if paths else None

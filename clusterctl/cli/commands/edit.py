@@ -20,6 +20,7 @@ from clusterctl.cli.apply_dialog import (
     read_for_editing,
 )
 from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.cli.grammar import OBJECT
 from clusterctl.cli.spec_files import read_specs, stop_option
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
@@ -32,14 +33,14 @@ from specs.errors import SpecErrors
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("ref", metavar="KIND/NAME")
+@click.argument("ref", type=OBJECT, metavar="[KIND/]NAME")
 @stop_option
 @apply_options
 @click.pass_obj
 def command(cli: CliContext, ref: str, stop: bool, options: ApplyOptions) -> ExitCode:
-    """Open KIND/NAME in $VISUAL or $EDITOR as it was written, and apply what you save.
+    """Open an object in $VISUAL or $EDITOR, and apply the saved result.
 
-    Its scripts lie beside it. An edit that is not applied is kept in a file.
+    Its scripts are placed in the same directory. An edit that cannot be applied is kept in a file.
     """
     editor = _editor()
     target, base = asyncio.run(read_for_editing(cli, ref))

@@ -8,6 +8,7 @@ import click
 from clusterctl.actions.operations import who
 from clusterctl.actions.posting import parse_post, post, post_json
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.grammar import GROUP, MONITOR, SERVER
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.render.events import event_line
@@ -16,24 +17,40 @@ from reconciler.decide.records import EventRecord
 
 @click.group()
 def command() -> None:
-    """Report something to the cluster. `clusterctl events` shows what happened."""
+    """Post an event to the cluster.
+
+    To list events, use `clusterctl events`.
+    """
 
 
 @command.command("post", cls=ClusterCommand)
 @click.argument("message", default="")
-@click.option("--monitor", metavar="NAME", help="Let this monitor of type external fail.")
-@click.option("--clear", is_flag=True, help="Take the monitor's failure back.")
-@click.option("--server", metavar="NAME", help="The server; by default where the target runs.")
-@click.option("--group", metavar="NAME", help="The group that a message is about.")
+@click.option(
+    "--monitor",
+    type=MONITOR,
+    metavar="NAME",
+    help="Report a failure of this monitor, which must be of type external.",
+)
+@click.option("--clear", is_flag=True, help="Clear the monitor's failure.")
+@click.option(
+    "--server",
+    type=SERVER,
+    metavar="NAME",
+    help="Server that the event concerns (default: the one that runs the target).",
+)
+@click.option("--group", type=GROUP, metavar="NAME", help="Group that the message concerns.")
 @click.option(
     "--severity",
     type=click.Choice(("info", "warning", "error")),
-    help="Severity of a message; info by default.",
+    help="Severity of the message (default: info).",
 )
 @output_option("text", "json")
 @click.pass_obj
 def post_command(cli: CliContext, /, output: str, **fields: object) -> ExitCode:
-    """Post MESSAGE as an event. With --monitor it is a failure, and the monitor's recovery acts."""
+    """Post MESSAGE as an event.
+
+    With --monitor, this reports a failure and triggers the monitor's recovery.
+    """
     given = parse_post(json.dumps(fields))
 
     async def work() -> EventRecord:

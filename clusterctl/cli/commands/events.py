@@ -7,6 +7,7 @@ from dataclasses import dataclass
 import click
 
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.grammar import GROUP, SERVER, watch_option
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.watches import close
@@ -37,17 +38,21 @@ class _Filter:
 
 
 @click.command(cls=ClusterCommand)
-@click.option("-f", "--follow", is_flag=True, help="Keep running and print new events.")
+@watch_option("follow", "Keep running and print new events.")
 @click.option(
     "--since",
     type=SECONDS,
     metavar="DURATION",
-    help="Only events of the last DURATION, such as 10m.",
+    help="Show only events of the last DURATION, such as 10m.",
 )
-@click.option("--group", metavar="NAME", help="Only those about this group.")
-@click.option("--server", metavar="NAME", help="Only those of or about this server.")
-@click.option("--name", metavar="EVENT", help="Only events of this name, such as group_granted.")
-@click.option("--severe", is_flag=True, help="Only warnings and errors.")
+@click.option("--group", type=GROUP, metavar="NAME", help="Show only events about this group.")
+@click.option(
+    "--server", type=SERVER, metavar="NAME", help="Show only events from or about this server."
+)
+@click.option(
+    "--name", metavar="EVENT", help="Show only events with this name, such as group_granted."
+)
+@click.option("--severe", is_flag=True, help="Show only warnings and errors.")
 @output_option("text", "json")
 @click.pass_obj
 def command(
@@ -60,7 +65,10 @@ def command(
     severe: bool,
     output: str,
 ) -> ExitCode:
-    """Show the cluster's events. With -f and -o json each line is one JSON object."""
+    """Show the cluster's events.
+
+    With --watch and -o json, each line is one JSON object.
+    """
     begin = cli.clock.wall() - since if since is not None else 0.0
     wanted = _Filter(begin, group, server, name, severe)
 

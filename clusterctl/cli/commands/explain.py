@@ -1,35 +1,43 @@
 """`explain`: describes a kind or a field, from the models that also validate specs."""
 
 import asyncio
+import re
 import shutil
 import sys
 
 import click
 
+from clusterctl.cli.completion import complete_topic
 from clusterctl.cli.global_options import ClusterCommand
 from clusterctl.cli.translated_help import translated_explanation
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.language import ENGLISH, current_language
+from clusterctl.language import ENGLISH, current_language, translated
+from specs.errors import CODES
 
 NARROWEST = 30
 OCF = "resource/ocf:"
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("topic", required=False, metavar="[KIND[.FIELD...]]")
+@click.argument(
+    "topic", required=False, metavar="[KIND[.FIELD...]|CODE]", shell_complete=complete_topic
+)
 @click.pass_obj
 def command(cli: CliContext, topic: str | None) -> ExitCode:
-    """Explain a KIND, a type (resource/floating-ip) or a field (group.spec.failover.choice).
+    """Explain a kind, a type, a field or an error code.
 
-    An OCF agent (resource/ocf:heartbeat:nfsserver) is explained by the servers that have it.
-    Without an argument, all kinds and types are listed.
+    Examples: group, resource/floating-ip, group.spec.failover.choice, E0312. The description of an
+    OCF agent (resource/ocf:heartbeat:nfsserver) comes from the servers that have it installed.
+    Without an argument, this lists all kinds and types.
     """
     from specs.schema import WIDTH, explain, topics
 
     if topic is None:
         click.echo("\n".join(topics(cli.types())))
+    elif re.fullmatch(r"\[?[EWew]\d+\]?", topic):
+        click.echo(_of_code(topic.strip("[]").upper()))
     elif topic.startswith(OCF):
         agent, _, below = topic.removeprefix(OCF).partition(".")
         click.echo(asyncio.run(_of_agent(cli, agent, below)))
@@ -40,6 +48,17 @@ def command(cli: CliContext, topic: str | None) -> ExitCode:
         else:
             click.echo(translated_explanation(explain(topic, cli.types(), sys.maxsize), columns))
     return ExitCode.DONE
+
+
+def _of_code(code: str) -> str:
+    if code not in CODES:
+        text = f"no such error code: {code}; expected a code from a message, such as E0312"
+        raise Failure(text, ExitCode.USAGE, "clusterctl explain --help")
+    if code.startswith("E"):
+        effect = "This is an error: nothing is applied until it is fixed."
+    else:
+        effect = "This is a warning: the specs are valid, but check whether this is intended."
+    return f"{code}: {translated(CODES[code])}\n{translated(effect)}"
 
 
 async def _of_agent(cli: CliContext, agent: str, below: str) -> str:

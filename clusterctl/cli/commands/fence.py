@@ -14,6 +14,7 @@ from clusterctl.actions.fencing import (
 )
 from clusterctl.actions.operations import require
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.grammar import SERVER
 from clusterctl.cli.operations import OperationOptions, act, operate, operation_options
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
@@ -43,12 +44,12 @@ class _FenceCommands(click.Group):
 
 @click.group(cls=_FenceCommands)
 def command() -> None:
-    """Power off a server (fence SERVER --yes-i-mean SERVER), or test its fence device."""
+    """Fence a server (fence SERVER --yes-i-mean SERVER), or test its fence device."""
 
 
 def _confirmed_name(server: str, said: str | None, what: str) -> str:
     """Return the server's name once it was typed a second time. Raises `Failure` (5)."""
-    name = server.removeprefix("server/")
+    name = server
     if said is None and sys.stdin.isatty():
         said = click.prompt(f"{what} Type the server's name to go on", err=True)
     if said != name:
@@ -58,29 +59,31 @@ def _confirmed_name(server: str, said: str | None, what: str) -> str:
 
 
 @command.command(cls=ClusterCommand)
-@click.argument("server")
-@click.option("--yes-i-mean", "said", metavar="SERVER", help="Repeat the server's name.")
+@click.argument("server", type=SERVER)
+@click.option(
+    "--yes-i-mean", "said", metavar="SERVER", help="Confirm by repeating the server's name."
+)
 @operation_options
 @click.pass_obj
 def off(cli: CliContext, server: str, said: str | None, options: OperationOptions) -> ExitCode:
-    """Power SERVER off through its fence device, and check that it is off.
+    """Power off SERVER through its fence device, and verify that it is off.
 
-    SERVER stays off until `clusterctl fence on SERVER`, whatever its afterFence says.
+    SERVER stays off until `clusterctl fence on SERVER`, regardless of its afterFence setting.
     """
     name = _confirmed_name(server, said, f"This powers {server} off at once.")
     return act(cli, "fence", Ref("Server", name), options)
 
 
 @command.command(cls=ClusterCommand)
-@click.argument("server")
+@click.argument("server", type=SERVER)
 @click.pass_obj
 def on(cli: CliContext, server: str) -> ExitCode:
-    """Switch SERVER on from this machine, through its fence device.
+    """Power on SERVER through its fence device, from this machine.
 
-    The password must be on this machine, where the device's passwordFrom says. A server that is on
-    is not disturbed. Refused while SERVER is being fenced.
+    The device's password must be on this machine, at the location given by passwordFrom. A server
+    that is already on is not affected. This is refused while SERVER is being fenced.
     """
-    name = server.removeprefix("server/")
+    name = server
 
     async def work() -> str:
         async with connected(cli) as connection:
@@ -93,15 +96,18 @@ def on(cli: CliContext, server: str) -> ExitCode:
 
 
 @command.command(cls=ClusterCommand)
-@click.argument("server")
-@click.option("--yes-i-mean", "said", metavar="SERVER", help="Repeat the server's name.")
+@click.argument("server", type=SERVER)
+@click.option(
+    "--yes-i-mean", "said", metavar="SERVER", help="Confirm by repeating the server's name."
+)
 @operation_options
 @click.pass_obj
 def confirm(cli: CliContext, server: str, said: str | None, options: OperationOptions) -> ExitCode:
-    """Confirm that SERVER is powered off, when its fence device cannot prove it.
+    """Confirm that SERVER is powered off, if its fence device cannot verify that.
 
-    If it still runs, two servers will run the same group, and data may be lost. Refused while the
-    server sends heartbeats, has a session, or one of its addresses answers.
+    If the server is still running, two servers will run the same group, and data may be lost. This
+    is refused while the server sends heartbeats, has a session, or responds on one of its
+    addresses.
     """
     what = f"You swear that the power of {server} is off."
     name = _confirmed_name(server, said, what)
@@ -109,30 +115,33 @@ def confirm(cli: CliContext, server: str, said: str | None, options: OperationOp
 
 
 @command.command(cls=ClusterCommand)
-@click.argument("server")
-@click.option("--yes-i-mean", "said", metavar="SERVER", help="Repeat the server's name.")
+@click.argument("server", type=SERVER)
+@click.option(
+    "--yes-i-mean", "said", metavar="SERVER", help="Confirm by repeating the server's name."
+)
 @functools.partial(operation_options, wait_s=DRILL_WAIT_S)
 @click.pass_obj
 def drill(cli: CliContext, server: str, said: str | None, options: OperationOptions) -> ExitCode:
-    """Switch SERVER off and on again, to prove that a fence would work.
+    """Power SERVER off and on again, to verify that fencing works.
 
-    SERVER must be drained, and stays drained. The other servers fence it as in an emergency. They
-    switch it on again in any case, even if the fence fails or this command is interrupted.
+    SERVER must be drained, and stays drained. The other servers fence it as they would after a
+    failure. They always power it on again, even if the fence fails or this command is interrupted.
     """
     name = _confirmed_name(server, said, f"This powers {server} off and on again.")
     return operate(cli, OperationKind.FENCE_DRILL, Ref("Server", name), options)
 
 
 @command.command(cls=ClusterCommand)
-@click.argument("servers", nargs=-1, metavar="[SERVER]...")
+@click.argument("servers", type=SERVER, nargs=-1, metavar="[SERVER]...")
 @output_option("text", "json")
 @click.pass_obj
 def test(cli: CliContext, servers: tuple[str, ...], output: str) -> ExitCode:
-    """Log in to the fence device of SERVER (default: all) from here. No power is switched.
+    """Log in to the fence device of SERVER (default: all servers) from this machine.
 
-    Exit 1 if a test fails. `fence status` shows the tests that the servers run by themselves.
+    The power state is not changed. Exit 1 if a test fails. `fence status` shows the tests that the
+    servers run automatically.
     """
-    results = asyncio.run(_test(cli, [name.removeprefix("server/") for name in servers]))
+    results = asyncio.run(_test(cli, list(servers)))
     if output == "json":
         click.echo(json.dumps(results, indent=2))
     else:
@@ -168,7 +177,7 @@ async def _test(cli: CliContext, names: list[str]) -> list[dict[str, Any]]:
 @output_option("text", "json")
 @click.pass_obj
 def status(cli: CliContext, output: str) -> ExitCode:
-    """Show for each server the tests of its fence device, its last fence and its last drill."""
+    """Show each server's fence device tests, last fence and last drill."""
 
     async def work() -> list[ServerView]:
         async with connected(cli) as connection:

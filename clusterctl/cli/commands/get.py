@@ -5,16 +5,27 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from itertools import groupby
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 import click
 
+from clusterctl.cli.completion import matching, object_names
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.grammar import operands
 from clusterctl.cli.label_selector import Requirement, parse_selector
+from clusterctl.cli.lookup import stored_names
 from clusterctl.cli.spec_files import RevisionNumber, joined
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
-from clusterctl.client.objects import Ref, no_such, parse_selection
+from clusterctl.client.objects import (
+    KINDS,
+    NoKind,
+    Ref,
+    find_ref,
+    no_such,
+    parse_selection,
+    refs_of,
+)
 from clusterctl.render.rows import NEEDS, document, headers, row
 from clusterctl.text.table import table
 from clusterctl.views.cluster_state import ClusterState, follow, parse_kinds, read_cluster_state
@@ -55,9 +66,55 @@ class Selection:
         return all(requirement.holds(labels) for requirement in self.labels)
 
 
-@click.command(cls=ClusterCommand)
-@click.argument("what", nargs=-1, metavar="KIND[/NAME]...")
-@click.option("-l", "--selector", multiple=True, metavar="LABELS", help="Such as tier=front,!old.")
+class _GetCommand(ClusterCommand):
+    """Hands `get events` and `get mirrors` over to the commands that list them."""
+
+    def make_context(
+        self,
+        info_name: str | None,
+        args: list[str],
+        parent: click.Context | None = None,
+        **extra: Any,
+    ) -> click.Context:
+        first = next(operands(args, self.params), None)
+        word, _, name = ("" if first is None else args[first]).lower().partition("/")
+        if first is None or word.removesuffix("s") not in ("event", "mirror"):
+            return super().make_context(info_name, args, parent, **extra)
+        from clusterctl.cli.commands import events, mirror
+
+        other = events.command if word.startswith("event") else mirror.status
+        rest = [*args[:first], *filter(None, [name]), *args[first + 1 :]]
+        return other.make_context(f"{info_name} {word}", rest, parent, **extra)
+
+
+def _complete(ctx: click.Context, _param: click.Parameter, typed: str) -> list[Any]:
+    if "/" in typed:
+        return object_names(ctx.ensure_object(CliContext), None, typed)
+    return matching(["all", *(names[1] for names in KINDS.values()), "events", "mirrors"], typed)
+
+
+def _selected(cli: CliContext, words: tuple[str, ...]) -> dict[str, frozenset[str]]:
+    """Parse kinds and names. A first word that is no kind may be the bare name of an object."""
+    try:
+        return parse_selection(words)
+    except NoKind as no_kind:
+        if "/" in words[0] or no_kind.word != words[0]:
+            raise
+        stored = stored_names(cli)
+        if all(ref.name != no_kind.word for ref in refs_of(stored)):
+            raise
+    return parse_selection(tuple(find_ref(word, stored).short for word in words))
+
+
+@click.command(cls=_GetCommand)
+@click.argument("what", nargs=-1, metavar="KIND|[KIND/]NAME...", shell_complete=_complete)
+@click.option(
+    "-l",
+    "--selector",
+    multiple=True,
+    metavar="LABELS",
+    help="Filter by labels, such as tier=front,!old.",
+)
 @click.option("--rev", type=RevisionNumber(), help="Print the specs of an earlier revision.")
 @click.option("-w", "--watch", is_flag=True, help="Keep running and print changes.")
 @output_option("table", "wide", "yaml", "json", "name")
@@ -70,12 +127,15 @@ def command(
     watch: bool,
     output: str,
 ) -> ExitCode:
-    """List objects of a KIND (cluster, server, servergroup, group, resource, monitor, operation).
+    """List objects and their state.
 
-    `all` lists all specs, `cluster,servers` several kinds. -o yaml prints the specs as they were
-    applied, with comments. -o json adds the status.
+    KIND is cluster, server, servergroup, group, resource, monitor, notifier, listener or operation.
+    `all` lists all specs, and `cluster,servers` lists several kinds. -o yaml prints the specs as
+    they were applied, with comments. -o json adds the status.
+
+    `get events` is the same as `events`, and `get mirrors` is the same as `mirror status`.
     """
-    names = parse_selection(what or (("all",) if rev or selector else ()))
+    names = _selected(cli, what or (("all",) if rev or selector else ()))
     selection = Selection(names, [one for text in selector for one in parse_selector(text)])
     if (output == "yaml" or rev) and ("Operation" in names or watch):
         raise click.UsageError(

@@ -27,7 +27,7 @@ _HEADERS = ("REVISION", "TIME", "AUTHOR", "SOURCE", "MESSAGE", "CHANGES")
 @output_option("text", "json")
 @click.pass_obj
 def command(cli: CliContext, revision: int | None, output: str) -> ExitCode:
-    """List the revisions of the specs, newest first, or show the changes of one REVISION."""
+    """List the revisions of the specs, newest first, or show the changes in one REVISION."""
 
     async def work() -> None:
         async with connected(cli) as connection:

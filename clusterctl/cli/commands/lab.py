@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, ParamSpec, TypeVar
 import click
 
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.grammar import SERVER
 from clusterctl.cli.store_ports import store_ports_option
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
@@ -31,7 +32,7 @@ DEFAULT_DIRECTORY = Path.home() / ".clusterctl-lab"
 
 @click.group()
 def command() -> None:
-    """Run a cluster of simulated servers on this machine, and break anything in it."""
+    """Run a cluster of simulated servers on this machine, and inject faults into it."""
 
 
 def _explained(function: Callable[P, R]) -> Callable[P, R]:
@@ -62,7 +63,7 @@ def _directory_option(function: Callable[P, R]) -> Callable[P, R]:
         type=click.Path(path_type=Path),
         envvar="CLUSTERCTL_LAB",
         default=None,
-        help="Directory of the lab (CLUSTERCTL_LAB; default: the only one of this checkout).",
+        help="Directory of the lab (CLUSTERCTL_LAB; default: the only lab of this checkout).",
     )(function)
 
 
@@ -90,9 +91,13 @@ def _report(output: str, data: dict[str, Any], text: str) -> None:
 @command.command("up", cls=ClusterCommand)
 @click.option("--servers", type=click.IntRange(1, 32), default=3, show_default=True)
 @click.option("--name", default="demo", show_default=True, help="Name of the cluster.")
-@click.option("--detach", is_flag=True, help="Return when it is up, instead of staying.")
-@click.option("--bare", is_flag=True, help="Servers only: install the cluster yourself.")
-@click.option("--systemd", is_flag=True, help="Each server boots a systemd of its own.")
+@click.option(
+    "--detach",
+    is_flag=True,
+    help="Return once the lab is up, instead of staying in the foreground.",
+)
+@click.option("--bare", is_flag=True, help="Create only the servers, without installing a cluster.")
+@click.option("--systemd", is_flag=True, help="Boot a separate systemd on each server.")
 @click.option(
     "--profile",
     type=click.Choice(["default", "fast-lan", "no-realtime", "virtual", "wan"]),
@@ -105,7 +110,7 @@ def _report(output: str, data: dict[str, Any], text: str) -> None:
     "--stall-tolerance",
     type=click.FloatRange(0, 120),
     metavar="SECONDS",
-    help="Default: from the profile.",
+    help="Longest stall that is tolerated (default: from the profile).",
 )
 @click.option(
     "--state-size",
@@ -113,7 +118,7 @@ def _report(output: str, data: dict[str, Any], text: str) -> None:
     type=click.IntRange(256),
     metavar="MIB",
     default=None,
-    help="State directories in memory, of this size, so that they can be filled.",
+    help="Keep the state directories in memory, with this size, so that tests can fill them.",
 )
 @_directory_option
 @output_option("text", "json")
@@ -131,7 +136,7 @@ def lab_up(
     directory: Path | None,
     output: str,
 ) -> None:
-    """Build a lab, power its servers on and install a cluster on them."""
+    """Build a lab, power on its servers and install a cluster on them."""
     from clusterctl.lab import down, handover, status, up
 
     chosen = (directory or DEFAULT_DIRECTORY).resolve()
@@ -173,12 +178,12 @@ def _silent(text: str) -> None:
 
 
 @command.command("down", cls=ClusterCommand)
-@click.option("--keep-files", is_flag=True, help="Keep logs and disks of the servers.")
+@click.option("--keep-files", is_flag=True, help="Keep the servers' logs and disks.")
 @_directory_option
 @output_option("text", "json")
 @_explained
 def lab_down(keep_files: bool, directory: Path | None, output: str) -> None:
-    """Stop a lab and remove all of it, even after `lab up` was killed."""
+    """Stop a lab and remove it completely, even if `lab up` was killed."""
     from clusterctl.lab import down, up
 
     lab = _lab(directory)
@@ -191,7 +196,7 @@ def lab_down(keep_files: bool, directory: Path | None, output: str) -> None:
 @output_option("text", "json")
 @_explained
 def lab_status(directory: Path | None, output: str) -> None:
-    """Show servers with their power, processes and BMCs, and which networks are cut."""
+    """Show the servers' power state, processes and BMCs, and which networks are cut."""
     from clusterctl.lab import status
 
     data = status.lab_status(_lab(directory))
@@ -210,12 +215,12 @@ def lab_status(directory: Path | None, output: str) -> None:
 
 
 @command.command("crash", cls=ClusterCommand)
-@click.argument("server")
+@click.argument("server", type=SERVER)
 @_directory_option
 @output_option("text", "json")
 @_explained
 def lab_crash(server: str, directory: Path | None, output: str) -> None:
-    """Crash a server like a kernel panic; its BMC still reports on."""
+    """Crash a server as in a kernel panic; its BMC still reports that it is on."""
     from clusterctl.lab import faults, inside
 
     lab = _lab(directory)
@@ -226,13 +231,16 @@ def lab_crash(server: str, directory: Path | None, output: str) -> None:
 
 
 @command.command("power", cls=ClusterCommand)
-@click.argument("server")
+@click.argument("server", type=SERVER)
 @click.argument("action", type=click.Choice(["on", "off", "reset", "status"]))
 @_directory_option
 @output_option("text", "json")
 @_explained
 def lab_power(server: str, action: str, directory: Path | None, output: str) -> None:
-    """Switch a server on or off, or read its power. `on` also brings a crashed one back."""
+    """Power a server on or off, or show its power state.
+
+    `on` also reboots a crashed server.
+    """
     from clusterctl.lab import inside, power
 
     lab = _lab(directory)
@@ -287,39 +295,45 @@ _signal_command(
     """,
 )
 _signal_command("pause", "Freeze a server or one of its programs.")
-_signal_command("resume", "Let a frozen server or program run on.")
+_signal_command("resume", "Unfreeze a server or one of its programs.")
 
 
 @command.command("cut", cls=ClusterCommand)
-@click.argument("server")
+@click.argument("server", type=SERVER)
 @click.option(
     "--network",
     required=True,
     type=click.Choice(["private", "public", "management", "all"]),
-    help="all = private and public.",
+    help="Network to cut; all means private and public.",
 )
-@click.option("--from", "other", default=None, help="Only from this server; default everybody.")
+@click.option(
+    "--from",
+    "other",
+    type=SERVER,
+    default=None,
+    help="Cut only the link to this server (default: all peers).",
+)
 @click.option(
     "--only",
     "traffic",
     type=click.Choice(["all", "heartbeat", "store"]),
     default="all",
     show_default=True,
-    help="What is dropped.",
+    help="Type of traffic to drop.",
 )
 @click.option(
     "--direction",
     type=click.Choice(["both", "in", "out"]),
     default="both",
     show_default=True,
-    help="in: the server hears nothing; out: nobody hears it.",
+    help="in drops the server's incoming packets; out drops its outgoing packets.",
 )
 @click.option(
     "--loss",
     type=click.IntRange(1, 100),
     default=100,
     show_default=True,
-    help="How many of a hundred packets are dropped.",
+    help="Percentage of packets to drop.",
 )
 @_directory_option
 @output_option("text", "json")
@@ -334,7 +348,7 @@ def lab_cut(
     directory: Path | None,
     output: str,
 ) -> None:
-    """Cut a server from a network, wholly or in part."""
+    """Disconnect a server from a network, completely or partially."""
     from clusterctl.lab import faults
 
     lab = _lab(directory)
@@ -365,7 +379,7 @@ def lab_heal(directory: Path | None, output: str) -> None:
 
 
 @command.command("bmc", cls=ClusterCommand)
-@click.argument("server")
+@click.argument("server", type=SERVER)
 @click.argument(
     "mode",
     type=click.Choice(["ok", "dead", "slow", "slow-off", "says-off", "says-on", "wrong-password"]),
@@ -374,7 +388,7 @@ def lab_heal(directory: Path | None, output: str) -> None:
 @output_option("text", "json")
 @_explained
 def lab_bmc(server: str, mode: str, directory: Path | None, output: str) -> None:
-    """Make a server's BMC fail or lie."""
+    """Make a server's BMC fail or report a false state."""
     from clusterctl.lab import inside
 
     lab = _lab(directory)
@@ -384,13 +398,16 @@ def lab_bmc(server: str, mode: str, directory: Path | None, output: str) -> None
 
 
 @command.command("exec", cls=ClusterCommand, context_settings={"ignore_unknown_options": True})
-@click.argument("node")
+@click.argument("node", type=SERVER)
 @click.argument("words", nargs=-1, required=True, type=click.UNPROCESSED)
 @_directory_option
 @output_option("text", "json")
 @_explained
 def lab_exec(node: str, words: tuple[str, ...], directory: Path | None, output: str) -> None:
-    """Run a program on a server or on the client: `lab exec n1 -- ip address`."""
+    """Run a program on a server or on the client.
+
+    Example: `lab exec n1 -- ip address`
+    """
     from clusterctl.lab import inside
 
     lab = _lab(directory)

@@ -11,6 +11,7 @@ import click
 
 from clusterctl.actions.operations import require
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.grammar import OBJECT, SERVER, watch_option
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
@@ -26,18 +27,29 @@ DEFAULT_LINES = 100
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("ref", metavar="KIND/NAME")
-@click.option("-f", "--follow", is_flag=True, help="Keep running, also across a failover.")
+@click.argument("ref", type=OBJECT, metavar="[KIND/]NAME")
+@watch_option("follow", "Keep running and print new lines, even across a failover.")
 @click.option(
     "-n",
     "--tail",
     type=click.IntRange(0, MOST_LINES),
     metavar="LINES",
-    help=f"Only the last lines (default {DEFAULT_LINES}; with --since, {MOST_LINES}).",
+    help=f"Show only the last lines (default {DEFAULT_LINES}; with --since, {MOST_LINES}).",
 )
-@click.option("--since", type=SECONDS, metavar="DURATION", help="Only the last DURATION.")
-@click.option("--server", "servers", multiple=True, metavar="NAME", help="Only from this server.")
-@click.option("--local", is_flag=True, help="Only from the server you are on; needs no store.")
+@click.option("--since", type=SECONDS, metavar="DURATION", help="Show only the last DURATION.")
+@click.option(
+    "--server",
+    "servers",
+    type=SERVER,
+    multiple=True,
+    metavar="NAME",
+    help="Show only output from this server.",
+)
+@click.option(
+    "--local",
+    is_flag=True,
+    help="Show only output from the local server; this works without the store.",
+)
 @output_option("text", "json")
 @click.pass_obj
 def command(
@@ -52,8 +64,8 @@ def command(
 ) -> None:
     """Show the output of a group, a resource or a monitor's recovery script, from all servers.
 
-    For server/NAME and cluster/NAME it is the log of the cluster's own programs. With -o json, each
-    line is one JSON object.
+    For a server or the cluster, this shows the log of the cluster software itself. With -o json,
+    each line is one JSON object.
     """
     if "/" in ref and parse_ref(ref).kind not in KINDS:
         raise click.UsageError(f"{ref} has no logs: name a group, resource, monitor or server")

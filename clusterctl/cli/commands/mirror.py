@@ -10,6 +10,7 @@ import click
 
 from clusterctl.actions.operations import finished, request
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.grammar import RESOURCE, SERVER, aliased_option, watch_option
 from clusterctl.cli.mirror_progress import follow_mirror, in_sync
 from clusterctl.cli.operations import OperationOptions, carry_out, operation_options
 from clusterctl.client.connection import CliContext, Connection, connected
@@ -23,29 +24,28 @@ from clusterctl.views.mirrors import KINDS, mirrors_of, read_mirror, view_of
 from reconciler.decide.records import OperationKind, OperationPhase
 
 _OTHER = click.option(
-    "--server", metavar="NAME", help="Which side (default: the one that does not serve)."
+    "--server",
+    type=SERVER,
+    metavar="NAME",
+    help="Server whose copy is meant (default: the secondary).",
 )
 
 
 @click.group()
 def command() -> None:
-    """Manage mirrored disks: show, copy and compare them, and choose which side counts."""
-
-
-def _name(text: str) -> str:
-    return text.removeprefix("resource/")
+    """Show, resynchronise, verify and repair mirrored disks."""
 
 
 # -- seeing ----------------------------------------------------------------------------------------
 
 
-@command.command(cls=ClusterCommand, short_help="Show all mirrors, or everything about one.")
-@click.argument("name", required=False)
-@click.option("-w", "--follow", "watch", is_flag=True, help="Keep running and show each change.")
+@command.command(cls=ClusterCommand, short_help="Show all mirrors, or the details of one.")
+@click.argument("name", type=RESOURCE, required=False)
+@watch_option("watch", "Keep running and show each change.")
 @output_option("text", "json")
 @click.pass_obj
 def status(cli: CliContext, name: str | None, watch: bool, output: str) -> ExitCode:
-    """Show all mirrors, or everything about one: progress, and how old the data of each side is."""
+    """Show all mirrors, or the details of one: resync progress and the age of each copy."""
 
     async def work() -> None:
         async with connected(cli) as connection:
@@ -64,7 +64,7 @@ def _show(
     cli: CliContext, cluster: ClusterState, name: str | None, output: str, before: str | None = None
 ) -> str:
     """Print the state of the mirrors unless it equals `before`, and return it."""
-    views = [view_of(cluster, _name(name))] if name else mirrors_of(cluster)
+    views = [view_of(cluster, name)] if name else mirrors_of(cluster)
     if output == "json":
         found: Any = views[0].to_json() if name else [view.to_json() for view in views]
         text = json.dumps(found, indent=2 if before is None else None)
@@ -89,19 +89,22 @@ def _plain(cli: CliContext, lines: list[str]) -> str:
 
 
 @command.command(cls=ClusterCommand)
-@click.argument("name")
-@click.option("--full", is_flag=True, help="Copy everything, even equal blocks.")
+@click.argument("name", type=RESOURCE)
+@click.option("--full", is_flag=True, help="Copy all blocks, even identical ones.")
 @click.option(
-    "--checksum", is_flag=True, help="Compare both sides, and copy the blocks that differ."
+    "--checksum",
+    is_flag=True,
+    help="Compare both copies, and transfer only the blocks that differ.",
 )
 @operation_options
 @click.pass_obj
 def resync(
     cli: CliContext, name: str, full: bool, checksum: bool, options: OperationOptions
 ) -> ExitCode:
-    """Resynchronise the other side now. This also happens by itself on every reconnect.
+    """Resynchronise the secondary now.
 
-    --timeout limits the wait for the copy to start, not for it to finish.
+    This also happens automatically on every reconnect. --timeout limits the wait for the resync to
+    start, not for it to finish.
     """
 
     async def done(connection: Connection, _number: str) -> MirrorView:
@@ -109,9 +112,7 @@ def resync(
             running = view.check is not None
             return not running and in_sync(view)
 
-        return await follow_mirror(
-            connection, cli.types(), _name(name), judge, ProgressLine(cli.style)
-        )
+        return await follow_mirror(connection, cli.types(), name, judge, ProgressLine(cli.style))
 
     def result(view: MirrorView) -> str:
         return f"{' and '.join(view.holders)} have all data of {view.name}"
@@ -125,20 +126,18 @@ def resync(
 
 
 @command.command(cls=ClusterCommand)
-@click.argument("name")
+@click.argument("name", type=RESOURCE)
 @operation_options
 @click.pass_obj
 def verify(cli: CliContext, name: str, options: OperationOptions) -> ExitCode:
-    """Compare both sides while the disk is in use. Exit 1 when they differ."""
+    """Compare both copies while the disk is in use (exit 1 if they differ)."""
 
     async def done(connection: Connection, number: str) -> MirrorView:
         def judge(view: MirrorView) -> bool:
             found = view.last_check
             return found is not None and found.operation == number and bool(found.ended)
 
-        return await follow_mirror(
-            connection, cli.types(), _name(name), judge, ProgressLine(cli.style)
-        )
+        return await follow_mirror(connection, cli.types(), name, judge, ProgressLine(cli.style))
 
     def result(view: MirrorView) -> str:
         found = view.last_check
@@ -168,13 +167,13 @@ class _Rate(click.ParamType[int]):
             self.fail(f"{error}, or none", param, ctx)
 
 
-@command.command(cls=ClusterCommand, short_help="Limit the speed of the copy for now.")
-@click.argument("name")
+@command.command(cls=ClusterCommand, short_help="Limit the resync rate temporarily.")
+@click.argument("name", type=RESOURCE)
 @click.argument("rate", type=_Rate(), metavar="SIZE|none")
 @operation_options
 @click.pass_obj
 def limit(cli: CliContext, name: str, rate: int, options: OperationOptions) -> ExitCode:
-    """Limit the copy to SIZE a second (such as 50MiB) until the disk is started again.
+    """Limit the resync rate to SIZE per second, such as 50MiB, until the disk is restarted.
 
     For a permanent limit, set the resource's `copyLimit`.
     """
@@ -185,14 +184,15 @@ def limit(cli: CliContext, name: str, rate: int, options: OperationOptions) -> E
 
 
 @command.command(cls=ClusterCommand)
-@click.argument("name")
-@click.option(
-    "--ttl",
+@click.argument("name", type=RESOURCE)
+@aliased_option(
+    "--for",
     "for_s",
+    aliases=("--ttl",),
     type=SECONDS,
     default=3600.0,
     metavar="DURATION",
-    help="Time until it rejoins (default 1h).",
+    help="Time until the copy rejoins the mirror (default 1h).",
 )
 @_OTHER
 @operation_options
@@ -200,62 +200,70 @@ def limit(cli: CliContext, name: str, rate: int, options: OperationOptions) -> E
 def isolate(
     cli: CliContext, name: str, for_s: float, server: str | None, options: OperationOptions
 ) -> ExitCode:
-    """Freeze one side as a snapshot, for a backup. It rejoins by itself after --ttl.
+    """Detach the secondary as a snapshot for a backup.
 
-    Meanwhile no failover to this side is possible, because only the other one has all data. Read
-    the snapshot without changing it: mount -o ro,noload,loop FILE DIRECTORY.
+    It rejoins automatically after the time given by --for. Until then, the group cannot fail over
+    to that server, because only the primary has all data. To read the snapshot without changing it:
+    mount -o ro,noload,loop FILE DIRECTORY.
     """
     return _of_side(cli, OperationKind.MIRROR_ISOLATE, name, server, options, for_s=for_s)
 
 
-@command.command(cls=ClusterCommand, short_help="End an isolation.")
-@click.argument("name")
+@command.command(cls=ClusterCommand)
+@click.argument("name", type=RESOURCE)
 @_OTHER
 @operation_options
 @click.pass_obj
 def rejoin(cli: CliContext, name: str, server: str | None, options: OperationOptions) -> ExitCode:
-    """End an isolation. The side gets the changes that it missed, and follows again."""
+    """End an isolation.
+
+    The copy receives the changes that it missed, and becomes the secondary again.
+    """
     return _of_side(cli, OperationKind.MIRROR_REJOIN, name, server, options)
 
 
-@command.command(cls=ClusterCommand, short_help="Overwrite one side with the other.")
-@click.argument("name")
-@click.option("--server", required=True, metavar="NAME", help="The side to overwrite.")
+@command.command(cls=ClusterCommand, short_help="Overwrite one copy with the other.")
+@click.argument("name", type=RESOURCE)
+@click.option(
+    "--server", type=SERVER, required=True, metavar="NAME", help="Server whose copy is overwritten."
+)
 @operation_options
 @click.pass_obj
 def discard(cli: CliContext, name: str, server: str, options: OperationOptions) -> ExitCode:
-    """Overwrite one side with the other. Data that only this side has is lost.
+    """Overwrite one copy with the other. Data that exists only in the overwritten copy is lost.
 
-    Use it after a split brain, and for a disk that holds data which is not from this mirror.
-    Refused for the side that serves the disk, and for the only one with all acknowledged data.
+    Use this after a split brain, or for a disk that contains data from outside this mirror. It is
+    refused for the primary, and for the only copy that has all acknowledged data.
     """
     return _of_side(cli, OperationKind.MIRROR_DISCARD, name, server, options)
 
 
-@command.command(cls=ClusterCommand, short_help="Use a side that lacks acknowledged data.")
-@click.argument("name")
-@click.option("--server", required=True, metavar="NAME", help="The side to use.")
+@command.command(cls=ClusterCommand, short_help="Promote a copy that is missing acknowledged data.")
+@click.argument("name", type=RESOURCE)
+@click.option(
+    "--server", type=SERVER, required=True, metavar="NAME", help="Server whose copy is promoted."
+)
 @click.option(
     "--accept-data-loss",
     "accepted",
     is_flag=True,
-    help="Accept that changes on the other side are lost.",
+    help="Accept that the changes in the other copy are lost.",
 )
 @operation_options
 @click.pass_obj
 def promote(
     cli: CliContext, name: str, server: str, accepted: bool, options: OperationOptions
 ) -> ExitCode:
-    """Use a side that lacks acknowledged data, because the complete one is lost for ever.
+    """Promote a copy that is missing acknowledged data, if the complete copy is lost for good.
 
-    Refused while a server runs the group, and while a server with all data is online. The mirror's
-    record and the events keep who did this, and why.
+    This is refused while a server runs the group, and while a server with all data is online. The
+    user and the reason are recorded in the mirror's record and in the events.
     """
     if not accepted:
         raise Failure(
             f"refused: {server} may lack data that was acknowledged",
             ExitCode.REFUSED,
-            f"clusterctl mirror promote {_name(name)} --server {server} --accept-data-loss",
+            f"clusterctl mirror promote {name} --server {server} --accept-data-loss",
         )
     return _of_side(cli, OperationKind.MIRROR_PROMOTE, name, server, options)
 
@@ -266,7 +274,7 @@ Done = Callable[[Connection, str], Awaitable[MirrorView]]
 
 
 def _look(name: str) -> str:
-    return f"clusterctl mirror status {_name(name)}"
+    return f"clusterctl mirror status {name}"
 
 
 def _of_side(
@@ -277,7 +285,7 @@ def _of_side(
     options: OperationOptions,
     **fields: Any,
 ) -> ExitCode:
-    named = server.removeprefix("server/") if server else None
+    named = server
     return _operate(cli, kind, name, options, {**fields, "to": named})
 
 
@@ -299,7 +307,7 @@ def _operate(
 
     async def work() -> ExitCode:
         async with connected(cli) as connection:
-            view = await read_mirror(connection, cli.types(), _name(name))
+            view = await read_mirror(connection, cli.types(), name)
             if fields.get("to", "") is None:
                 fields["to"] = _other_side(view)
             number = await request(

@@ -3,6 +3,7 @@
 import click
 
 from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.cli.grammar import GROUP, SERVER
 from clusterctl.cli.operations import (
     OperationOptions,
     act,
@@ -11,14 +12,19 @@ from clusterctl.cli.operations import (
 )
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
-from clusterctl.client.objects import Ref, parse_ref
+from clusterctl.client.objects import Ref
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("group")
-@click.option("--to", metavar="SERVER", help="Server to move to (default: the best other one).")
+@click.argument("group", type=GROUP)
 @click.option(
-    "--force", is_flag=True, help="Move even if that server reports that it is not ready."
+    "--to",
+    type=SERVER,
+    metavar="SERVER",
+    help="Destination server (default: the best other server).",
+)
+@click.option(
+    "--force", is_flag=True, help="Move even if the destination reports that it is not ready."
 )
 @preempt_option
 @operation_options
@@ -31,6 +37,6 @@ def command(
     preempt: bool,
     options: OperationOptions,
 ) -> ExitCode:
-    """Stop GROUP where it runs and start it on another server."""
-    ref = parse_ref(group) if "/" in group else Ref("Group", group)
+    """Stop GROUP on its current server and start it on another."""
+    ref = Ref("Group", group)
     return act(cli, "move", ref, options, to=to, force=force, preempt=preempt)

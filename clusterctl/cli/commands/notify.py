@@ -9,6 +9,7 @@ import click
 
 from clusterctl.actions.operations import require, who
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.grammar import NOTIFIER, SERVER
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.event_writer import EventWriter
 from clusterctl.client.exit_codes import ExitCode
@@ -28,26 +29,29 @@ Results = dict[tuple[str, str], dict[str, Any]]
 
 @click.group()
 def command() -> None:
-    """Test the ways to tell people. `clusterctl get notifiers` shows their state."""
+    """Test notifications, or turn off a warning lamp.
+
+    `clusterctl get notifiers` shows the state of the notifiers.
+    """
 
 
 @command.command("test", cls=ClusterCommand)
-@click.argument("names", nargs=-1, metavar="[NOTIFIER]...")
-@click.option("--server", metavar="NAME", help="Send from this server only.")
+@click.argument("names", type=NOTIFIER, nargs=-1, metavar="[NOTIFIER]...")
+@click.option("--server", type=SERVER, metavar="NAME", help="Send from this server only.")
 @output_option("text", "json")
 @click.pass_obj
 def test(cli: CliContext, names: tuple[str, ...], server: str | None, output: str) -> ExitCode:
-    """Send a test notice from every server, since each may have to send (exit 1 if one fails)."""
+    """Send a test notification from every server (exit 1 if one fails)."""
     return _show(cli, asyncio.run(_request(cli, "test", names, server)), output)
 
 
 @command.command("off", cls=ClusterCommand)
-@click.argument("name", metavar="NOTIFIER")
-@click.option("--server", metavar="NAME", help="Send the command from this server.")
+@click.argument("name", type=NOTIFIER, metavar="NOTIFIER")
+@click.option("--server", type=SERVER, metavar="NAME", help="Send the command from this server.")
 @output_option("text", "json")
 @click.pass_obj
 def off(cli: CliContext, name: str, server: str | None, output: str) -> ExitCode:
-    """Switch a warning lamp and its buzzer off."""
+    """Turn off a warning lamp and its buzzer."""
     return _show(cli, asyncio.run(_request(cli, "off", (name,), server)), output)
 
 
@@ -55,7 +59,7 @@ async def _request(
     cli: CliContext, action: str, given: tuple[str, ...], server: str | None
 ) -> Results:
     async with connected(cli) as connection:
-        names = sorted({name.removeprefix("notifier/") for name in given})
+        names = sorted(set(given))
         for name in names:
             await require(connection, Ref("Notifier", name))
         if server is not None:

@@ -6,6 +6,7 @@ import json
 import click
 
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.grammar import OPERATION
 from clusterctl.cli.operations import OperationOptions, act, operation_options
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
@@ -18,11 +19,13 @@ from reconciler.decide.operations.steps import CLOSED
 
 @click.group()
 def command() -> None:
-    """List operations (move, start, stop, fence ...) that have not ended, or cancel one."""
+    """List unfinished operations, such as moves, starts and fences, or cancel one."""
 
 
 @command.command("list", cls=ClusterCommand)
-@click.option("--all", "all_", is_flag=True, help="Include those that ended within the last hour.")
+@click.option(
+    "--all", "all_", is_flag=True, help="Include operations that finished within the last hour."
+)
 @output_option("text", "json")
 @click.pass_obj
 def list_(cli: CliContext, all_: bool, output: str) -> ExitCode:
@@ -47,9 +50,9 @@ def list_(cli: CliContext, all_: bool, output: str) -> ExitCode:
 
 
 @command.command(cls=ClusterCommand)
-@click.argument("operation", metavar="ID")
+@click.argument("operation", type=OPERATION, metavar="ID")
 @operation_options
 @click.pass_obj
 def cancel(cli: CliContext, operation: str, options: OperationOptions) -> ExitCode:
-    """Cancel the operation ID, if nothing has been done for it yet."""
-    return act(cli, "cancel", Ref("Operation", operation.removeprefix("operation/")), options)
+    """Cancel the operation ID, if it has not started yet."""
+    return act(cli, "cancel", Ref("Operation", operation), options)

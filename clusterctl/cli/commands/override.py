@@ -7,38 +7,55 @@ import click
 
 from clusterctl.cli.commands.sync import LONGEST_EXEMPTION_S, duration_option, show_next_sync
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.grammar import OBJECT, operands, reason_option
+from clusterctl.cli.lookup import any_object
 from clusterctl.client.connection import CliContext, connected
-from clusterctl.client.objects import Ref, parse_ref
+from clusterctl.client.objects import Ref
 from clusterctl.sync import control
 from clusterctl.text.table import clean, table
 from clusterctl.views.sync import exemption_words, overrides_json
 
 
-@click.command(cls=ClusterCommand)
-@click.argument("ref", metavar="[KIND/NAME]", required=False)
+class _OverrideCommand(ClusterCommand):
+    """Reads `override cancel NAME` as `override --end NAME`."""
+
+    def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
+        first = next(operands(args, self.params), None)
+        if first is not None and args[first] == "cancel":
+            args = [*args[:first], "--end", *args[first + 1 :]]
+        return super().parse_args(ctx, args)
+
+
+@click.command(cls=_OverrideCommand)
+@click.argument("ref", type=OBJECT, metavar="[[cancel] [KIND/]NAME]", required=False)
 @duration_option(
-    "--for", "for_s", least_s=1, most_s=LONGEST_EXEMPTION_S, default="1h", help="How long it lasts."
+    "--for",
+    "for_s",
+    least_s=1,
+    most_s=LONGEST_EXEMPTION_S,
+    default="1h",
+    help="Duration of the override.",
 )
-@click.option("--reason", "--why", default="", metavar="TEXT", help="Shown in the status.")
-@click.option("--end", is_flag=True, help="End the override now.")
+@reason_option("reason", "Reason, shown in the status.")
+@click.option("--end", is_flag=True, hidden=True)
 @output_option("text", "json")
 @click.pass_obj
 def command(
     cli: CliContext, ref: str | None, for_s: float, reason: str, end: bool, output: str
 ) -> None:
-    """Let KIND/NAME be changed by hand for a time, although the cluster follows files.
+    """Exempt an object from sync temporarily, so that you can change it manually.
 
-    When the override ends, the syncer applies the files to the object again. Without an object,
-    this lists the overrides.
+    When the override expires, the object is synchronised from the files again. `override cancel
+    NAME` ends it early. Without an object, this lists the overrides.
     """
     if ref is None and (end or reason):
         raise click.UsageError("name the object, such as group/web")
     if ref is not None and not end and not reason.strip():
-        raise click.UsageError("tell the others why: --reason TEXT")
+        raise click.UsageError("an override needs a comment: --reason TEXT")
     if ref is not None and end:
-        asyncio.run(_end(cli, parse_ref(ref), output))
+        asyncio.run(_end(cli, any_object(cli, ref), output))
     elif ref is not None:
-        asyncio.run(_begin(cli, parse_ref(ref), for_s, reason, output))
+        asyncio.run(_begin(cli, any_object(cli, ref), for_s, reason, output))
     if ref is None or output == "json":
         asyncio.run(_list(cli, output))
 

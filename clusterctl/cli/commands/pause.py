@@ -13,7 +13,9 @@ from clusterctl.actions.maintenance.pauses import (
 )
 from clusterctl.actions.operations import require, who
 from clusterctl.cli.global_options import ClusterCommand, output_option
-from clusterctl.cli.maintenance_options import duration_option, reason_option
+from clusterctl.cli.grammar import OBJECT
+from clusterctl.cli.lookup import pausable
+from clusterctl.cli.maintenance_options import comment_option, duration_option
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.text.table import clean
@@ -23,22 +25,25 @@ from reconciler.decide.records.maintenance import CLUSTER, Pause, pause_name, pa
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("target", default=CLUSTER, metavar="[cluster|group/NAME|monitor/NAME]")
-@duration_option("--for", "for_s", 3600.0, "How long it lasts; then it ends by itself")
-@reason_option
+@click.argument("target", type=OBJECT, default=CLUSTER, metavar="[cluster|GROUP|MONITOR]")
+@duration_option(
+    "--for", "for_s", 3600.0, "Duration of the pause, after which it ends automatically"
+)
+@comment_option
 @click.option("--now", is_flag=True, help="Do not wait for groups that are starting or moving.")
-@duration_option("--timeout", "timeout_s", 60.0, "How long to wait for what is under way")
+@duration_option("--timeout", "timeout_s", 60.0, "Timeout for actions that are in progress")
 @output_option("text", "json")
 @click.pass_obj
 def command(
     cli: CliContext, target: str, for_s: float, why: str, now: bool, timeout_s: float, output: str
 ) -> ExitCode:
-    """Start, stop, move and fence nothing until `clusterctl resume`. What runs goes on.
+    """Enter maintenance mode: suspend automatic starts, stops, moves and fencing.
 
-    This returns when every server has finished what it had begun. Run it again to change the end.
-    A server that is cut off from the others still stops what it runs.
+    Running groups keep running, and `clusterctl resume` ends the pause. The command returns when
+    every server has finished its current actions. Run it again to change the duration. A server
+    that is cut off from the others still stops its groups.
     """
-    ref = paused_ref(target)
+    ref = paused_ref(pausable(cli, target))
     asked = Pause(target=ref.short if ref else CLUSTER, for_s=for_s, who=who(), why=why)
 
     async def work() -> ClusterState:

@@ -26,7 +26,11 @@ from clusterctl.render.plan import apply_command, plan_json, plan_lines, remarks
 
 @click.command(cls=ClusterCommand)
 @path_options
-@click.option("--save", type=click.Path(path_type=Path), help="Write it for `apply --plan`.")
+@click.option(
+    "--save",
+    type=click.Path(path_type=Path),
+    help="Save the plan to this file, for `apply --plan`.",
+)
 @prune_option
 @stop_option
 @source_option
@@ -43,10 +47,10 @@ def command(
     force: bool,
     output: str,
 ) -> ExitCode:
-    """Show what apply would change, what would stop and start where, and for how long.
+    """Show what apply would change, what would stop and start where, and the expected downtime.
 
-    Exit 0 if nothing would change, 1 if something would, 5 if apply would refuse it or needs
-    a confirmation, as when a running group would stay down.
+    Exit 0 if nothing would change, 1 if something would, and 5 if apply would refuse the change or
+    need confirmation, for example because a running group would stay down.
     """
     types = cli.types()
     request = Request(read_specs(paths, types, "plan"), source, prune, force, stop)

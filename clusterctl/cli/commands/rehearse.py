@@ -15,7 +15,12 @@ from clusterctl.forecast.scenario import parse_faults
 
 @click.command(cls=ClusterCommand)
 @scenario_options
-@click.option("--for", "watch_s", type=SECONDS, help="How long to watch; by default, until calm.")
+@click.option(
+    "--for",
+    "watch_s",
+    type=SECONDS,
+    help="How long to observe the lab (default: until it has settled).",
+)
 @output_option("text", "json")
 @click.pass_obj
 def command(
@@ -26,10 +31,10 @@ def command(
     output: str,
     **given: tuple[str, ...],
 ) -> ExitCode:
-    """Make these faults in a lab on this machine, and show what a client sees. Needs root.
+    """Inject these faults into a lab on this machine, and show what a client sees.
 
-    The lab has your groups, addresses and ports, with stand-ins for programs and disks. The real
-    cluster is only read. Exit 1 if a group stays without service.
+    This requires root. The lab has your groups, addresses and ports, with stand-ins for programs
+    and disks. The real cluster is only read. Exit 1 if a group stays unavailable.
     """
     from clusterctl.lab.forecast.rehearsal import Rehearsal
     from clusterctl.lab.plan import LabError

@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.grammar import OBJECT
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
@@ -27,20 +28,29 @@ LARGEST_FILE = 256 * 2**20
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("wanted", metavar="[ID|KIND/NAME|FILE]", required=False)
-@click.option("--save", metavar="FILE", help="Write it with its specs, to replay it anywhere.")
+@click.argument("wanted", type=OBJECT, metavar="[ID|KIND/NAME|FILE]", required=False)
 @click.option(
-    "-f", "--file", "paths", multiple=True, metavar="PATH", help="Decide as if these were applied."
+    "--save",
+    metavar="FILE",
+    help="Save the decision with its specs, so that it can be replayed on any machine.",
+)
+@click.option(
+    "-f",
+    "--file",
+    "paths",
+    multiple=True,
+    metavar="PATH",
+    help="Decide as if the specs in these files had been applied.",
 )
 @output_option("text", "json")
 @click.pass_obj
 def command(
     cli: CliContext, wanted: str | None, save: str | None, paths: tuple[str, ...], output: str
 ) -> ExitCode:
-    """Make a past decision again: show what the server knew, and what follows from that.
+    """Replay a past decision, and show its inputs and its result.
 
-    Nothing is changed. Without an argument, this lists the decisions that the servers have kept.
-    Exit 1 if the result differs from the one then.
+    Nothing is changed. Without an argument, this lists the decisions that the servers have
+    recorded. Exit 1 if the result differs from the original one.
     """
     if wanted is None:
         if save or paths:

@@ -21,19 +21,19 @@ DAY_S = 86400.0
 
 @click.command(cls=ClusterCommand)
 @click.option(
-    "--from", "begin", metavar="TIME", help="The beginning; by default a day before --to."
+    "--from", "begin", metavar="TIME", help="Start of the period (default: one day before --to)."
 )
-@click.option("--to", "end", metavar="TIME", default="0s", help="The end; by default now.")
-@click.option("--file", type=Path, metavar="FILE", help="The new archive (.tar.gz).")
+@click.option("--to", "end", metavar="TIME", default="0s", help="End of the period (default: now).")
+@click.option("--file", type=Path, metavar="FILE", help="Path of the archive to create (.tar.gz).")
 @output_option("text", "json")
 @click.pass_obj
 def command(
     cli: CliContext, begin: str | None, end: str, file: Path | None, output: str
 ) -> ExitCode:
-    """Write an archive for support: timeline, specs, versions and logs, without secrets.
+    """Write a support archive with timeline, specs, versions and logs, but no secrets.
 
-    TIME is how long ago, such as 2h, or a time such as "2026-11-22 09:00", in UTC unless it has an
-    offset.
+    TIME is an age, such as 2h, or a timestamp, such as "2026-11-22 09:00". A timestamp without an
+    offset is in UTC.
     """
     from clusterctl.report.archive import files_of, packed
     from clusterctl.report.collect import collect

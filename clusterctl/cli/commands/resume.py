@@ -14,6 +14,8 @@ from clusterctl.actions.maintenance.pauses import (
     plan_resume,
 )
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.grammar import OBJECT
+from clusterctl.cli.lookup import pausable
 from clusterctl.cli.maintenance_options import dry_run_option
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
@@ -30,18 +32,23 @@ _T = TypeVar("_T")
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("target", default=CLUSTER, metavar="[cluster|group/NAME|monitor/NAME]")
-@click.option("-y", "--yes", is_flag=True, help="Resume although the cluster will then act.")
+@click.argument("target", type=OBJECT, default=CLUSTER, metavar="[cluster|GROUP|MONITOR]")
+@click.option(
+    "-y",
+    "--yes",
+    is_flag=True,
+    help="Resume without confirmation, even if the cluster will then take action.",
+)
 @dry_run_option
 @output_option("text", "json")
 @click.pass_obj
 def command(cli: CliContext, target: str, yes: bool, dry_run: bool, output: str) -> ExitCode:
-    """Say what the cluster would do after the pause, and end the pause.
+    """Leave maintenance mode, after showing what the cluster will then do.
 
-    If it would start, stop, move or fence anything, this asks first. With --dry-run the exit code
-    is 1 then.
+    If the cluster would start, stop, move or fence anything, this asks for confirmation; with
+    --dry-run, it exits with 1 in that case.
     """
-    ref = paused_ref(target)
+    ref = paused_ref(pausable(cli, target))
     target = ref.short if ref else CLUSTER
     pause, actions, others = _run(
         cli, lambda connection: plan_resume(connection, cli.types(), target)

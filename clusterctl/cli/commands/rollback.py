@@ -12,12 +12,17 @@ from clusterctl.planning.plan import Plan, plan_rollback
 
 
 @click.command(cls=ClusterCommand)
-@click.option("--to", type=RevisionNumber(), help="Default: the one before the current.")
+@click.option(
+    "--to", type=RevisionNumber(), help="Revision to restore (default: the previous one)."
+)
 @stop_option
 @apply_options
 @click.pass_obj
 def command(cli: CliContext, to: int | None, stop: bool, options: ApplyOptions) -> ExitCode:
-    """Restore the specs of an earlier revision (see `clusterctl history`), as a new one."""
+    """Restore the specs of an earlier revision, as a new revision.
+
+    `clusterctl history` lists the revisions.
+    """
     current = options.if_revision
 
     async def planner(connection: Connection) -> Plan:

@@ -4,16 +4,22 @@ import json
 
 import click
 
+from clusterctl.cli.completion import complete_topic
 from clusterctl.cli.global_options import ClusterCommand
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("topic", required=False, metavar="[KIND|resource/TYPE|fence/TYPE]")
+@click.argument(
+    "topic",
+    shell_complete=complete_topic,
+    required=False,
+    metavar="[KIND|resource/TYPE|fence/TYPE]",
+)
 @click.pass_obj
 def command(cli: CliContext, topic: str | None) -> ExitCode:
-    """Print the JSON Schema of a KIND or a type. Without an argument, list them all."""
+    """Print the JSON Schema of a KIND or a type. Without an argument, list all kinds and types."""
     from specs.schema import json_schema, topics
 
     types = cli.types()

@@ -8,6 +8,7 @@ from clusterctl.actions.maintenance.procedures import Order
 from clusterctl.cli import maintenance_options as options
 from clusterctl.cli import procedures
 from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.cli.grammar import SERVER
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
 from reconciler.decide.records.maintenance import ProcedureKind
@@ -15,7 +16,7 @@ from reconciler.decide.records.maintenance import ProcedureKind
 
 @click.group()
 def command() -> None:
-    """Reboot a server or shut it down, in a safe order."""
+    """Reboot or shut down a server gracefully."""
 
 
 def _shared_options(function: Any) -> Any:
@@ -23,11 +24,13 @@ def _shared_options(function: Any) -> Any:
         click.pass_obj,
         options.wait_option,
         options.dry_run_option,
-        options.reason_option,
+        options.comment_option,
         options.step_timeout_option,
         options.stop_groups_option,
-        click.option("--yes-i-mean", "said", metavar="SERVER", help="Repeat the server's name."),
-        click.argument("server"),
+        click.option(
+            "--yes-i-mean", "said", metavar="SERVER", help="Confirm by repeating the server's name."
+        ),
+        click.argument("server", type=SERVER),
     ):
         function = option(function)
     return function
@@ -42,7 +45,7 @@ def _begin(
     wait: bool,
     **settings: Any,
 ) -> ExitCode:
-    servers = (server.removeprefix("server/"),)
+    servers = (server,)
     order = Order(kind, settings, servers, said=said, dry_run=dry_run, wait=wait)
     return procedures.begin(cli, order)
 
@@ -51,9 +54,9 @@ def _begin(
 @options.move_back_option
 @_shared_options
 def reboot(cli: CliContext, **given: Any) -> ExitCode:
-    """Move the groups off SERVER, reboot it, and let it take groups again once it is well.
+    """Move all groups off SERVER, reboot it, and undrain it once it is healthy.
 
-    It is refused if the store would lose its quorum, or if a group has nowhere to go.
+    This is refused if the store would lose its quorum, or if a group cannot run on another server.
     """
     return _begin(cli, ProcedureKind.SERVER_REBOOT, reboot=True, **given)
 
@@ -61,9 +64,10 @@ def reboot(cli: CliContext, **given: Any) -> ExitCode:
 @command.command(cls=ClusterCommand)
 @_shared_options
 def shutdown(cli: CliContext, **given: Any) -> ExitCode:
-    """Move the groups off SERVER, and power it off. Its next boot takes groups again.
+    """Move all groups off SERVER and power it off.
 
-    It is refused if the store would lose its quorum, or if a group has nowhere to go.
+    The server accepts groups again after its next boot. This is refused if the store would lose its
+    quorum, or if a group cannot run on another server.
     """
     return _begin(cli, ProcedureKind.SERVER_SHUTDOWN, **given)
 
@@ -71,5 +75,5 @@ def shutdown(cli: CliContext, **given: Any) -> ExitCode:
 @command.command(cls=ClusterCommand)
 @click.pass_obj
 def cancel(cli: CliContext) -> ExitCode:
-    """Call a reboot or shutdown off, or stop waiting for its server."""
+    """Cancel a reboot or shutdown, or stop waiting for its server."""
     return procedures.cancel(cli, ProcedureKind.SERVER_REBOOT, ProcedureKind.SERVER_SHUTDOWN)

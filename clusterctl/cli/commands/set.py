@@ -7,6 +7,7 @@ import click
 
 from clusterctl.cli.apply_dialog import ApplyDialog, ApplyOptions, apply_options, read_for_editing
 from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.cli.grammar import OBJECT
 from clusterctl.cli.spec_files import stop_option
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
@@ -17,7 +18,7 @@ from specs.editing.text_edit import EditError
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("ref", metavar="KIND/NAME")
+@click.argument("ref", type=OBJECT, metavar="[KIND/]NAME")
 @click.argument("words", nargs=-1, required=True, metavar="FIELD=VALUE...")
 @stop_option
 @apply_options
@@ -25,9 +26,10 @@ from specs.editing.text_edit import EditError
 def command(
     cli: CliContext, ref: str, words: tuple[str, ...], stop: bool, options: ApplyOptions
 ) -> ExitCode:
-    """Change fields of KIND/NAME: failover.maxFailures=5, 'servers=[n2, n1]', labels.tier=front.
+    """Change individual fields of an object.
 
-    FIELD- removes a field, so that it has its default again. Comments and order stay.
+    Examples: failover.maxFailures=5, 'servers=[n2, n1]', labels.tier=front. FIELD- removes a field,
+    which restores its default. Comments and order are preserved.
     """
     try:
         assignments = [Assignment.parse(word) for word in words]

@@ -19,10 +19,10 @@ from clusterctl.forecast.scenario import parse_faults
 def command(
     cli: CliContext, /, paths: tuple[str, ...], output: str, **faults: tuple[str, ...]
 ) -> ExitCode:
-    """Tell who would run where after these faults, and what must then not fail.
+    """Predict where groups would run after these faults, and which single points of failure remain.
 
-    Nothing is changed. Without a fault, this shows the single points of failure of now. Exit 1 if
-    a group would stay without service.
+    Nothing is changed. Without a fault, this shows the current single points of failure. Exit 1 if
+    a group would stay unavailable.
     """
     subject = read_subject(cli, paths)
     return show_outcome(cli, simulate(subject, parse_faults(subject.specs, **faults)), output)

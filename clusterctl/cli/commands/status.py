@@ -36,7 +36,9 @@ MAX_INCIDENTS = 5
 
 @click.command(cls=ClusterCommand)
 @click.option(
-    "--check", is_flag=True, help="One line; exit 0 ok, 1 warning, 2 critical, 3 unknown."
+    "--check",
+    is_flag=True,
+    help="Print one line, and exit with 0 (ok), 1 (warning), 2 (critical) or 3 (unknown).",
 )
 @click.option("-w", "--watch", is_flag=True, help="Keep running and show each change.")
 @output_option("text", "json")

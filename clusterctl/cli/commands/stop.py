@@ -3,6 +3,8 @@
 import click
 
 from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.cli.grammar import OBJECT
+from clusterctl.cli.lookup import object_of
 from clusterctl.cli.operations import (
     OperationOptions,
     act,
@@ -11,15 +13,14 @@ from clusterctl.cli.operations import (
 )
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
-from clusterctl.client.objects import Ref, parse_ref
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("ref", metavar="KIND/NAME")
+@click.argument("ref", type=OBJECT, metavar="[KIND/]NAME")
 @preempt_option
 @operation_options
 @click.pass_obj
 def command(cli: CliContext, ref: str, preempt: bool, options: OperationOptions) -> ExitCode:
-    """Stop a group (group/NAME) or a resource (resource/NAME) until it is started again."""
-    found = parse_ref(ref) if "/" in ref else Ref("Group", ref)
+    """Stop a group or a single resource, and keep it stopped until it is started again."""
+    found = object_of(cli, ref, ("Group", "Resource"))
     return act(cli, "stop", found, options, preempt=preempt)

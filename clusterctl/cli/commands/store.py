@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.grammar import SERVER
 from clusterctl.cli.store_recover import recover
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
@@ -23,22 +24,29 @@ if TYPE_CHECKING:
 
 @click.group()
 def command() -> None:
-    """Manage the store: accept one restored from a backup, or free space in it."""
+    """Recover, repair or protect the store."""
 
 
 command.add_command(recover)
 
 
 @command.command(cls=ClusterCommand)
-@click.option("--yes-i-mean", "said", metavar="CLUSTER", help="Repeat the cluster's name.")
 @click.option(
-    "--without", multiple=True, metavar="SERVER", help="Do not wait for this server's report."
+    "--yes-i-mean", "said", metavar="CLUSTER", help="Confirm by repeating the cluster's name."
+)
+@click.option(
+    "--without",
+    type=SERVER,
+    multiple=True,
+    metavar="SERVER",
+    help="Do not wait for this server's report.",
 )
 @click.option(
     "--off",
+    type=SERVER,
     multiple=True,
     metavar="SERVER",
-    help="Confirm that this server has no spec and no power.",
+    help="Confirm that this server, which has no spec, is powered off.",
 )
 @click.option(
     "--timeout",
@@ -46,7 +54,7 @@ command.add_command(recover)
     type=SECONDS,
     default="60s",
     metavar="DURATION",
-    help="How long to wait for the servers (default 60s).",
+    help="Timeout for the servers' reports (default 60s).",
 )
 @output_option("text", "json")
 @click.pass_obj
@@ -58,11 +66,11 @@ def restored(
     timeout_s: float,
     output: str,
 ) -> ExitCode:
-    """Let the cluster use a store that was restored from a backup.
+    """Allow the cluster to use a store that was restored from a backup.
 
     Running groups are stopped, because their owners are no longer known. They start again once
-    every server is proven to run nothing from before: by its own report, a fence, or
-    `fence confirm`.
+    every server is proven to run nothing from before the restore: by its own report, by a fence, or
+    by `fence confirm`.
     """
     return asyncio.run(_restored(cli, said, without, off, timeout_s, output))
 
@@ -133,8 +141,9 @@ def _require_name(cluster: str, said: str | None) -> None:
 def repair(cli: CliContext, anyway: bool, output: str) -> ExitCode:
     """Free space in a full store, so that it accepts writes again.
 
-    This removes the store's history, defragments each member, and clears the alarm. Current data
-    are kept. Each member stops for some seconds, the leader last. All members must answer.
+    This compacts the store's history, defragments each member, and clears the alarm. Current data
+    is kept. Each member is unavailable for a few seconds, the leader last. All members must be
+    reachable.
     """
     return asyncio.run(_repair(cli, output, anyway=anyway))
 

@@ -13,6 +13,7 @@ import click
 
 from clusterctl.actions.operations import DEFAULT_WAIT_S, who
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.grammar import reason_option
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
@@ -49,7 +50,7 @@ class _FollowByDefault(click.Group):
 
 @click.group(cls=_FollowByDefault)
 def command() -> None:
-    """Keep the specs as a folder or a branch of git has them.
+    """Synchronise the specs from a directory or a git branch.
 
     `clusterctl sync DIR` and `clusterctl sync --git URL` are short for `sync follow`.
     """
@@ -70,10 +71,24 @@ def duration_option(*names: str, least_s: float, most_s: float, **more: Any) -> 
 @command.command(cls=ClusterCommand)
 @click.argument("folder", metavar="[DIR]", required=False, type=click.Path(path_type=Path))
 @click.option("--git", "url", metavar="URL", help="Follow the commits of this repository.")
-@click.option("--branch", metavar="NAME", help="With --git; by default the repository's own.")
-@click.option("--path", default="", metavar="DIR", help="With --git: where in it the specs are.")
+@click.option(
+    "--branch",
+    metavar="NAME",
+    help="With --git: branch to follow (default: the repository's default branch).",
+)
+@click.option(
+    "--path",
+    default="",
+    metavar="DIR",
+    help="With --git: directory of the specs within the repository.",
+)
 @duration_option(
-    "--settle", "settle_s", least_s=0, most_s=600, default="1s", help="How long files must rest."
+    "--settle",
+    "settle_s",
+    least_s=0,
+    most_s=600,
+    default="1s",
+    help="How long the files must be unchanged before they are applied.",
 )
 @duration_option(
     "--interval",
@@ -81,7 +96,7 @@ def duration_option(*names: str, least_s: float, most_s: float, **more: Any) -> 
     least_s=0.1,
     most_s=3600,
     default="15s",
-    help="How often to fetch, or to read the folder even without a sign of change.",
+    help="Interval between fetches, or between full reads of the directory.",
 )
 @click.option(
     "--max-removal",
@@ -90,14 +105,24 @@ def duration_option(*names: str, least_s: float, most_s: float, **more: Any) -> 
     default=Policy.max_removal_percent,
     show_default=True,
     metavar="PERCENT",
-    help="The share of the objects that one change may remove without a yes.",
+    help="Percentage of the objects that one change may remove without confirmation.",
 )
-@click.option("--confirm-stops", is_flag=True, help="Ask before anything that runs is restarted.")
-@click.option("--accept-commits", is_flag=True, help="Let editors of the console commit there.")
-@click.option("--revert", is_flag=True, help="Undo changes by hand without asking.")
-@click.option("--source", default=Policy.source, show_default=True, help="Who owns the objects.")
-@click.option("--once", is_flag=True, help="Apply once and end, as in a pipeline.")
-@click.option("--yes", is_flag=True, help="With --once: apply also what needs a yes.")
+@click.option(
+    "--confirm-stops",
+    is_flag=True,
+    help="Require confirmation for changes that restart anything that is running.",
+)
+@click.option(
+    "--accept-commits", is_flag=True, help="Allow the console's editors to commit to the source."
+)
+@click.option("--revert", is_flag=True, help="Revert manual changes without confirmation.")
+@click.option(
+    "--source", default=Policy.source, show_default=True, help="Source name that owns the objects."
+)
+@click.option("--once", is_flag=True, help="Apply once and exit, for use in a pipeline.")
+@click.option(
+    "-y", "--yes", is_flag=True, help="With --once: also apply changes that need confirmation."
+)
 @click.pass_obj
 def follow(
     cli: CliContext,
@@ -110,9 +135,9 @@ def follow(
     accept_commits: bool,
     **options: Any,
 ) -> ExitCode:
-    """Apply what is saved in DIR, or committed to a branch, whenever it is whole and valid.
+    """Continuously apply the specs in DIR or in a git branch, whenever they are complete and valid.
 
-    This runs until it is stopped. Of several syncers one is elected, and the others stand by.
+    This runs until it is stopped. If several syncers run, one is elected and the others stand by.
     """
     policy = Policy(**options)
     if policy.yes and not policy.once:
@@ -179,7 +204,7 @@ async def _follow(
 @output_option("text", "json")
 @click.pass_obj
 def show_status(cli: CliContext, output: str) -> ExitCode:
-    """Show what is followed, what is applied, and what is not (then exit 1)."""
+    """Show the sync source and what is applied (exit 1 if anything is not)."""
 
     async def work() -> control.SyncRecords:
         async with connected(cli) as connection:
@@ -203,14 +228,14 @@ def show_status(cli: CliContext, output: str) -> ExitCode:
 
 
 @command.command(cls=ClusterCommand)
-@click.option("--yes", is_flag=True, help="Confirm the change that `sync status` shows.")
+@click.option("-y", "--yes", is_flag=True, help="Confirm the change that `sync status` shows.")
 @duration_option(
-    "--timeout", "timeout_s", least_s=0, most_s=3600, default="2m", help="How long to wait."
+    "--timeout", "timeout_s", least_s=0, most_s=3600, default="2m", help="Timeout for the result."
 )
 @output_option("text", "json")
 @click.pass_obj
 def now(cli: CliContext, yes: bool, timeout_s: float, output: str) -> ExitCode:
-    """Have the syncer read or fetch at once, and wait for the result."""
+    """Synchronise immediately, and wait for the result."""
 
     async def work() -> control.SyncRecords:
         async with connected(cli) as connection:
@@ -221,12 +246,19 @@ def now(cli: CliContext, yes: bool, timeout_s: float, output: str) -> ExitCode:
 
 @command.command(cls=ClusterCommand)
 @duration_option(
-    "--for", "for_s", least_s=1, most_s=LONGEST_EXEMPTION_S, help="Resume after this time."
+    "--for",
+    "for_s",
+    least_s=1,
+    most_s=LONGEST_EXEMPTION_S,
+    help="Resume automatically after this duration.",
 )
-@click.option("--reason", "--why", default="", metavar="TEXT", help="Shown in the status.")
+@reason_option("reason", "Reason, shown in the status.")
 @click.pass_obj
 def suspend(cli: CliContext, for_s: float | None, reason: str) -> None:
-    """Apply nothing until `sync resume`. The syncer still shows what it would change."""
+    """Suspend synchronisation until `sync resume`.
+
+    The syncer still reports what it would change.
+    """
     until = cli.clock.wall() + for_s if for_s else None
     suspension = Exemption(who=who(), why=reason, until_wall=until)
 
@@ -241,7 +273,7 @@ def suspend(cli: CliContext, for_s: float | None, reason: str) -> None:
 @command.command(cls=ClusterCommand)
 @click.pass_obj
 def resume(cli: CliContext) -> None:
-    """Apply the files again, and show the result."""
+    """Resume synchronisation, and show the result."""
 
     async def work() -> None:
         async with connected(cli) as connection:
@@ -256,7 +288,10 @@ def resume(cli: CliContext) -> None:
 @command.command(cls=ClusterCommand)
 @click.pass_obj
 def forget(cli: CliContext) -> None:
-    """Follow nothing any more. The specs stay as they are, and `apply` may change them."""
+    """Detach the cluster from its sync source.
+
+    The specs are kept, and `apply` may change them again.
+    """
 
     async def work() -> None:
         async with connected(cli) as connection:

@@ -14,7 +14,10 @@ from clusterctl.client.exit_codes import ExitCode
 
 @click.group()
 def command() -> None:
-    """Manage the tokens of the API. To let a server join, see `clusterctl cluster token`."""
+    """Manage API tokens.
+
+    For a token that lets a server join, see `clusterctl cluster token`.
+    """
 
 
 @command.command(cls=ClusterCommand)
@@ -28,11 +31,14 @@ def command() -> None:
     default="90d",
     show_default=True,
     metavar="DURATION",
-    help="How long it is valid.",
+    help="Lifetime of the token.",
 )
 @click.pass_obj
 def create(cli: CliContext, /, **given: Any) -> ExitCode:
-    """Print a new token, which is known as NAME. It is a secret, and is not shown again."""
+    """Create an API token called NAME, and print it.
+
+    The token is a secret, and is not shown again.
+    """
     click.echo(with_accounts(cli, lambda accounts: accounts.create_token(NewToken(**given))))
     return ExitCode.DONE
 
@@ -41,7 +47,7 @@ def create(cli: CliContext, /, **given: Any) -> ExitCode:
 @output_option("text", "json")
 @click.pass_obj
 def list_(cli: CliContext, output: str) -> ExitCode:
-    """List the tokens that are valid."""
+    """List the valid tokens."""
     print_accounts(cli, "tokens", output)
     return ExitCode.DONE
 
@@ -50,7 +56,7 @@ def list_(cli: CliContext, output: str) -> ExitCode:
 @click.argument("name")
 @click.pass_obj
 def revoke(cli: CliContext, name: str) -> ExitCode:
-    """Revoke the token NAME, on all servers."""
+    """Revoke the token NAME on all servers."""
     with_accounts(cli, lambda accounts: accounts.remove("token", name))
     click.echo(f"token/{name} deleted")
     return ExitCode.DONE

@@ -30,14 +30,18 @@ _ENTER, _LEAVE = "\x1b[?1049h\x1b[?25l\x1b[?7l", "\x1b[?7h\x1b[?25h\x1b[?1049l"
 
 
 @click.command(cls=ClusterCommand)
-@click.option("--sort", type=click.Choice(list(ORDERS)), default="cpu", help="Order of resources.")
-@click.option("--once", is_flag=True, help="Print one screen and end, as without a terminal.")
+@click.option(
+    "--sort", type=click.Choice(list(ORDERS)), default="cpu", help="Sort order of the resources."
+)
+@click.option(
+    "--once", is_flag=True, help="Print one screen and exit (the default without a terminal)."
+)
 @output_option("text", "json")
 @click.pass_obj
 def command(cli: CliContext, sort: str, once: bool, output: str) -> None:
-    """Show state, processor use and memory of servers and resources, live.
+    """Show the live state, CPU use and memory use of servers and resources.
 
-    The keys c, m and n sort by processor, memory and name; q ends it.
+    The keys c, m and n sort by CPU, memory and name; q quits.
     """
     live = not once and output == "text" and sys.stdout.isatty() and sys.stdin.isatty()
 

@@ -8,6 +8,7 @@ import click
 
 from clusterctl.actions.operations import require
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.grammar import OBJECT
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.objects import Ref, find_ref
 from clusterctl.text.style import Style
@@ -18,7 +19,7 @@ from specs.spec_set import KINDS, SpecSet
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("group", required=False)
+@click.argument("group", type=OBJECT, required=False)
 @output_option("text", "json")
 @click.pass_obj
 def command(cli: CliContext, group: str | None, output: str) -> None:

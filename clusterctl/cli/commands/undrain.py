@@ -3,6 +3,7 @@
 import click
 
 from clusterctl.cli.global_options import ClusterCommand
+from clusterctl.cli.grammar import SERVER
 from clusterctl.cli.maintenance_options import move_back_option
 from clusterctl.cli.operations import (
     OperationOptions,
@@ -15,14 +16,14 @@ from clusterctl.client.objects import Ref
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("server")
+@click.argument("server", type=SERVER)
 @move_back_option
 @operation_options
 @click.pass_obj
 def command(cli: CliContext, server: str, move_back: bool, options: OperationOptions) -> ExitCode:
-    """Let SERVER take groups again after `drain`.
+    """Allow SERVER to run groups again after `drain`.
 
-    No group moves because of it, unless this or the drain says --move-back.
+    No group moves back unless this command or the drain was given --move-back.
     """
-    ref = Ref("Server", server.removeprefix("server/"))
+    ref = Ref("Server", server)
     return act(cli, "undrain", ref, options, move_back=move_back)

@@ -12,6 +12,7 @@ from clusterctl.actions.maintenance.procedures import Order
 from clusterctl.cli import maintenance_options as options
 from clusterctl.cli import procedures
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.grammar import SERVER
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.views.cluster_state import read_run
@@ -23,7 +24,7 @@ LONGEST_COMMAND = 16 * 1024
 
 @click.group()
 def command() -> None:
-    """Update the servers one at a time, while the others run the groups."""
+    """Run a rolling update: update one server at a time while the others run the groups."""
 
 
 def _words(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[str, ...]:
@@ -48,11 +49,16 @@ def _words(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[str
     "words",
     required=True,
     callback=_words,
-    help="What each server runs, as root and without a shell, such as 'apt-get -y upgrade'.",
+    help="Command that each server runs as root, without a shell, such as 'apt-get -y upgrade'.",
 )
 @click.option("--reboot", is_flag=True, help="Reboot each server after the command.")
 @click.option(
-    "--server", "servers", multiple=True, metavar="NAME", help="Only this one; repeatable."
+    "--server",
+    "servers",
+    type=SERVER,
+    multiple=True,
+    metavar="NAME",
+    help="Update only this server; can be repeated.",
 )
 @options.move_back_option
 @options.stop_groups_option
@@ -61,7 +67,7 @@ def _words(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[str
     "--command-timeout", "command_timeout_s", 7200.0, "Halt if the command takes longer; it runs on"
 )
 @options.step_timeout_option
-@options.reason_option
+@options.comment_option
 @options.dry_run_option
 @options.wait_option
 @click.pass_obj
@@ -74,29 +80,39 @@ def run(
     wait: bool,
     **settings: Any,
 ) -> ExitCode:
-    """Drain a server, run the command there, see it well again, and take the next one.
+    """Drain each server in turn, run the command on it, and wait until it is healthy.
 
-    It halts at the first doubt. The cluster itself carries it out, so it goes on when this terminal
-    closes or this server reboots.
+    The update halts at the first failed check. The cluster itself runs the update, so it continues
+    if this terminal closes or this server reboots.
     """
-    names = tuple(dict.fromkeys(name.removeprefix("server/") for name in servers))
+    names = tuple(dict.fromkeys(servers))
     order = Order(ProcedureKind.UPDATE, settings, names, words, dry_run=dry_run, wait=wait)
     return procedures.begin(cli, order)
 
 
 @command.command(cls=ClusterCommand)
-@click.option("--skip-command", is_flag=True, help="The failed command was made up for by hand.")
+@click.option(
+    "--skip-command",
+    is_flag=True,
+    help="Skip the failed command, because you have completed its work manually.",
+)
 @options.wait_option
 @click.pass_obj
 def resume(cli: CliContext, skip_command: bool, wait: bool) -> ExitCode:
-    """Go on where the update has halted, or watch it again. A failed command runs once more."""
+    """Continue a halted update, or watch a running one.
+
+    A failed command is run again.
+    """
     return procedures.resume(cli, ProcedureKind.UPDATE, wait=wait, skip=skip_command)
 
 
 @command.command(cls=ClusterCommand)
 @click.pass_obj
 def cancel(cli: CliContext) -> ExitCode:
-    """End the update. A command that runs is not killed, and its server stays drained."""
+    """Cancel the update.
+
+    A running command is not killed, and its server stays drained.
+    """
     return procedures.cancel(cli, ProcedureKind.UPDATE)
 
 
@@ -104,7 +120,7 @@ def cancel(cli: CliContext) -> ExitCode:
 @output_option("text", "json")
 @click.pass_obj
 def status(cli: CliContext, output: str) -> ExitCode:
-    """Show how far the update is, or how the last one ended."""
+    """Show the progress of the update, or the result of the last one."""
 
     async def work() -> Procedure | None:
         async with connected(cli) as connection:

@@ -15,7 +15,7 @@ from clusterctl.client.exit_codes import ExitCode
 
 @click.group()
 def command() -> None:
-    """Manage the people who may use the console and the API."""
+    """Manage the users of the console and the API."""
 
 
 def _password() -> str:
@@ -36,11 +36,14 @@ def _password() -> str:
     type=click.Choice(get_args(Login)),
     default="password",
     show_default=True,
-    help="All but password also need the `login` of a Listener.",
+    help="Login method; all methods except password also need `login` in a Listener.",
 )
 @click.pass_obj
 def add(cli: CliContext, /, **given: Any) -> ExitCode:
-    """Add the user NAME. The password is asked for, or read from standard input."""
+    """Add the user NAME.
+
+    The password is prompted for, or read from standard input.
+    """
     password = _password() if given["login"] == "password" else None
     user = with_accounts(cli, lambda to: to.add_user(NewUser(**given, password=password)))
     click.echo(f"user/{user.name} created")
@@ -60,12 +63,12 @@ def list_(cli: CliContext, output: str) -> ExitCode:
 @click.argument("name")
 @role_option(None)
 @group_option
-@click.option("--all-groups", is_flag=True, help="Let the role hold for the whole cluster.")
+@click.option("--all-groups", is_flag=True, help="Apply the role to the whole cluster.")
 @click.pass_obj
 def set_(
     cli: CliContext, name: str, role: Role | None, groups: tuple[str, ...], all_groups: bool
 ) -> ExitCode:
-    """Change the role or the groups of NAME, also for sessions that are open."""
+    """Change the role or the groups of NAME, including in open sessions."""
     if (groups and all_groups) or not (role or groups or all_groups):
         raise click.UsageError("give --role, or one of --group and --all-groups, or both")
     scope = () if all_groups else groups or None
@@ -78,7 +81,7 @@ def set_(
 @click.argument("name")
 @click.pass_obj
 def password(cli: CliContext, name: str) -> ExitCode:
-    """Give NAME a new password, and end their sessions."""
+    """Set a new password for NAME, and end their sessions."""
     new = _password()
     with_accounts(cli, lambda to: to.change_user(name, UserChange(password=new)))
     click.echo(f"user/{name} has a new password")
@@ -89,7 +92,7 @@ def password(cli: CliContext, name: str) -> ExitCode:
 @click.argument("name")
 @click.pass_obj
 def logout(cli: CliContext, name: str) -> ExitCode:
-    """End all sessions of NAME, as `clusterctl audit` names them."""
+    """End all sessions of NAME, written as in `clusterctl audit`."""
     count = with_accounts(cli, lambda accounts: accounts.end_sessions(name))
     click.echo(f"sessions ended: {count}")
     return ExitCode.DONE

@@ -19,6 +19,7 @@ from clusterctl.bootstrap.volume_gate import (
     udev_rules,
 )
 from clusterctl.cli.global_options import SECONDS, ClusterCommand
+from clusterctl.cli.grammar import RESOURCE, aliased_option, reason_option
 from clusterctl.cli.this_server import myself
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
@@ -32,7 +33,7 @@ LONGEST_S = 24 * 3600.0
 
 @click.group()
 def command() -> None:
-    """Protect the cluster's disks on this server, or lend one to a person."""
+    """Protect the cluster's disks on this server, or unlock one for manual use."""
 
 
 @command.command(cls=ClusterCommand)
@@ -44,10 +45,15 @@ def command() -> None:
     metavar="PATH",
     help="Read the disks from these specs instead of the store.",
 )
-@click.option("--this-server", is_flag=True, help="Ask the store with this server's certificate.")
+@click.option(
+    "--this-server", is_flag=True, help="Connect to the store with this server's certificate."
+)
 @click.option("--check", is_flag=True, help="Change nothing; exit 1 if something would change.")
 @click.option(
-    "--root", default="/", metavar="DIRECTORY", help="Directory that contains etc, if not /."
+    "--root",
+    default="/",
+    metavar="DIRECTORY",
+    help="Root directory that contains etc (default: /).",
 )
 @click.pass_obj
 def gate(
@@ -55,10 +61,10 @@ def gate(
 ) -> ExitCode:
     """Allow only the agent to use the cluster's disks on this server.
 
-    Writes a rule for udev and a filter for LVM, so that the system does not scan, assemble,
-    activate or mount a resource's disk by itself, at boot or when the disk appears. The initramfs
-    has copies of both files, so it is rebuilt, too. Run this again on every server when disks are
-    added or removed. A logical volume stays active, and the disks below it are not touched.
+    This writes a udev rule and an LVM filter, so that the system does not scan, assemble, activate
+    or mount a resource's disk automatically, at boot or when the disk appears. The initramfs
+    contains copies of both files, so it is rebuilt. Run this again on every server when disks are
+    added or removed. A logical volume stays active, and its underlying disks are not touched.
     """
     if this_server:
         myself(cli)
@@ -167,18 +173,28 @@ def _fstab(devices: list[str]) -> Iterable[str]:
 
 
 @command.command(cls=ClusterCommand)
-@click.argument("resource")
-@click.option("--ttl", type=SECONDS, required=True, metavar="DURATION", help="How long at most.")
-@click.option("--why", default="", metavar="TEXT", help="Kept with the event.")
-@click.option("--this-server", is_flag=True, help="Ask the store with this server's certificate.")
+@click.argument("resource", type=RESOURCE)
+@aliased_option(
+    "--for",
+    "ttl",
+    aliases=("--ttl",),
+    type=SECONDS,
+    required=True,
+    metavar="DURATION",
+    help="Maximum time for which the disk stays unlocked.",
+)
+@reason_option("why", "Reason, recorded with the event.")
+@click.option(
+    "--this-server", is_flag=True, help="Connect to the store with this server's certificate."
+)
 @click.pass_obj
 def unlock(cli: CliContext, resource: str, ttl: float, why: str, this_server: bool) -> ExitCode:
-    """Let a person use the disk of RESOURCE on this server for a while.
+    """Unlock the disk of RESOURCE temporarily for manual use on this server.
 
-    The group must be stopped, and nobody may be using the disk. If its spec reserves the disk for
-    the owner, it is now reserved for this server. The command runs until the time is over, the
-    group is started, or you interrupt it. Then it unmounts the disk on this server, kills programs
-    that still use it, and ends the reservation.
+    The group must be stopped, and the disk must not be in use. If the spec reserves the disk for
+    its owner, it is reserved for this server. The command runs until the time expires, the group is
+    started, or you interrupt it. It then unmounts the disk on this server, kills any programs that
+    still use it, and releases the reservation.
     """
     from clusterctl.actions.volume_unlock import hold_open
 
@@ -186,6 +202,6 @@ def unlock(cli: CliContext, resource: str, ttl: float, why: str, this_server: bo
         raise click.UsageError("--ttl is between 1s and 24h")
     if this_server:
         myself(cli)
-    ended = asyncio.run(hold_open(cli, resource.removeprefix("resource/"), ttl, why, click.echo))
+    ended = asyncio.run(hold_open(cli, resource, ttl, why, click.echo))
     click.echo(f"locked again: {ended}")
     return ExitCode.DONE

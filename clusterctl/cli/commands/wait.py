@@ -7,6 +7,7 @@ from collections.abc import AsyncGenerator, Sequence
 import click
 
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
+from clusterctl.cli.grammar import OBJECT
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
@@ -27,27 +28,32 @@ _ALWAYS = ("exists", "deleted")
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("refs", nargs=-1, required=True, metavar="KIND/NAME...")
+@click.argument("refs", type=OBJECT, nargs=-1, required=True, metavar="[KIND/]NAME...")
 @click.option(
     "--for",
     "wanted",
     multiple=True,
     required=True,
     metavar="STATE",
-    help="The state to wait for. Repeat this to accept several.",
+    help="State to wait for; repeat the option to accept several.",
 )
 @click.option(
-    "--timeout", "timeout_s", type=SECONDS, default=60.0, metavar="DURATION", help="Default 60s."
+    "--timeout",
+    "timeout_s",
+    type=SECONDS,
+    default=60.0,
+    metavar="DURATION",
+    help="How long to wait (default 60s).",
 )
 @output_option("text", "json")
 @click.pass_obj
 def command(
     cli: CliContext, refs: tuple[str, ...], wanted: tuple[str, ...], timeout_s: float, output: str
 ) -> ExitCode:
-    """Wait until KIND/NAME is in STATE (a group's phase, a server's state, exists, deleted).
+    """Wait until an object is in STATE: a group's phase, a server's state, exists or deleted.
 
-    The object may not exist yet. Exit 0 when it is in STATE, 6 if it cannot get there without an
-    operator, 7 at the time-out. Several objects must be in STATE at the same time.
+    The object does not have to exist yet. Exit 0 when it is in STATE, 6 if it cannot get there
+    without an operator, and 7 on timeout. Several objects must all be in STATE at the same time.
     """
     for text in refs:
         if "/" in text:
@@ -83,7 +89,8 @@ def _checked(target: Ref, wanted: Sequence[str]) -> Ref:
     known = (*_STATES.get(target.kind, ()), *_ALWAYS)
     for state in wanted:
         if state not in known:
-            raise click.UsageError(f"no such state: {state} (known: {', '.join(known)})")
+            hint = "; to limit the wait, use --timeout" if state[:1].isdigit() else ""
+            raise click.UsageError(f"no such state: {state} (known: {', '.join(known)}){hint}")
     return target
 
 

@@ -7,6 +7,7 @@ import click
 
 from clusterctl.actions.operations import require
 from clusterctl.cli.global_options import ClusterCommand, output_option
+from clusterctl.cli.grammar import OBJECT
 from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.objects import find_ref
@@ -22,11 +23,11 @@ from clusterctl.views.why import (
 
 
 @click.command(cls=ClusterCommand)
-@click.argument("ref", metavar="KIND/NAME")
+@click.argument("ref", type=OBJECT, metavar="[KIND/]NAME")
 @output_option("text", "json")
 @click.pass_obj
 def command(cli: CliContext, ref: str, output: str) -> ExitCode:
-    """Explain the state of a group, resource, server or monitor by the last decision about it."""
+    """Explain why a group, resource, server or monitor is in its current state."""
 
     async def work() -> Explanation:
         async with connected(cli) as connection:

@@ -62,21 +62,35 @@ def propose(
     return _checked(stored, old, new, texts, removed, entrance)
 
 
-def removal(stored: StoredSet, types: TypeCatalogue, ref: ObjectRef) -> Proposal:
-    """Return the result of removing one object. Raises `Failure` (5) while other objects need
-    it."""
+def removal(
+    stored: StoredSet, types: TypeCatalogue, refs: Collection[ObjectRef], *, cascade: bool = False
+) -> Proposal:
+    """Return the result of removing objects. Raises `Failure` (5) while others need them."""
     old = load_stored(stored, types)
-    removed = frozenset({ref})
+    whole = _with_members(old, refs)
+    removed = whole if cascade else frozenset(refs)
     try:
         return _checked(
             stored, old, old.merged(SpecSet.of(()), removed), {}, removed, Entrance.DELETE
         )
     except SpecErrors as error:
+        names = ", ".join(map(short, sorted(refs)))
+        hint = "" if whole == removed else "; --cascade also deletes its resources and monitors"
         raise Failure(
-            f"refused: without {ref.kind.lower()}/{ref.name} the specs are not valid:\n{error}",
+            f"refused: without {names} the specs are not valid:\n{error}",
             ExitCode.REFUSED,
-            "first remove or change the objects that use it",
+            f"first remove or change the objects that use it{hint}",
         ) from None
+
+
+def _with_members(specs: SpecSet, refs: Collection[ObjectRef]) -> frozenset[ObjectRef]:
+    """Return the objects, the resources of those that are groups, and the monitors of them all."""
+    groups = (ref.name for ref in refs if ref.kind == "Group")
+    resources = (one.metadata.name for group in groups for one in specs.resources_of(group))
+    found = {*refs, *(ObjectRef("Resource", name) for name in resources)}
+    targets = set(map(short, found))
+    monitors = (name for name, one in specs.monitors.items() if one.spec.target in targets)
+    return frozenset({*found, *(ObjectRef("Monitor", name) for name in monitors)})
 
 
 def replacement(stored: StoredSet, target: StoredSet, types: TypeCatalogue) -> Proposal:

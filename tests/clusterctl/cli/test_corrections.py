@@ -6,12 +6,7 @@ from tests.support.cli.fixtures import KEYS, FakeCluster
 def test_the_line_that_was_meant_is_shown_and_not_run(cluster: FakeCluster) -> None:
     before = cluster.online().records(KEYS.root)
     for typed, meant in {
-        "pause --reason web web --for 5m": "pause --reason web group/web --for 5m",
-        "resume web": "resume group/web",
-        "get web": "get group/web",
-        "--timeout 3s get n1 -o yaml": "--timeout 3s get server/n1 -o yaml",
-        "delete web-ip": "delete resource/web-ip",
-        "override web --end": "override group/web --end",
+        "--timeout 3s move --why n2 web n2": "--timeout 3s move --why n2 web --to n2",
         "rollback 3 --yes": "rollback --to 3 --yes",
         "move web n2": "move web --to n2",
         "start web n2": "start web --to n2",

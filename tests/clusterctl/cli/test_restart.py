@@ -1,0 +1,67 @@
+"""`restart` is a stop and a start in place, and always says what it left behind."""
+
+import pytest
+
+from reconciler.decide.records import Cordon, Ownership
+from tests.support.cli.fixtures import KEYS, FakeCluster
+
+
+def requested(cluster: FakeCluster) -> set[tuple[str, str, str | None]]:
+    return {(str(one.kind), one.target, one.to) for one in cluster.operations()}
+
+
+@pytest.mark.parametrize(("target", "to"), [("group/web", "n1"), ("resource/web-ip", None)])
+def test_it_stops_and_starts_in_place(cluster: FakeCluster, target: str, to: str | None) -> None:
+    cluster.online().answers |= {"stop": (True, "stopped"), "start": (True, "online on n1")}
+    result = cluster.run("restart", target.partition("/")[2], "--reason", "new key")
+    assert result.code == 0, result.err
+    assert "online on n1" in result.out
+    assert requested(cluster) == {("stop", target, None), ("start", target, to)}
+    assert {one.why for one in cluster.operations()} == {"new key"}
+
+
+def test_nothing_is_stopped_that_could_not_start_again(cluster: FakeCluster) -> None:
+    cluster.online().put(KEYS.cordon("n1"), Cordon(server="n1"))
+    result = cluster.run("restart", "web")
+    assert (result.code, cluster.operations()) == (5, [])
+    assert "n1 could not start group/web again (drained)" in result.err
+
+
+def test_what_is_stopped_is_not_started(cluster: FakeCluster) -> None:
+    owned = Ownership(group="web", epoch=3, owner="n1", stopped_resources=("web-ip",))
+    cluster.online().put(KEYS.group("web"), owned)
+    assert cluster.run("restart", "web-ip").code == 5
+    cluster.put(KEYS.group("web"), Ownership(group="web", epoch=4))
+    assert cluster.run("restart", "web").code == 5
+    assert cluster.run("restart", "server/n1").code == cluster.run("restart", "wbe").code == 2
+    assert cluster.operations() == []
+
+
+def test_a_refused_stop_ends_it(cluster: FakeCluster) -> None:
+    cluster.online().refuses["stop"] = "the cluster is paused"
+    result = cluster.run("restart", "web")
+    assert (result.code, requested(cluster)) == (5, {("stop", "group/web", None)})
+    assert "group/web was not stopped" in result.err
+
+
+def test_a_refused_start_is_tried_on_any_server(cluster: FakeCluster) -> None:
+    cluster.online().answers["stop"] = (True, "stopped")
+    cluster.refuses["start"] = "n1 cannot run group web"
+    result = cluster.run("restart", "web")
+    assert result.code == 6
+    assert "group/web was stopped, and did not start again" in result.err
+    assert requested(cluster) >= {("start", "group/web", "n1"), ("start", "group/web", None)}
+
+
+@pytest.mark.parametrize(
+    ("step", "state"),
+    [(1, "will not be started again automatically"), (2, "was stopped, and its start is not")],
+)
+def test_an_interruption_names_the_state(cluster: FakeCluster, step: int, state: str) -> None:
+    if step == 2:
+        cluster.answers["stop"] = (True, "stopped")
+    cluster.online().interrupt_when = lambda: len(cluster.operations()) == step
+    result = cluster.run_until_interrupted("restart", "group/web")
+    assert result.code == 130
+    assert state in result.err
+    assert result.err.endswith("next: clusterctl start group/web\n")
