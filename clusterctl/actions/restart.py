@@ -12,7 +12,7 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure, UsageError, explained
 from clusterctl.client.objects import Ref
 from clusterctl.forecast.preview import coordinators_view
-from clusterctl.text.progress import note
+from clusterctl.text.notes import note
 from clusterctl.views.cluster_state import ClusterState, read_cluster_state
 from clusterctl.views.readiness import unready
 from reconciler.decide.effective_specs import specs_of

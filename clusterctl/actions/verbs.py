@@ -220,7 +220,7 @@ def check(call: Call) -> None:
     if action.seconds or action.move_back:
         is_pause = action.verb == "pause"
         require_new_agents(
-            call.cluster.records, "a pause" if is_pause else "--until and --move-back"
+            call.cluster.records, "a pause" if is_pause else "--for and --move-back"
         )
     VERBS[action.verb].guard(call)
 

@@ -121,7 +121,7 @@ def next_for(procedure: Procedure) -> str:
     is_halted = procedure.state is ProcedureState.HALTED
     if procedure.kind is ProcedureKind.UPDATE:
         return "clusterctl update resume" if is_halted else "clusterctl update status"
-    return "clusterctl cluster shutdown --resume" if is_halted else "clusterctl status"
+    return "clusterctl cluster resume" if is_halted else "clusterctl status"
 
 
 def pause_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:

@@ -378,7 +378,7 @@ def _state(
             return MirrorState.IN_SYNC, (f"last comparison: {serving.check}",), again
         return MirrorState.IN_SYNC, (), ""
     if serving.connected:
-        return MirrorState.COPYING, (), f"clusterctl mirror status {name} --follow"
+        return MirrorState.COPYING, (), f"clusterctl mirror status {name} --watch"
     if serving.verdict == "split-brain" and other is not None:
         text = f"{serving.server} and {other.server} each have data that the other lacks"
         command = f"clusterctl mirror discard {name} --server {other.server}"

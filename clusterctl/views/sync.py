@@ -65,7 +65,7 @@ def circumstances(records: StoredRecords, wall: float) -> Iterator[tuple[str, st
     for name, override in control.overridden(wall).items():
         ref = Ref.parse(name).short
         text = f"overridden {exemption_words(override)}; then the files are applied again"
-        yield ref, text, f"clusterctl override {ref} --end"
+        yield ref, text, f"clusterctl override cancel {ref}"
     if status is None:
         return
     if not records.syncers and not status.once:

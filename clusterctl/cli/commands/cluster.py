@@ -157,7 +157,7 @@ def token(ttl_s: float, server: str | None, replace: bool, admin: bool, output: 
     from clusterctl.host.layout import Layout
 
     if not 60 <= ttl_s <= 7 * 86400:
-        raise Failure("--ttl must be between 1 minute and 7 days", ExitCode.USAGE)
+        raise Failure("--for must be between 1 minute and 7 days", ExitCode.USAGE)
     made = _run(_token(Layout(), _TokenRequest(ttl_s, server, replace, admin)))
     if replace and output == "text":
         from clusterctl.bootstrap import departed, tokens

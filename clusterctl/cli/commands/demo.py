@@ -217,7 +217,7 @@ def _farewell(lab: Lab, data: bool) -> str:
         return (
             f"\nThe lab stays up. Play with it:\n"
             f"  export CLUSTERCTL_CONTEXT={folder}/context.yaml CLUSTERCTL_LAB={folder}\n"
-            f"  clusterctl mirror status db-data --follow\n"
+            f"  clusterctl mirror status db-data --watch\n"
             f"  clusterctl mirror isolate db-data\n"
             f"  clusterctl lab down"
         )

@@ -65,7 +65,7 @@ def command(
     if for_shutdown and not this_server:
         raise click.UsageError("--for-shutdown goes with --this-server")
     if for_shutdown and (until is not None or move_back):
-        raise click.UsageError("--for-shutdown goes with neither --until nor --move-back")
+        raise click.UsageError("--for-shutdown goes with neither --for nor --move-back")
     for_s = seconds_until(until, cli.clock.wall()) if until is not None else None
     name = server or ""
     boot_id = None

@@ -199,7 +199,7 @@ def unlock(cli: CliContext, resource: str, ttl: float, why: str, this_server: bo
     from clusterctl.actions.volume_unlock import hold_open
 
     if not 1 <= ttl <= LONGEST_S:
-        raise click.UsageError("--ttl is between 1s and 24h")
+        raise click.UsageError("--for must be between 1s and 24h")
     if this_server:
         myself(cli)
     ended = asyncio.run(hold_open(cli, resource, ttl, why, click.echo))

@@ -216,7 +216,7 @@ def test_a_halted_reboot_of_the_cluster_is_resumed(lab: LabUnderTest) -> None:
     before, placed, seen = boots(), owners(), events("fence_requested")
     shutdown = ("cluster", "shutdown", "--yes-i-mean", shown("status")["cluster"])
     with slow_stop(lab):
-        assert "--resume" in ctl(*shutdown, "--reboot", "--step-timeout", "10s", code=6)
+        assert "cluster resume" in ctl(*shutdown, "--reboot", "--step-timeout", "10s", code=6)
         assert boots() == before
     assert "the servers reboot now" in ctl(*shutdown, "--resume")
 

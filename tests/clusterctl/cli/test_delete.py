@@ -1,7 +1,10 @@
 """Deleting several objects has the guards of deleting one, and is all or nothing."""
 
+import pytest
+
 from reconciler.decide.records import Ownership
-from tests.support.cli.fixtures import KEYS, SPECS, FakeCluster
+from reconciler.plugin import Registry
+from tests.support.cli.fixtures import KEYS, SPECS, FakeCluster, TestPdu
 
 MONITOR = """\
 apiVersion: clusterctl/v1
@@ -10,6 +13,12 @@ metadata: {name: web-check}
 spec: {type: http, target: resource/web-server, url: "http://10.77.2.100/"}
 """
 WEB = "---\n".join(SPECS.split("---\n")[4:])
+
+
+@pytest.fixture(autouse=True)
+def with_monitor_types(cluster: FakeCluster) -> None:
+    real = Registry.discover()
+    cluster.catalogue = Registry(real.resource_types(), real.monitor_types(), [TestPdu])
 
 
 def names(cluster: FakeCluster) -> set[str]:

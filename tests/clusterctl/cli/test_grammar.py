@@ -99,7 +99,7 @@ def test_kind_and_name_may_be_two_words_on_every_command() -> None:
             continue
         rest = ""
         for other in (one for one in command.params if one.required and one is not first):
-            value = other.type.choices[0] if isinstance(other.type, click.Choice) else "5"
+            value = getattr(other.type, "choices", ["none" if other.name == "rate" else "5"])[0]
             rest += f" {other.opts[0]} {value}" if isinstance(other, click.Option) else f" {value}"
         kind = (first.type.kind or "group").lower()
         joined = parsed(path, f"{kind}/web{rest}")
@@ -212,7 +212,9 @@ def test_help_leads_with_the_everyday_commands_and_cuts_no_summary(cluster: Fake
     assert len(everyday) == 12
     assert cluster.run("--help").out.split("\n\n")[2].startswith(f"{heading}:\n  status")
     for path, command in TREE.items():
-        assert not command.get_short_help_str(20).endswith("...") or path.count(" ") == 0, path
+        if isinstance(command, click.Group):
+            listed = cluster.run(*path.split(), "--help").out.partition("\n")[2]
+            assert "..." not in listed, path
 
 
 def test_the_second_name_has_its_own_completion(cluster: FakeCluster) -> None:

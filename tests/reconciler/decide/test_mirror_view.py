@@ -38,7 +38,7 @@ def view(n1: Any, n2: Any, holders: tuple[str, ...] = ("n1", "n2"), **more: Any)
     ("n1", "n2", "holders", "state", "said"),
     [
         (SERVES, {"connected": True}, ("n1", "n2"), MirrorState.IN_SYNC, ""),
-        (SERVES | {"stage": "alone"}, {}, ("n1",), MirrorState.COPYING, "--follow"),
+        (SERVES | {"stage": "alone"}, {}, ("n1",), MirrorState.COPYING, "--watch"),
         (SERVES | {"connected": False, "stage": "alone"}, None, ("n1",), "alone", "server/n2"),
         (
             SERVES | {"connected": False, "stage": "alone", "verdict": "split-brain"},
