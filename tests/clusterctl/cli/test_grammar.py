@@ -43,7 +43,8 @@ OLD_TO_NEW = {
 
 
 def parsed(path: str, line: str, context: CliContext | None = None) -> dict[str, Any]:
-    return TREE[path].make_context(path, line.split(), obj=context or CliContext()).params
+    obj = context or CliContext()
+    return TREE[path].make_context(path, line.split(), obj=obj, **cli.context_settings).params
 
 
 def test_every_released_command_and_option_is_accepted() -> None:
@@ -51,7 +52,7 @@ def test_every_released_command_and_option_is_accepted() -> None:
     assert len(lines) > 150
     for path, _, words in (line.partition(":") for line in lines):
         command = TREE[path]
-        parser = command.make_parser(click.Context(command))
+        parser = command.make_parser(click.Context(command, **cli.context_settings))
         known = parser._long_opt | parser._short_opt
         accepted = {name + "=" * option.takes_value for name, option in known.items()}
         assert set(words.split()) <= accepted, path
