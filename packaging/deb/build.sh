@@ -93,6 +93,12 @@ cp "$root"/packaging/systemd/*.service "$stage/lib/systemd/system/"
 cp -r "$root"/docs/* "$stage/usr/share/doc/clusterctl/"
 cp -r "$root/examples" "$stage/usr/share/doc/clusterctl/examples"
 cp -r "$root/packaging/monitoring" "$stage/usr/share/doc/clusterctl/monitoring"
+cp "$root/CHANGELOG.md" "$stage/usr/share/doc/clusterctl/"
+# The package has no docs/ level, so links that enter or leave that folder lose one step.
+find "$stage/usr/share/doc/clusterctl" -name '*.md' -exec sed -i -E \
+  -e 's#\]\(((\.\./)*)docs/#](\1#g' \
+  -e 's#\]\(\.\./((\.\./)?)(examples|CHANGELOG)#](\1\3#g' \
+  -e 's#\]\(\.\./\.\./packaging/monitoring#](../monitoring#g' {} +
 cp "$root/LICENSE" "$stage/usr/share/doc/clusterctl/copyright"
 size=$(du -sk "$stage" | cut -f1)
 sed -e "s/@VERSION@/$version/" -e "s/@ARCH@/$arch/" -e "s/@SIZE@/$size/" \
