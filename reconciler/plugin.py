@@ -124,12 +124,12 @@ class StartLevel(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class ResourceContext:
-    """Where one resource runs: its names, and this server as its driver may touch it. `probes` runs
-    short commands; `circumstances` says why the group is being started or stopped now. `servers`
-    are those that may run the group, each with its addresses by network, `server_groups` those of
-    each server group; `mount_points` are the directories on which the cluster mounts disks;
-    `records` say which of them have all data of a mirrored disk; `archive` opens the stored
-    versions of a resource's files."""
+    """The context of one resource: its names, and its access to this server. `probes` runs short
+    commands; `circumstances` says why the group is being started or stopped now. `servers` are
+    those that may run the group, each with its addresses by network, `server_groups` those of each
+    server group; `mount_points` are the directories on which the cluster mounts disks; `records`
+    say which of them have all data of a mirrored disk; `archive` opens the stored versions of a
+    resource's files."""
 
     name: str
     group: str
@@ -155,8 +155,9 @@ class ResourceContext:
     stall_tolerance: Callable[[], float] = float
 
     async def look_for(self, *needs: Need) -> StartCheck:
-        """Look for what a resource needs from this server, for its `readiness`. What lies on a disk
-        that the cluster mounts is only on the owner, so it is no lack. Raises `HostError`."""
+        """Check a resource's prerequisites on this server, for `readiness`. A path on a disk that
+        the cluster mounts exists only on the owner, so it never counts as missing. Raises
+        `HostError`."""
         return await self.host.inventory.check(needs, self.mount_points)
 
 
@@ -180,8 +181,8 @@ _TYPE_WORDS = {"resource": "resource", "monitor": "monitor", "none": "fence devi
 def type_field(
     name: T, aliases: tuple[str, ...] = (), *, impact: Literal["resource", "monitor", "none"]
 ) -> T:
-    """Declare the field `type` of a type, whose only value is its name. The impact tells the kind:
-    another type is another resource or monitor, and for a fence device it disturbs nothing."""
+    """Declare the field `type` of a type, whose only value is its name. `impact` is "resource" or
+    "monitor" for those kinds, and "none" for a fence type."""
     label = "alias" if len(aliases) == 1 else "aliases"
     also = f" ({label}: {', '.join(aliases)})" if aliases else ""
     text = f"Type of the {_TYPE_WORDS[impact]}{also}."
@@ -221,13 +222,13 @@ class ResourceType(_Typed, ResourceSpec):
     """Whether `follow` is to run on every server that may run the group."""
 
     async def follow(self, place: ResourceContext) -> None:
-        """What a server does for the resource whether it owns the group or not, as long as the
-        specs have it; ended by cancelling. Needs no permit, because it changes nothing by itself:
-        it obeys the owner, whose epoch it checks. Reports its failures and goes on."""
+        """Run the resource's background task on any server of the group, until cancelled. Needs no
+        permit, because it changes nothing by itself: it obeys the owner, whose epoch it checks.
+        Report failures and continue."""
 
     async def unfollow(self, place: ResourceContext) -> None:
-        """The specs do not have it any more, or this server may not run the group any more: end
-        what `follow` started. Raises `HostError`; then it is called again."""
+        """Stop what `follow` started, because the resource was deleted or this server may no longer
+        run its group. Raises `HostError`; then it is called again."""
 
     async def find_stray(self, place: ResourceContext) -> Stray | None:  # noqa: ARG002 - not all can have one
         """Look for an instance on a server where the cluster has not started the group. Changes
@@ -275,20 +276,20 @@ class ResourceType(_Typed, ResourceSpec):
 
     @abstractmethod
     async def observe(self, place: ResourceContext) -> Observation:
-        """What the host shows now; changes nothing."""
+        """Return the resource's current state. Changes nothing."""
 
     async def prepare(self, place: ResourceContext) -> None:
-        """What can be checked or made ready before the permit exists, in parallel with the grant.
-        Starts nothing. Raises `ResourceError` when `activate` could not succeed."""
+        """Run checks and preparations before the permit exists, in parallel with the grant. Starts
+        nothing. Raises `ResourceError` when `activate` could not succeed."""
 
     async def warm_up(self, place: ResourceContext) -> None:
-        """Do what only pays ahead of the grant. No start waits for it, and it never fails."""
+        """Do optional work that speeds up a start. No start waits for it, and it never fails."""
 
     async def readiness(self, place: ResourceContext) -> StartCheck:  # noqa: ARG002 - some need nothing
-        """What this server lacks to start the resource now, and facts that should be equal on all
-        servers; see `look_for`. Starts and changes nothing. Called on every server that may
+        """Return the prerequisites that are missing on this server, and facts that should be equal
+        on all servers; see `look_for`. Starts and changes nothing. Called on every server that may
         run the group, every few minutes and when a path that was `looked` at changes. Raises
-        `HostError` when it could not look."""
+        `HostError` if the check was not possible."""
         return StartCheck()
 
     @abstractmethod
@@ -304,8 +305,8 @@ class ResourceType(_Typed, ResourceSpec):
         return True
 
     async def give_up(self, place: ResourceContext, epoch: int) -> str:  # noqa: ARG002 - most need not
-        """`activate` was cancelled at its time-out: end what still works on the start. What it says
-        is added to the reason. Bounded; raises `HostError`."""
+        """Abort a start whose `activate` has timed out. The returned text is added to the failure's
+        reason. Bounded; raises `HostError`."""
         return ""
 
     async def migrate(
@@ -341,7 +342,7 @@ class ResourceType(_Typed, ResourceSpec):
 
     async def health(self, site: "MonitorContext", name: str, timeout_s: float) -> Sample:  # noqa: ARG002
         """Check the resource `name` more deeply than `observe`, for the monitor of its type.
-        Changes nothing. Raises `HostError` when it could not look."""
+        Changes nothing. Raises `HostError` if the check was not possible."""
         return Sample(None, f"a {self.type} has no check of its own")
 
     async def keep(self, place: ResourceContext, permit: Permit) -> None:
@@ -359,46 +360,45 @@ class FenceType(_Typed):
 
     @property
     def tells_whose(self) -> bool:
-        """Whether the device can tell whose power it controls, or needs not to. One that cannot
-        proves nothing when it reads *off* before the command."""
+        """Whether the device can identify the server that it controls, or does not need to.
+        Otherwise, reading *off* before the command is no proof."""
         return True
 
     @property
     def spares_the_server(self) -> bool:
-        """Whether the server runs on after *off*, cut from disks or networks at most."""
+        """Whether the server keeps running after *off*, and only loses its disks or networks."""
         return False
 
     @property
     def dies_with_the_server(self) -> bool:
-        """Whether it has its power from the server: a pulled plug silences both."""
+        """Whether the device shares the server's power supply, so that both fail together."""
         return False
 
     @abstractmethod
     def device(self, clock: Clock) -> FenceDevice:
-        """The device; nothing is opened before its first call."""
+        """Return the device. It must not open a connection before its first call."""
 
     def outlets(self) -> frozenset[str]:
-        """What the device switches, each in a few words that are equal for the same thing, whatever
-        else the settings say. Two servers with one in common would go off together.
+        """Return an identifier for each outlet that the device switches, independent of the other
+        settings. Two servers that share one would be powered off together.
 
         The default names nothing, so `apply` cannot detect a device that two servers share.
         """
         return frozenset()
 
     def bound_to(self, guid: str) -> Self:  # noqa: ARG002 - most cannot compare
-        """These settings for a device that refuses to work when it is not that machine's. A GUID in
-        the spec wins."""
+        """Return a copy pinned to this machine GUID. A GUID in the spec takes precedence."""
         return self
 
     def mistake(self, server: str) -> tuple[str, str] | None:  # noqa: ARG002 - most name no server
-        """(field, sentence) when these settings cannot be meant for that server."""
+        """Return (field, message) if these settings cannot belong to that server."""
         return None
 
 
 @dataclass(frozen=True, slots=True)
 class MonitorContext:
-    """Where one monitor probes: its name, this server with its server groups, and the resources of
-    the specs. `monitors` returns the status of each monitor on this server."""
+    """The context of one monitor: its name, this server with its server groups, and the resources
+    of the specs. `monitors` returns the status of each monitor on this server."""
 
     name: str
     server: str
@@ -419,8 +419,8 @@ class MonitorType(_Typed, MonitorSpec):
 
     @abstractmethod
     async def sample(self, site: MonitorContext) -> Sample:
-        """One look, within `timeout`; changes nothing. What can hang goes through `site.probes`.
-        Raises `ProbeUnavailable` or `HostError` when it could not look."""
+        """Make one probe within `timeout`, and change nothing. Calls that can hang must go through
+        `site.probes`. Raises `ProbeUnavailable` or `HostError` if no probe was possible."""
 
 
 _Base = TypeVar("_Base", bound=_Typed)
@@ -559,7 +559,7 @@ class Registry:
 
 @cache
 def installed() -> Registry:
-    """All types in their places: for a type that is composed of others."""
+    """Return the shared registry of this installation."""
     return Registry.discover()
 
 

@@ -21,16 +21,16 @@ ProfileName = Literal["default", "fast-lan", "no-realtime", "virtual", "wan"]
 MOST_TURNS = 2
 """How often a watchdog may count down before it resets the machine, as `iTCO_wdt` does."""
 CLOCK_DRIFT = 0.1
-"""How much the speed of two clocks may differ at most (rho)."""
+"""The maximum relative drift between two clocks (rho)."""
 RESET_S = 1.0
 """The time for the reset: cgroup kill, and removal of addresses."""
 DEAD_MAN_S = 6.0
 SESSION_TTL_S = 10.0
-"""Dead-man time and life of a session where no stall is tolerated."""
+"""The dead-man timeout and session TTL if no stall is tolerated."""
 USUAL_WATCHDOG_S = 8.0
-"""Much hardware takes no shorter time-out, so a derived session leaves room for it."""
+"""Many watchdogs support no shorter timeout, so a derived session TTL allows for it."""
 LONGEST_FEED_PAUSE_S = 1.0
-"""The pulse feeds a watchdog at least this often."""
+"""The heartbeat daemon feeds a watchdog at least this often."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,17 +56,17 @@ class Timing:
     @property
     def stop_after(self) -> float:
         """Return the seconds without a proven session after which groups with `onStoreLoss: stop`
-        are stopped in order: the tolerance, and half of what is left until the dead-man."""
+        are stopped gracefully: the tolerance, and half of what is left until the dead-man."""
         return (self.stall_tolerance + self.dead_man) / 2
 
     @property
     def stale_after(self) -> float:
         """Return the seconds without the store after which records are read again before a start.
-        The tolerance adds nothing: on evidence, others decide long before it is over."""
+        The stall tolerance is not added, because other servers act on evidence before it ends."""
         return (self.dead_man - self.stall_tolerance) / 2
 
     def watchdog_timeout(self, written: float, turns: int = 1) -> float:
-        """Return the time-out that a Server's watchdog is armed with. It outlasts a stall, also if
+        """Return the timeout that a Server's watchdog is armed with. It outlasts a stall, also if
         the device resets at the first of the `turns` that it may count down."""
         return max(written, turns * _shortest_watchdog(self.stall_tolerance))
 
@@ -115,13 +115,14 @@ class TimingSpec(Model):
     """A named profile sets every timing; fields that are given override it."""
 
     profile: ProfileName = live_field(
-        "Set of timings to start from: default, fast-lan (a quiet LAN with real-time scheduling), "
-        "no-realtime (busy or shared machines), virtual (virtual machines and clouds), wan.",
+        "Timing profile that supplies the defaults: default, fast-lan (a quiet LAN with real-time "
+        "scheduling), no-realtime (busy or shared machines), virtual (virtual machines and "
+        "clouds), wan.",
         default="default",
     )
     stall_tolerance: Annotated[Duration, Field(ge=0, le=120)] | None = live_field(
-        "Silence alone powers no server off before this time has passed (T). Dead-man, session, "
-        "watchdog and mirror timings follow from it.",
+        "Minimum time before a server is fenced for missing heartbeats alone (T). The dead-man, "
+        "session, watchdog and mirror timeouts are derived from it.",
         default=None,
         example="4s",
         default_text="4s; 30s for virtual; 0s for fast-lan, or if a timing below is set",
@@ -145,7 +146,8 @@ class TimingSpec(Model):
         default_text="from the profile",
     )
     session_ttl: Annotated[Duration, Field(ge=1, le=600)] | None = live_field(
-        "Life of a server's session in the store without renewal; a backstop, never the detector.",
+        "Time after which a server's session in the store expires unless it is renewed. Failures "
+        "are normally detected earlier, by heartbeats.",
         default=None,
         key="sessionTTL",
         example="10s",
@@ -158,8 +160,8 @@ class TimingSpec(Model):
         default_text="from the profile",
     )
     dead_man: Annotated[Duration, Field(ge=0.5, le=600)] | None = live_field(
-        "Time after the last proven renewal at which a server that lost the store stops acting "
-        "(D).",
+        "Dead-man timeout: a server that has lost the store stops acting this long after its last "
+        "confirmed session renewal (D).",
         default=None,
         example="6s",
         default_text="from the profile",
@@ -167,7 +169,7 @@ class TimingSpec(Model):
 
     @property
     def is_tuned(self) -> bool:
-        """Whether a single timing is given, which was then chosen to fit the others."""
+        """Return whether the spec sets any individual timing."""
         detection = self.heartbeat_interval, self.heartbeat_misses, self.challenge_timeout
         deadlines = self.session_ttl, self.session_renewal, self.dead_man
         return any(value is not None for value in (*detection, *deadlines))
@@ -198,12 +200,12 @@ class NetworkSpec(Model):
     """One network that the servers share."""
 
     name: Name = server_field(
-        "Name of the network; servers give their address under it.", example="private"
+        "Name of the network, used as a key in each Server's `addresses`.", example="private"
     )
     cidr: Cidr = server_field(
         "The network with its prefix length, IPv4 or IPv6.", example="10.77.1.0/24"
     )
-    heartbeat: bool = live_field("Whether heartbeats travel on this network.", default=True)
+    heartbeat: bool = live_field("Whether heartbeats are sent on this network.", default=True)
 
 
 def _unique_names(networks: tuple[NetworkSpec, ...]) -> tuple[NetworkSpec, ...]:
@@ -222,11 +224,11 @@ def _even(count: int) -> int:
 
 
 class RebootLimitSpec(Model):
-    """How often a server may act on itself for the sake of monitors and groups."""
+    """Limits how often monitors and groups may reboot or power off a server."""
 
     max: int = live_field(
-        "Final actions on one server within `window`; further ones are not taken until "
-        "`clusterctl clear server/NAME`.",
+        "Maximum number of final actions on one server within `window`. Further ones are "
+        "suppressed until `clusterctl clear server/NAME`.",
         default=3,
         ge=1,
         le=100,
@@ -243,8 +245,8 @@ class ClusterSpec(Model):
         "Networks that the servers share.", min_length=1
     )
     heartbeat_paths: tuple[HeartbeatPathSpec, ...] = live_field(
-        "Paths for heartbeats beside the networks: shared disks, serial lines. They tell a server "
-        "that lost its networks from one that is dead.",
+        "Additional heartbeat paths: shared disks and serial lines. They distinguish a server "
+        "that has lost its networks from one that is down.",
         default=(),
         max_length=8,
         default_text="networks only",
@@ -259,11 +261,12 @@ class ClusterSpec(Model):
         )
     )
     timing: TimingSpec = live_field(
-        "Heartbeats, challenge, session and dead-man.", default_factory=TimingSpec
+        "Intervals and timeouts for heartbeats, challenges, sessions and the dead-man timer.",
+        default_factory=TimingSpec,
     )
     reboot_limit: RebootLimitSpec = live_field(
-        "How often a server may act on itself as a final action. Fencing, dead-man and watchdog "
-        "are neither counted nor limited.",
+        "Limits how often a server may take a final action, such as a reboot. Fencing, dead-man "
+        "and watchdog are neither counted nor limited.",
         default_factory=RebootLimitSpec,
     )
     store_election: Literal["early", "wait"] = live_field(
@@ -285,4 +288,4 @@ class Cluster(Document):
     KIND: ClassVar[str] = "Cluster"
 
     kind: Literal["Cluster"] = live_field("Cluster.", default="Cluster")
-    spec: ClusterSpec = server_field("What holds for every server.")
+    spec: ClusterSpec = server_field("Settings for every server.")

@@ -1,5 +1,5 @@
-"""Declares the fields of models: what a field is for, its default, and what a change disturbs,
-which is in the name of the function.
+"""Declares the fields of models: description, default and impact. The function's name gives the
+impact, which is what a change of the field restarts.
 
 Called by every model of a spec. `explain`, the JSON Schema and the reference pages show the result.
 """
@@ -16,7 +16,7 @@ T = TypeVar("T")
 
 
 class Details(TypedDict, total=False):
-    """What a field may have besides. All but the first four are as in pydantic's `Field`."""
+    """Optional arguments of a field. All but the first four are as in pydantic's `Field`."""
 
     example: JsonValue
     """As a user writes it. Needed only if the default is no good example."""
@@ -58,7 +58,7 @@ class Declare(Protocol):
 
 
 def field(description: str, *, impact: Impact, **details: Any) -> Any:
-    """Declare a field whose impact is not known before; else one of those below says it."""
+    """Declare a field whose impact is only known at run time. Otherwise use a function below."""
     shown: dict[str, JsonValue] = {"impact": impact}
     shown |= {name: details.pop(name) for name in _SHOWN if name in details}
     if "key" in details:
@@ -67,9 +67,9 @@ def field(description: str, *, impact: Impact, **details: Any) -> Any:
 
 
 live_field: Declare = partial(field, impact="none")
-"""A change disturbs nothing: it is in force at once."""
+"""A change takes effect at once, without a restart."""
 monitor_field: Declare = partial(field, impact="monitor")
-"""A change begins the monitor anew."""
+"""A change restarts the monitor."""
 resource_field: Declare = partial(field, impact="resource")
 """A change restarts the resource."""
 group_field: Declare = partial(field, impact="group")

@@ -1,4 +1,4 @@
-"""Compares two sets field by field, and tells what each change disturbs.
+"""Compares two sets field by field, and reports the impact of each change.
 
 It compares validated models with their defaults filled in, so layout and comments make no
 difference. Used by `clusterctl diff` and `apply`, and by the agent to find out what it must act on.

@@ -65,10 +65,10 @@ class Metadata(Model):
 
     name: Name = server_field("Name of the object, unique within its kind.", example="web")
     labels: dict[LabelKey, str] = live_field(
-        "Short texts to select objects by.", default_factory=dict, example={"tier": "front"}
+        "Key-value pairs for selecting objects.", default_factory=dict, example={"tier": "front"}
     )
     annotations: dict[LabelKey, str] = live_field(
-        "Free texts for people and tools; the cluster never reads them.",
+        "Free-form notes for people and tools; the cluster never reads them.",
         default_factory=dict,
         example={"owner": "web team"},
     )

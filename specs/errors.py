@@ -1,5 +1,5 @@
-"""Defines the problems of a spec set, each with its place. The loader raises them, and the checks
-return them."""
+"""Defines the problems of a spec set, each with its position. The loader raises them, and the
+checks return them."""
 
 import difflib
 from collections.abc import Iterable
@@ -36,7 +36,7 @@ class SpecProblem:
 
 
 class SpecError(Exception):
-    """A mistake in something that a user wrote. `problems` has at least one; `str` has one a
+    """A mistake in something that a user wrote. `problems` is never empty; `str` shows one per
     line."""
 
     def __init__(self, *problems: SpecProblem) -> None:
@@ -68,12 +68,12 @@ def nearest(word: str, known: Iterable[str]) -> str:
 def suggestion(word: str, known: Iterable[str], label: str = "known") -> str:
     """Return the nearest known word, or all of them if there are few: `; known: a, b`."""
     words = list(known)
-    if (near := nearest(word, words)) or not 0 < len(words) <= _MOST_LISTED:
+    if (near := nearest(word, words)) or not 0 < len(words) <= _MAX_LISTED:
         return near
     return f"; {label}: {', '.join(words)}"
 
 
-_MOST_LISTED = 20
+_MAX_LISTED = 20
 
 CODES: dict[str, str] = {
     "E0001": "a file cannot be read",
@@ -82,90 +82,92 @@ CODES: dict[str, str] = {
     "E0004": "a document is not YAML",
     "E0005": "a key is given twice",
     "E0006": "a document is nested too deeply",
-    "E0007": "an alias refers to nothing, or aliases expand to too much",
-    "E0008": "YAML without a place in a spec: tags, directives, merge keys, keys other than text",
+    "E0007": "a YAML alias is undefined, or aliases expand to too much data",
+    "E0008": "an unsupported YAML feature is used: tags, directives, merge keys or non-string keys",
     "E0009": "no object was found",
     "E0010": "there are too many problems to list",
-    "E0101": "unknown apiVersion or kind, or no object at all",
-    "E0102": "unknown key",
+    "E0101": "the apiVersion or kind is unknown, or the document is not an object",
+    "E0102": "a key is unknown",
     "E0103": "a required key is missing",
     "E0104": "a value has the wrong type",
     "E0105": "a value is not allowed",
-    "E0106": "unknown type of resource, monitor or fence device",
+    "E0106": "a resource, monitor or fence type is unknown, or its extension cannot be loaded",
     "E0107": "two objects have the same kind and name",
     "E0110": "`schema` or `explain` was asked for an unknown topic",
     "E0201": "a name refers to no object",
-    "E0202": "resources depend on each other in a circle",
+    "E0202": "the dependencies of resources form a cycle",
     "E0203": "a resource depends on a resource of another group",
-    "E0204": "not exactly one Cluster",
+    "E0204": "the specs do not have exactly one Cluster",
     "E0205": "no server may run the group",
     "E0206": "a monitor would never probe",
-    "E0207": "a monitor of another type of resource",
+    "E0207": "a monitor does not support the type of its resource",
     "E0208": "relations between groups contradict each other",
-    "E0209": "groups wait for each other, or follow each other, in a circle",
-    "E0290": "more objects of a kind than a cluster may have",
+    "E0209": "the ordering or colocation constraints of groups form a cycle",
+    "E0290": "there are more objects of a kind than a cluster supports",
     "E0301": "an address is used twice",
     "E0302": "an address is outside the network it is declared in",
     "E0303": "a server has an address in a network that the Cluster does not have",
     "E0304": "an address is outside every network of a server that may run the group",
     "E0305": "two networks overlap",
     "E0306": "two resources use the same disk or directory",
-    "E0307": "a hybrid disk does not fit its group",
-    "E0308": "a mirror without exactly two servers",
+    "E0307": "the server groups or the name of a hybrid disk do not match its group",
+    "E0308": "a mirror does not have exactly two servers",
     "E0309": "two resources use the same port",
     "E0310": "the servers of a mirror have no network in common",
-    "E0311": "a mirror's own file lies on the disk that it is",
-    "E0312": "a device or directory that is used by something else on a server",
-    "E0313": "a device that is too small",
-    "E0314": "volumes that do not fit their disk",
-    "E0315": "a change that would move or shrink a volume with data",
-    "E0316": "a mirror that cannot grow now",
-    "E0317": "an address or interface that cannot work",
-    "E0318": "a fence device that would end another server",
-    "E0319": "a mirror that was built with another engine",
-    "E0330": "a change after which a mirror's data could not be served",
-    "E0331": "existing data that cannot be mirrored as specified",
-    "E0401": "timings that contradict each other",
+    "E0311": "a mirror's file is on the mirrored disk itself, or holds both data and metadata",
+    "E0312": "a device or directory is already in use on a server",
+    "E0313": "a device is too small",
+    "E0314": "the volumes do not fit their disk",
+    "E0315": "the change would move or shrink a volume that holds data",
+    "E0316": "a mirror cannot be enlarged now",
+    "E0317": "an address or interface cannot be used",
+    "E0318": "a fence device would power off a different server",
+    "E0319": "a mirror was created with a different engine",
+    "E0330": "the change would make a mirror's data inaccessible",
+    "E0331": "existing data cannot be mirrored as specified",
+    "E0401": "timing settings contradict each other",
     "E0402": "no network carries heartbeats",
-    "E0403": "a heartbeat path that cannot work",
-    "E0502": "a proof that this group cannot rest on",
+    "E0403": "a heartbeat path is misconfigured",
+    "E0502": "a group accepts a proof that is unsafe or unavailable for it",
     "W0001": "a file in a directory looks like a spec, but is not read",
-    "W0003": "comments or annotations in an old code page",
+    "W0003": "comments or annotations use a legacy code page",
     "W0303": "a server has no address in a network",
-    "W0319": "a mirror that was built with another engine",
-    "W0401": "timings that work but are unwise",
-    "W0402": "a device name that may change",
+    "W0319": "a mirror was created with a different engine",
+    "W0401": "timing settings are valid, but may cause false failure detections",
+    "W0402": "a device name may change after a reboot",
     "W0601": "the number of servers weakens the quorum",
     "W0602": "a server cannot be fenced",
     "W0603": "a group has no resources",
-    "W0604": "heartbeats travel on one network only",
-    "W0605": "a proof that will not come from every server",
+    "W0604": "only one network carries heartbeats",
+    "W0605": "a group accepts a proof that some of its servers cannot provide",
     "W0606": "a probe may take much longer than its interval",
-    "W0607": "a group that may run twice",
-    "W0608": "a hybrid disk with a server group of one server",
-    "W0609": "asynchronous mirrors that are not of the same moment",
-    "W0610": "a queue that holds more than the disk",
-    "W0611": "nothing is known of a device",
-    "W0612": "there may not be room enough",
-    "W0613": "a watchdog that takes no such time-out",
-    "W0614": "a disk whose file system nobody may make",
-    "W0615": "a character of a text program where a program gets it",
-    "W0618": "a group that cannot follow the one that it must be with to each of its servers",
-    "W0619": "a resource that is stopped for a move although it could go on running",
-    "W0621": "a monitor of something that its resource does not have",
-    "W0616": "a server that is found off proves nothing",
+    "W0607": "a group may run on two servers at once",
+    "W0608": "a server group of a hybrid disk has only one server",
+    "W0609": (
+        "the asynchronous mirrors of a group may be inconsistent with each other after a failover"
+    ),
+    "W0610": "a mirror's queue limit is larger than its disk",
+    "W0611": "a server has not reported on a device, so it was not checked",
+    "W0612": "there may not be enough free space",
+    "W0613": "a watchdog does not support the specified timeout",
+    "W0614": "a disk needs a file system, but formatting it has not been approved",
+    "W0615": "a command or script contains a typographic quote, dash or invisible character",
+    "W0618": "a colocated group cannot run on every server of the group that it follows",
+    "W0619": "a resource cannot be live-migrated, because another resource of its group must stop",
+    "W0621": "a monitor has nothing to check in its target",
+    "W0616": "a fence device is not verified, so finding it already off does not allow a failover",
     "W0617": "no fence level switches the power of a server",
-    "W0625": "a secret that everybody can read",
-    "W0626": "nothing is known of a resource agent",
-    "W0627": "a time-out that is shorter than a resource agent advises",
-    "W0628": "something is missing on a server that may run the group",
-    "W0629": "a server did not say whether something is missing there",
+    "W0625": "a secret is readable by everybody",
+    "W0626": "the metadata of a resource agent is unavailable, so its parameters were not checked",
+    "W0627": "a timeout is shorter than the resource agent recommends",
+    "W0628": "a prerequisite is missing on a server that may run the group",
+    "W0629": "a server has not reported whether it has the prerequisites",
     "W0645": "a server can start the resource, but cannot control all of it",
     "W0646": "a user has different numeric IDs on servers that share files",
-    "W0652": "a stop timeout below the time that the last stop took",
-    "W0640": "what a mirror does to the data that is on its disks",
-    "W0641": "a mount that will hide existing files",
+    "W0652": "a stop timeout is shorter than the last stop took",
+    "W0640": "the change affects existing data on a mirror's disks",
+    "W0641": "a mount will hide existing files",
     "W0665": "a monitor relies on a default that is often wrong",
-    "W0660": "data that should follow a group are on none of its disks",
+    "W0660": "data that must fail over with a group is not on one of its disks",
 }
-"""The meaning of each code, which never changes. Codes with `W` are warnings."""
+"""The meaning of each code. Codes are never reused; those with `W` are warnings."""

@@ -26,13 +26,13 @@ class FleetCluster(Model):
 
     name: Name = live_field("The name of that cluster.", example="osaka")
     urls: tuple[Annotated[str, AfterValidator(_origin)], ...] = live_field(
-        "Where its servers serve the API. Name several: one answer is enough.",
+        "API URLs of its servers. List several; one of them must respond.",
         example=["https://192.0.2.11:7443", "https://192.0.2.12:7443"],
         min_length=1,
         max_length=5,
     )
     token_from: SecretReference = live_field(
-        "Place of a token that has the role viewer there.",
+        "Source of a token that has the role viewer in that cluster.",
         example={"file": "/etc/clusterctl/secrets/osaka"},
     )
     ca_file: Directory | None = live_field(

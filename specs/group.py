@@ -41,15 +41,15 @@ class FailoverSpec(Model):
     )
     max_failures: int = live_field(
         "Failures of the group within `window` after which it is shown as failed, and `retry` "
-        "says what happens then.",
+        "applies.",
         default=3,
         ge=1,
         le=100,
     )
     retry: Literal["auto", "manual"] = live_field(
-        "After `maxFailures`, or when the group has failed on each of its servers. auto: it is "
-        "tried again by itself, with pauses that grow from a second to five minutes; manual: it "
-        "is left to an operator.",
+        "What happens after `maxFailures`, or when the group has failed on each of its servers. "
+        "auto: retry with a backoff that grows from one second to five minutes; manual: wait for "
+        "an operator.",
         default="auto",
     )
     window: Annotated[Duration, Field(ge=1)] = live_field(
@@ -57,7 +57,7 @@ class FailoverSpec(Model):
     )
 
     @model_validator(mode="after")
-    def _deadline_needs_a_question(self) -> Self:
+    def _requires_ask_mode(self) -> Self:
         if self.mode != "ask" and (self.ask_for, self.then) != (_ASK_FOR_S, "auto"):
             raise ValueError("askFor and then only work with `mode: ask`: add it, or remove them")
         return self
@@ -69,7 +69,7 @@ class FailoverSpec(Model):
 
 
 class RestartsSpec(Model):
-    """Restarts in place of a resource that died by itself."""
+    """Limits local restarts of a resource that has crashed."""
 
     max: int = live_field(
         "Restarts on the same server within `window` before the group fails over.",
@@ -89,11 +89,11 @@ class OtherGroup(Model):
 
 
 class PlaceSpec(OtherGroup):
-    """Another group whose server matters to this one."""
+    """A colocation or anti-affinity constraint with another group."""
 
     rule: Literal["require", "prefer"] = live_field(
-        "require: this group starts only on a server that fits, and moves to one when it can; "
-        "prefer: such a server comes first, but any other will do.",
+        "require: this group starts only on a server that satisfies the constraint, and moves to "
+        "one when it can; prefer: such servers are preferred, but others are allowed.",
         default="require",
     )
 
@@ -106,7 +106,7 @@ class AfterSpec(OtherGroup):
     )
     then: Literal["start", "wait"] = live_field(
         "What happens after `timeout`. start: this group starts without the other one; wait: it "
-        "is shown as blocked and goes on waiting.",
+        "is shown as blocked and keeps waiting.",
         default="start",
     )
 
@@ -162,24 +162,24 @@ class GroupSpec(Model):
         example="prefer",
     )
     with_groups: Annotated[tuple[PlaceSpec, ...], AfterValidator(_named_once)] = live_field(
-        "Groups whose server this group shares while they run. It follows them when they move; "
-        "they never move for it.",
+        "Colocation: this group runs on the same server as these groups while they run. It "
+        "follows them when they move; they never move because of it.",
         default=(),
         key="with",
         example=[{"group": "db"}],
         default_text="none",
     )
     apart: Annotated[tuple[PlaceSpec, ...], AfterValidator(_named_once)] = live_field(
-        "Groups that run on other servers than this one. It binds both sides; one of them needs "
-        "to name the other. If there are too few servers, the group that runs already keeps its "
-        "place.",
+        "Anti-affinity: groups that do not share a server with this one. The constraint applies "
+        "to both groups, even if only one declares it. If there are too few servers, the group "
+        "that is already running stays.",
         default=(),
         example=[{"group": "backup"}],
         default_text="none",
     )
     after: Annotated[tuple[AfterSpec, ...], AfterValidator(_named_once)] = live_field(
-        "Groups that must be online, on any server, before this one starts. What happens to them "
-        "later does not stop it.",
+        "Groups that must be online, on any server, before this one starts. This group keeps "
+        "running if they stop later.",
         default=(),
         example=[{"group": "db"}],
         default_text="none",
@@ -192,7 +192,7 @@ class GroupSpec(Model):
         default_text="none",
     )
     failback: Literal["manual", "auto"] = live_field(
-        "auto: go back to the first server, or into the first server group, when it can run the "
+        "auto: fail back to the first server, or to the first server group, when it can run the "
         "group again.",
         default="manual",
     )
@@ -206,9 +206,9 @@ class GroupSpec(Model):
     )
     when_alone: Literal["freeze", "run"] = live_field(
         "What happens when the server hears no majority of the others, and the store does not "
-        "confirm within a moment that the group still belongs to it. freeze: programs are frozen "
-        "and addresses removed until the store confirms it; run: they continue until `deadMan` "
-        "has passed, even beside a new owner if a fence device gave a false report.",
+        "promptly confirm that the group still belongs to it. freeze: programs are frozen and "
+        "addresses removed until the store confirms it; run: they continue until `deadMan` has "
+        "passed, even beside a new owner if a fence device gave a false report.",
         default="freeze",
     )
     proofs: Annotated[tuple[ProofName, ...], AfterValidator(listed_once)] = live_field(
@@ -221,23 +221,24 @@ class GroupSpec(Model):
         min_length=1,
     )
     final_action: Literal["none", "stop-group", "power-off-server", "reboot-server"] = live_field(
-        "What to do after `failover.maxFailures`. power-off-server and reboot-server concern the "
-        "server where it failed last: its other groups move away first, for at most 20 s. It is "
-        "done within the Cluster's `rebootLimit`, and only while the other servers are a "
-        "majority.",
+        "What to do after `failover.maxFailures`. power-off-server and reboot-server apply to the "
+        "server where the group failed last: its other groups move away first, for at most 20 s. "
+        "The action is taken only within the Cluster's `rebootLimit`, and only while the other "
+        "servers are a majority.",
         default="none",
     )
     activation_retries: int = live_field(
-        "Extra tries of a failing resource start on the same server.", default=0, ge=0, le=10
+        "Number of retries of a failed resource start on the same server.", default=0, ge=0, le=10
     )
     deactivation_retries: int = live_field(
-        "Extra tries of a failing resource stop; after them the server fences itself.",
+        "Number of retries of a failed resource stop. If all of them fail, the server fences "
+        "itself.",
         default=0,
         ge=0,
         le=10,
     )
     restarts: RestartsSpec = live_field(
-        "Restarts in place of a resource that died by itself.", default_factory=RestartsSpec
+        "Limits local restarts of a resource that has crashed.", default_factory=RestartsSpec
     )
 
     @model_validator(mode="after")

@@ -29,8 +29,8 @@ def is_unstable(device: str) -> bool:
 
 
 class HeartbeatPathSpec(Model):
-    """One path beside the networks. A server is silent only when it is silent on every path, so a
-    slow path makes the detection of a crash as slow as it is."""
+    """A heartbeat path other than a network. A server counts as silent only when it is silent on
+    every path, so the slowest path determines how fast a crash is detected."""
 
     name: Name = live_field(
         "Name of the path. It must differ from the names of all networks.", example="quorum-disk"
@@ -41,8 +41,8 @@ class HeartbeatPathSpec(Model):
         example="disk",
     )
     devices: dict[Name, Annotated[str, AfterValidator(_device)]] = live_field(
-        "The device on each server. Of a disk, the order gives each server its slot: append new "
-        "servers at the end.",
+        "The device on each server. For a disk, the order determines each server's slot: append "
+        "new servers at the end.",
         min_length=2,
         max_length=32,
         example={"n1": "/dev/disk/by-id/wwn-0x5", "n2": "/dev/disk/by-id/wwn-0x5"},
@@ -51,7 +51,7 @@ class HeartbeatPathSpec(Model):
         "Time between two heartbeats on this path, at least `heartbeatInterval`.",
         default=None,
         example="200ms",
-        default_text="heartbeatInterval; of a disk five times that",
+        default_text="heartbeatInterval; five times that for a disk",
     )
     mailbox: Annotated[Duration, Field(ge=0.2, le=60)] | None = live_field(
         "For a disk: also use it as a mailbox for poison pills (fence type poison-pill). A server "

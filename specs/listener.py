@@ -16,7 +16,7 @@ Origin = Annotated[str, Field(pattern=r"^https://[a-z0-9.-]+(:[0-9]{1,5})?$")]
 
 
 class CertificateSpec(Model):
-    """A certificate of your own, at the same place on every server."""
+    """A certificate of your own, at the same path on every server."""
 
     file: Directory = live_field(
         "The certificate and its chain, as PEM.", example="/etc/ssl/cluster.crt"
@@ -36,13 +36,13 @@ class ListenerSpec(Model):
     port: Port = live_field("TCP port.", default=7480)
     serve: tuple[Literal["metrics", "groups", "events", "api", "console"], ...] = live_field(
         "What is served. metrics: GET /metrics for Prometheus; groups: GET /groups/NAME for load "
-        "balancers; events: POST /events for outside monitors, which needs `tokenFrom`; api: "
+        "balancers; events: POST /events for external monitors, which needs `tokenFrom`; api: "
         "/api/v1 for programs; console: the pages for browsers, and the API.",
         default=("metrics", "groups"),
         min_length=1,
     )
     token_from: SecretReference | None = live_field(
-        "Place of the bearer token that POST /events asks for, at least 16 characters.",
+        "Source of the bearer token that POST /events requires, at least 16 characters.",
         default=None,
         example={"file": "/etc/clusterctl/secrets/events"},
     )
@@ -66,7 +66,7 @@ class ListenerSpec(Model):
     )
 
     @model_validator(mode="after")
-    def _fleet_has_a_use(self) -> Self:
+    def _fleet_requires_console(self) -> Self:
         if self.fleet and "console" not in self.serve:
             raise ValueError("only the console shows a fleet: add console to serve")
         if len({one.name for one in self.fleet}) < len(self.fleet):
@@ -83,7 +83,7 @@ class ListenerSpec(Model):
         return "api" in self.serve or "console" in self.serve
 
     @model_validator(mode="after")
-    def _login_has_a_use(self) -> Self:
+    def _login_requires_api(self) -> Self:
         if self.login != LoginSpec() and not self.serves_api:
             raise ValueError("login protects api and console only: add one of them to serve")
         if self.login.client_ca_file and not (self.network or self.certificate):

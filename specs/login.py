@@ -1,4 +1,4 @@
-"""The `login` of a Listener: how people prove who they are, beside a password of the cluster."""
+"""The `login` of a Listener: authentication methods other than the cluster's own passwords."""
 
 from enum import StrEnum
 from typing import Annotated, Self
@@ -32,9 +32,9 @@ def protected_url(url: str) -> str:
 
 
 class PamSpec(Model):
-    """Passwords that the server's PAM checks."""
+    """Password authentication through the server's PAM."""
 
-    service: Name = live_field("Name of its file in /etc/pam.d.", default="clusterctl")
+    service: Name = live_field("Name of the PAM service file in /etc/pam.d.", default="clusterctl")
 
 
 class OidcSpec(Model):
@@ -45,9 +45,11 @@ class OidcSpec(Model):
     )
     client_id: str = live_field("The client's id at the provider.", example="clusterctl")
     client_secret_from: SecretReference = live_field(
-        "Place of the client's secret.", example={"file": "/etc/clusterctl/secrets/oidc"}
+        "Source of the client secret.", example={"file": "/etc/clusterctl/secrets/oidc"}
     )
-    scopes: tuple[str, ...] = live_field("Scopes to ask for beside openid.", default=("email",))
+    scopes: tuple[str, ...] = live_field(
+        "Scopes to request in addition to openid.", default=("email",)
+    )
     name_claim: str = live_field(
         "Claim that names the user. Users must not be able to choose it; an email counts only if "
         "the provider has verified it.",
@@ -58,7 +60,7 @@ class OidcSpec(Model):
         "CA of the provider's certificate.",
         default=None,
         example="/etc/ssl/company.crt",
-        default_text="those that the system trusts",
+        default_text="the system's CAs",
     )
 
 
@@ -68,7 +70,7 @@ class RoleRule(Model):
     member_of: str = live_field("The group of users.", example="ops", min_length=1)
     role: Role = live_field("Their role.", example="operator")
     groups: tuple[Name, ...] = live_field(
-        "Groups of the cluster for which the role holds.",
+        "Groups of the cluster to which the role applies.",
         default=(),
         example=["web"],
         default_text="the whole cluster",
@@ -85,11 +87,11 @@ class LoginSpec(Model):
     """How people log in to the API and the console."""
 
     session: Annotated[Duration, Field(ge=60, le=30 * 86400)] = live_field(
-        "Time from a login to the end of its session.", default=8 * 3600.0
+        "Lifetime of a login session.", default=8 * 3600.0
     )
     any_address: bool = live_field(
-        "Let a session be used from other addresses than that of its login, as behind several "
-        "proxies.",
+        "Allow a session to be used from addresses other than the one that logged in, for example "
+        "behind several proxies.",
         default=False,
     )
     client_ca_file: Directory | None = live_field(
@@ -98,9 +100,11 @@ class LoginSpec(Model):
         default=None,
         example="/etc/ssl/people.crt",
     )
-    pam: PamSpec | None = live_field("Let PAM check passwords.", default=None)
-    oidc: OidcSpec | None = live_field("Let an OpenID Connect provider log in.", default=None)
+    pam: PamSpec | None = live_field("Authenticate passwords through PAM.", default=None)
+    oidc: OidcSpec | None = live_field(
+        "Authenticate users through an OpenID Connect provider.", default=None
+    )
     roles: tuple[RoleRule, ...] = live_field(
-        "Roles of PAM and OIDC users who have no account. The first rule that fits counts.",
+        "Roles of PAM and OIDC users who have no account. The first matching rule applies.",
         default=(),
     )

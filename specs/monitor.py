@@ -58,18 +58,19 @@ class RecoverySpec(Model):
         "How often the script runs before the target is restarted.", default=1, ge=1, le=100
     )
     script_timeout: Annotated[Duration, Field(ge=0.5, le=3600)] = monitor_field(
-        "Time that the script has before it is killed with everything it started.", default=30.0
+        "Timeout for the script. When it expires, the script and its child processes are killed.",
+        default=30.0,
     )
     restarts: int = monitor_field(
-        "Restarts of the target in place before it fails over. They count among the group's own "
-        "`restarts` too, whichever is used up first.",
+        "Restarts of the target in place before it fails over. They also count towards the "
+        "group's `restarts`; the limit that is reached first applies.",
         default=3,
         ge=0,
         le=100,
     )
     failovers: int = monitor_field(
-        "Failovers of the target's group that this monitor causes on one server. The group's "
-        "`failover.maxFailures` counts them too.",
+        "Maximum number of failovers of the target's group that this monitor causes on one "
+        "server. The group's `failover.maxFailures` counts them too.",
         default=1,
         ge=0,
         le=100,
@@ -109,15 +110,18 @@ class MonitorSpec(Model, defer_build=False):  # `SerializeAsAny` does not build 
         default=30.0,
     )
     timeout: Annotated[Duration, Field(ge=0.1, le=86400)] = monitor_field(
-        "Time that one probe may take. A longer one has failed, and everything that it started is "
-        "killed.",
+        "Timeout for one probe. When it expires, the probe fails and its processes are killed.",
         default=10.0,
     )
     retry: int = monitor_field(
-        "Failures in a row that are only suspect; the next one is a fault.", default=1, ge=0, le=100
+        "Number of consecutive failed probes that are tolerated. The next failure makes the "
+        "monitor faulty.",
+        default=1,
+        ge=0,
+        le=100,
     )
     start_delay: Annotated[Duration, Field(le=86400)] = monitor_field(
-        "Pause before the first probe: after the target came up, or after the agent started.",
+        "Delay before the first probe, after the target or the agent has started.",
         default=0.0,
         example="5s",
     )
@@ -140,7 +144,8 @@ class MonitorSpec(Model, defer_build=False):  # `SerializeAsAny` does not build 
         default_text="all servers",
     )
     delay_warning: float = monitor_field(
-        "Part of the timeout after which a successful probe is reported as slow; 1 reports none.",
+        "Fraction of the timeout after which a successful probe is reported as slow; 1 disables "
+        "the warning.",
         default=0.8,
         gt=0,
         le=1,
@@ -149,14 +154,15 @@ class MonitorSpec(Model, defer_build=False):  # `SerializeAsAny` does not build 
         "What to do when the monitor is faulty.", default_factory=RecoverySpec
     )
     reset_after: int = monitor_field(
-        "Healthy probes in a row after which restarts and failovers count from zero again.",
+        "Number of consecutive healthy probes after which the restart and failover counters are "
+        "reset.",
         default=3,
         ge=1,
         le=1000,
     )
 
     @model_validator(mode="after")
-    def _active_with_something(self) -> Self:
+    def _check_active_with(self) -> Self:
         if self.timing == "always" and self.active_with is not None:
             raise ValueError("activeWith is for monitors with timing active only")
         if self.timing == "active" and self.companion is None:
@@ -183,7 +189,7 @@ class MonitorSpec(Model, defer_build=False):  # `SerializeAsAny` does not build 
         return ()
 
     def doubtful_defaults(self) -> dict[str, str]:
-        """Return the fields that are better written out, each with the reason."""
+        """Return the fields that should be set explicitly, each with the reason."""
         return {}
 
     def members(self) -> tuple[str, ...]:

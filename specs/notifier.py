@@ -1,4 +1,4 @@
-"""Kind Notifier: which events people hear of, and through which channel."""
+"""Kind Notifier: which events are sent as notifications, and through which channel."""
 
 import re
 from typing import Annotated, ClassVar, Literal, Self
@@ -88,7 +88,7 @@ class NotifierSpec(Model):
     snmp: SnmpChannel | None = live_field("Send SNMP notifications.", default=None)
     syslog: SyslogChannel | None = live_field("Write to syslog.", default=None)
     script: QuietScript | None = live_field(
-        "Run a script, which reads the notice as JSON on its standard input.", default=None
+        "Run a script, which reads the notification as JSON on its standard input.", default=None
     )
     lamp: LampChannel | None = live_field("Switch a network warning lamp on.", default=None)
     identify: bool = live_field(
@@ -106,26 +106,27 @@ class NotifierSpec(Model):
     time_zone: str = live_field(
         "Time zone of the routes' days and hours.", default="UTC", example="Asia/Tokyo"
     )
-    resolved: bool = live_field("Also tell when trouble that was reported has ended.", default=True)
+    resolved: bool = live_field("Also notify when a reported problem is resolved.", default=True)
     group_wait: Annotated[Duration, Field(le=3600)] = live_field(
-        "Time that an event waits for others to share its notice.", default=0.3
+        "Time to wait for further events, so that they are sent in one notification.", default=0.3
     )
     group_interval: Annotated[Duration, Field(ge=1, le=3600)] = live_field(
-        "After five notices in quick succession, the time between two further ones.", default=30.0
+        "Minimum interval between notifications after a burst of five.", default=30.0
     )
     repeat_after: Annotated[Duration, Field(le=86400)] = live_field(
-        "Time in which the same event about the same object is not sent again, unless the trouble "
-        "ended in between.",
+        "Time during which repeats of an event about the same object are suppressed, unless the "
+        "problem was resolved in between.",
         default=900.0,
     )
     max_events: int = live_field(
-        "Events that one notice lists, the worst ones; the others are counted.",
+        "Maximum number of events listed in one notification. The most severe ones are listed; "
+        "the others are counted.",
         default=50,
         ge=1,
         le=1000,
     )
     timeout: Annotated[Duration, Field(ge=0.1, le=120)] = live_field(
-        "Time that one try to send may take.", default=10.0
+        "Timeout for one delivery attempt.", default=10.0
     )
 
     @model_validator(mode="after")
@@ -145,7 +146,8 @@ class NotifierSpec(Model):
 
 
 class Notifier(Document):
-    """One way to tell people of events: mail, a webhook, SNMP, syslog, a script, or a light."""
+    """Sends notifications about events through one channel: mail, a webhook, SNMP, syslog, a
+    script, or a light."""
 
     KIND: ClassVar[str] = "Notifier"
 

@@ -23,7 +23,7 @@ def is_loopback(host: str) -> bool:
 
 
 def check_url(text: str) -> str:
-    """Return a URL that notices may go to. Raises `ValueError` without the URL, a secret maybe."""
+    """Validate a notification URL. The `ValueError` omits the URL, which may be a secret."""
     try:
         parts = urlsplit(text)
         is_url = parts.scheme in ("http", "https") and parts.port != 0 and bool(parts.hostname)
@@ -50,7 +50,9 @@ def _host(text: str) -> str:
     try:
         return parse_address(text)
     except ValueError:
-        raise ValueError(f"{text[:60]!r} is no host name or address; leave the port out") from None
+        raise ValueError(
+            f"{text[:60]!r} is not a host name or address; leave the port out"
+        ) from None
 
 
 def _mailbox(text: str) -> str:
@@ -74,10 +76,10 @@ class TlsClient(Model):
     """A channel that checks the certificate of its receiver."""
 
     ca_file: Directory | None = live_field(
-        "File with the authorities that may have signed the receiver's certificate.",
+        "File with the CA certificates for verifying the receiver.",
         default=None,
         example="/etc/ssl/company-ca.crt",
-        default_text="those of the system",
+        default_text="the system's CAs",
     )
 
 
@@ -96,7 +98,7 @@ class MailChannel(TlsClient):
         "The recipients.", min_length=1, max_length=50, example=["ops@example.org"]
     )
     user: Line | None = live_field("Name to log in with.", default=None, example="cluster")
-    password_from: SecretReference | None = live_field("Place of the password.", default=None)
+    password_from: SecretReference | None = live_field("Source of the password.", default=None)
 
     @model_validator(mode="after")
     def _complete(self) -> Self:
@@ -113,7 +115,7 @@ class WebhookChannel(TlsClient):
     """JSON, sent to a URL."""
 
     format: Literal["json", "slack", "teams", "matrix"] = live_field(
-        "Shape of the request.", default="json"
+        "Format of the request.", default="json"
     )
     url: Annotated[str, Field(max_length=2000), AfterValidator(_public_url)] | None = live_field(
         "The URL; for matrix that of the homeserver.",
@@ -121,9 +123,9 @@ class WebhookChannel(TlsClient):
         example="https://alerts.example.org/cluster",
     )
     url_from: SecretReference | None = live_field(
-        "Place of a URL that is a secret, as those of Slack and Teams are.", default=None
+        "Source of a secret URL, such as a Slack or Teams webhook.", default=None
     )
-    token_from: SecretReference | None = live_field("Place of a bearer token.", default=None)
+    token_from: SecretReference | None = live_field("Source of a bearer token.", default=None)
     room: Line | None = live_field(
         "Id of the room, for matrix.", default=None, example="!abc:example.org"
     )
@@ -149,7 +151,7 @@ class SnmpChannel(Model):
     host: Host = live_field("The receiver.", example="nms.example.org")
     port: Port = live_field("Its UDP port.", default=162)
     community_from: SecretReference | None = live_field(
-        "Place of the community, for version 2c, which is not encrypted.", default=None
+        "Source of the community, for version 2c, which is not encrypted.", default=None
     )
     inform: bool = live_field(
         "Send informs, which the receiver confirms, instead of traps. Version 3 always does.",
@@ -157,10 +159,10 @@ class SnmpChannel(Model):
     )
     user: Line | None = live_field("The user, for version 3.", default=None, example="cluster")
     password_from: SecretReference | None = live_field(
-        "Place of the user's pass phrase for SHA-256.", default=None
+        "Source of the user's authentication passphrase (SHA-256).", default=None
     )
     privacy_from: SecretReference | None = live_field(
-        "Place of the user's pass phrase for AES-128.", default=None, default_text="the same"
+        "Source of the user's privacy passphrase (AES-128).", default=None, default_text="the same"
     )
 
     @model_validator(mode="after")

@@ -1,5 +1,5 @@
-"""Maps which groups belong together or apart. Made once for a set of specs; checks and decisions
-read it."""
+"""Indexes the colocation and anti-affinity constraints of a set of specs, for checks and
+decisions."""
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
@@ -28,7 +28,7 @@ class Relations:
 
     @property
     def is_empty(self) -> bool:
-        """Return whether no group cares for the server of another one."""
+        """Return whether there are no placement constraints between groups."""
         return not (self.leader or self.apart or self.near or self.has_stop_order)
 
     def bundle_of(self, group: str) -> str:
@@ -36,7 +36,7 @@ class Relations:
         return self.leader.get(group, group)
 
     def bound_to(self, group: str) -> tuple[str, ...]:
-        """Return the groups whose place rules out servers for this one."""
+        """Return the groups whose placement rules out servers for this one."""
         leader = self.leader.get(group)
         apart = (other for other, required in self.apart.get(group, {}).items() if required)
         return (*([leader] if leader else []), *apart)

@@ -17,7 +17,7 @@ from specs.server_group import NameList
 from specs.volume_layout import Extent
 
 STANDBY_SUFFIX = "-standby"
-"""Added to a name for the object derived for the following side of a hybrid disk."""
+"""Added to a name for the object derived for the secondary side of a hybrid disk."""
 
 MOUNT_POINTS = ("mountPoint", "directory")
 """Fields that name a directory on which a resource mounts something."""
@@ -51,8 +51,8 @@ class Use(NamedTuple):
 
 class DriftRule(NamedTuple):
     """How long a resource that somebody changed by hand is left as it is, and which setting says
-    so. 0 seconds: it is put right at once. `is_work` means that somebody is believed to work on the
-    resource, so its monitors rest meanwhile."""
+    so. With 0 seconds it is corrected at once. `is_work` means that somebody is believed to work on
+    the resource, so its monitors are suspended meanwhile."""
 
     pause_s: float
     setting: str
@@ -105,22 +105,22 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         "Type of the resource; it decides the other fields.", example="floating-ip"
     )
     depends_on: NameList | None = live_field(
-        "Resources of the same group that must run first; replaces the order that follows from "
-        "the types. An empty list: none.",
+        "Resources of the same group that must start first. This replaces the default order by "
+        "type; an empty list means no dependencies.",
         default=None,
         example=["web-ip"],
         default_text="by type: addresses, disks, workloads",
     )
     start_timeout: Annotated[Duration, Field(ge=0.1, le=86400)] = live_field(
-        "Time that one start may take.", default=30.0
+        "Timeout for one start.", default=30.0
     )
     stop_timeout: Annotated[Duration, Field(ge=0.1, le=86400)] = live_field(
-        "Time that one stop may take; a stop that takes longer has failed.", default=30.0
+        "Timeout for one stop. A stop that takes longer has failed.", default=30.0
     )
 
     drift_policy: Literal["correct", "report"] = live_field(
-        "What is done when somebody changed the resource by hand. correct: it is put right at "
-        "once; report: it is shown and left as it is until the group or its agent starts again. A "
+        "What happens when the resource is changed by hand. correct: it is repaired at once; "
+        "report: it is shown and left as it is until the group or its agent starts again. A "
         "resource that failed by itself is restarted either way.",
         default="correct",
     )

@@ -34,7 +34,7 @@ _DURATION_UNITS = {
 }
 _DURATION_PART = re.compile(r"([0-9]{1,18}(?:\.[0-9]{1,18})?)(ms|s|m|h|d)")
 DURATION_PATTERN = r"^([0-9]{1,18}(\.[0-9]{1,18})?(ms|s|m|h|d))+$"
-_LONGEST_DURATION_S = Decimal(86400 * 3660)
+_MAX_DURATION_S = Decimal(86400 * 3660)
 
 _SIZE_UNITS = {
     "B": 1,
@@ -55,8 +55,8 @@ _NAME = re.compile(NAME_PATTERN.removesuffix("$") + r"\Z")
 
 
 def impact(impact_class: Impact, **extra: JsonValue) -> dict[str, JsonValue]:
-    """Declare what a change of the field disturbs, for `Field(json_schema_extra=...)`. Types of
-    other people use it; `specs.declaration.field` says the same in fewer words.
+    """Declare what a change of the field restarts, for `Field(json_schema_extra=...)`. Third-party
+    types use it; `specs.declaration.field` says the same in fewer words.
 
     `extra` may have an `example` and a `default_text` (shown instead of the default value);
     `explain` prints them.
@@ -73,7 +73,7 @@ def parse_duration(text: str) -> float:
         position = match.end()
     if position == 0 or position != len(stripped):
         raise ValueError(f"{_shown(text)} is not a duration; write it with a unit, such as 30s")
-    if total > _LONGEST_DURATION_S:
+    if total > _MAX_DURATION_S:
         raise ValueError(f"{_shown(text)} is longer than ten years")
     return float(total)
 
@@ -169,7 +169,7 @@ def _duration(value: Any, info: ValidationInfo) -> float:
     if info.mode == "json" or isinstance(value, bool) or not isinstance(value, int | float):
         given = "nothing" if value is None else _shown(str(value))
         raise ValueError(f"{given} is not a duration; write it with a unit, as 30s")
-    if not 0 <= value <= float(_LONGEST_DURATION_S):
+    if not 0 <= value <= float(_MAX_DURATION_S):
         raise ValueError(f"{value} seconds is not a duration")
     return float(value)
 

@@ -30,7 +30,7 @@ def next_tick(schedule: str, wall: float) -> float | None:
 def last_tick(schedule: str, after: float, until: float) -> float | None:
     """Return the last tick later than `after` and not later than `until`.
 
-    It halves the span, which may hold millions of ticks.
+    It bisects the span, which may hold millions of ticks.
     """
     found = next_tick(schedule, after)
     if found is None or found > until:

@@ -65,14 +65,18 @@ def _with_examples(part: Any) -> Any:
         return part
     found = {key: _with_examples(value) for key, value in part.items()}
     default = found.get("default")
-    if not isinstance(found.get("impact"), str) or "example" in found or not _is_telling(default):
+    if (
+        not isinstance(found.get("impact"), str)
+        or "example" in found
+        or not _is_useful_example(default)
+    ):
         return found
     formats = (str(one.get("format")) for one in (found, *found.get("anyOf", ())))
     text = next((TEXT_OF[name] for name in formats if name in TEXT_OF), None)
     return dict(sorted({**found, "example": text(default) if text else default}.items()))
 
 
-def _is_telling(default: Any) -> bool:
+def _is_useful_example(default: Any) -> bool:
     """Return whether a default shows what to write, so that it serves as an example."""
     return default is not PydanticUndefined and default not in (None, "", (), [])
 
@@ -189,13 +193,13 @@ def _facts(info: FieldInfo) -> list[str]:
     rows.append(("impact", _IMPACT_WORDS[str(extra.get("impact", "server"))]))
     if "example" in extra:
         rows.append(("example", _written(extra["example"])))
-    elif _is_telling(info.default):
+    elif _is_useful_example(info.default):
         rows.append(("example", _written(_as_written(info, info.default))))
     return [f"  {label:<9} {text}" for label, text in rows]
 
 
 _IMPACT_WORDS = {
-    "none": "none (a change disturbs nothing)",
+    "none": "none (a change restarts nothing)",
     "monitor": "monitor (a change restarts the monitor)",
     "resource": "resource (a change restarts the resource)",
     "group": "group (a change may move or restart the group)",
@@ -212,7 +216,7 @@ def _required(info: FieldInfo) -> bool:
 
 def _row(key: str, info: FieldInfo) -> str:
     note = ", required" if _required(info) else ""
-    if not note and (_is_telling(info.default) or "default_text" in extra_of(info)):
+    if not note and (_is_useful_example(info.default) or "default_text" in extra_of(info)):
         note = f", default {default_text(info)}"
     first = (info.description or "").split(". ")[0].rstrip(".")
     return f"  {key} <{type_text(info)}{note}> {first}."

@@ -98,8 +98,8 @@ def _text_field(impact: Impact) -> Any:
 
 
 class Script(Model):
-    """A script, from a file or as text. It is stored with the specs, at most 256 KiB. It is no
-    place for secrets: everybody who reads the specs reads it."""
+    """A script, from a file or as text. It is stored with the specs, at most 256 KiB. Do not put
+    secrets in it: everybody who can read the specs can read it."""
 
     file: str | None = live_field(
         "Name of the file, relative to the YAML file that names it and below its directory. It is "
@@ -133,7 +133,7 @@ class Script(Model):
         return text
 
     @model_validator(mode="after")
-    def _something(self) -> Self:
+    def _requires_file_or_text(self) -> Self:
         if not self.text:
             raise ValueError("write file: NAME, or the script as text")
         return self
@@ -150,7 +150,7 @@ class Script(Model):
 
 
 class QuietScript(Script):
-    """A script whose change disturbs nothing: the next run takes the new one."""
+    """A script that changes without a restart: the next run uses the new version."""
 
     text: str = _text_field("none")
 

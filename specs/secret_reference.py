@@ -1,4 +1,4 @@
-"""Names the place of a secret in a spec. `reconciler.secret_source` reads it."""
+"""Defines how a spec refers to a secret. `reconciler.secret_source` reads it."""
 
 from pathlib import Path
 from typing import Self
@@ -10,7 +10,7 @@ from specs.document import Model
 
 
 class SecretReference(Model):
-    """The place of a secret, the same on every server. Give exactly one of both."""
+    """The source of a secret, the same on every server. Set exactly one of `file` and `env`."""
 
     file: Path | None = live_field(
         "File that holds the secret and nothing else; mode 0600.",

@@ -1,4 +1,4 @@
-"""Kind Server: one machine, its addresses and how the others can switch it off."""
+"""Kind Server: one machine, its addresses and its fence devices."""
 
 from collections.abc import Iterator, Mapping
 from typing import Annotated, Any, ClassVar, Literal
@@ -12,7 +12,7 @@ from specs.scalars import Address, Duration, Name
 
 
 class FencingSpec(Model):
-    """How the other servers make sure that this one is off."""
+    """How the other servers fence this one."""
 
     levels: tuple[dict[str, Any], ...] = live_field(
         "Fence devices, tried in this order; `type` chooses the device (`explain fence/TYPE` "
@@ -48,7 +48,7 @@ def fence_devices(level: Mapping[str, Any], path: Path = ()) -> Iterator[tuple[P
 
 def _whole_seconds(seconds: float) -> float:
     if seconds != int(seconds):
-        raise ValueError("a watchdog counts whole seconds: write 1s, 2s, ...")
+        raise ValueError("a watchdog timeout must be whole seconds: write 1s, 2s, ...")
     return seconds
 
 
@@ -62,25 +62,25 @@ DEFAULT_WATCHDOG = "/dev/watchdog"
 
 
 class WatchdogSpec(Model):
-    """The device that resets this server when nobody feeds it.
+    """The watchdog device, which resets this server if it is not fed.
 
-    Once armed it stays so until the next boot, also when it is removed from the spec."""
+    Once armed, it stays armed until the next boot, even if it is removed from the spec."""
 
     device: Annotated[str, AfterValidator(_absolute)] = live_field(
-        "The watchdog's device, or the unix socket of a program that stands in for it.",
+        "The watchdog's device, or the unix socket of a program that emulates one.",
         default=DEFAULT_WATCHDOG,
     )
     timeout: Annotated[Duration, Field(ge=1, le=300), AfterValidator(_whole_seconds)] = live_field(
         "Time without feeding after which the watchdog resets the server (W), in whole seconds. "
-        "It is raised to `stallTolerance` + 1s, and must fit with `deadMan` into `sessionTTL`. If "
-        "the device does not support such a short time-out, its shortest one is used, and `apply` "
-        "and `doctor` report it.",
+        "It is raised to `stallTolerance` + 1s, and its sum with `deadMan` must be less than "
+        "`sessionTTL`. If the device does not support such a short timeout, its shortest one is "
+        "used, and `apply` and `doctor` report it.",
         example="8s",
     )
     stall: Annotated[Duration, Field(ge=5, le=3600)] | None = live_field(
-        "Also reset the server if no ordinary process has run for this long. The pulse has "
-        "real-time priority, and would otherwise keep feeding the watchdog of a machine that "
-        "serves nobody.",
+        "Also reset the server if no ordinary process has run for this long. The heartbeat daemon "
+        "has real-time priority, and would otherwise keep feeding the watchdog of a stalled "
+        "machine.",
         default=None,
         example="60s",
         default_text="not watched",
@@ -96,14 +96,15 @@ class ServerSpec(Model):
         example={"private": "10.77.1.11", "public": "10.77.2.11"},
     )
     fencing: FencingSpec | None = live_field(
-        "How to switch this server off. Without it the server cannot be fenced, and its groups "
-        "stay blocked after its crash until a person confirms that it is off.",
+        "How to power this server off. Without it the server cannot be fenced, and its groups "
+        "stay blocked after its crash until an operator confirms that it is off.",
         default=None,
         default_text="none: the server cannot be fenced",
     )
     watchdog: WatchdogSpec | None = live_field(
-        "The hardware watchdog that the pulse feeds. It resets a server whose kernel or pulse "
-        "hangs, or that cannot stop what it must not run.",
+        "The hardware watchdog that the heartbeat daemon feeds. It resets the server if its "
+        "kernel or heartbeat daemon hangs, or if it cannot stop a resource that must not run "
+        "there.",
         default=None,
         default_text="none: nothing resets a hanging server",
     )

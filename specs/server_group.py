@@ -31,7 +31,7 @@ class ServerGroupSpec(Model):
 
 
 class ServerGroup(Document):
-    """Servers that belong together."""
+    """A named set of servers, such as one site or rack."""
 
     KIND: ClassVar[str] = "ServerGroup"
 

@@ -27,7 +27,7 @@ KINDS: dict[str, type[Document]] = {
     for model in (Cluster, Server, ServerGroup, Group, Resource, Monitor, Notifier, Listener)
 }
 
-_MOST_COMPARED = 100
+_MAX_COMPARED = 100
 _NEIGHBOURS = 8
 
 D = TypeVar("D", bound=Document)
@@ -139,7 +139,7 @@ class SpecSet:
         a dangling name for each of them.
         """
         names = self._names.get(ref.kind, [])
-        if len(names) <= _MOST_COMPARED:
+        if len(names) <= _MAX_COMPARED:
             hint = suggestion(ref.name, names)
         else:
             at = bisect(names, ref.name)

@@ -3,7 +3,7 @@
 import re
 
 _NAME = re.compile(r"[A-Za-z0-9:_.\\-]+(@[A-Za-z0-9:_.\\-]+)?\.service")
-_LONGEST_NAME = 255
+_MAX_NAME = 255
 _OTHER_KINDS = frozenset(
     ("automount", "device", "mount", "path", "scope", "slice", "socket", "swap", "target", "timer")
 )
@@ -25,6 +25,6 @@ def unit_name(value: object) -> object:
         raise ValueError(
             f"{name[:80]!r} is a template; write an instance of it, as {instance[:80]}"
         )
-    if len(name) > _LONGEST_NAME or not _NAME.fullmatch(name):
+    if len(name) > _MAX_NAME or not _NAME.fullmatch(name):
         raise ValueError(f"{value[:80]!r} is not the name of a service such as nginx.service")
     return name

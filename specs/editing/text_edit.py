@@ -1,7 +1,7 @@
 """Changes single values in the text of a document, and leaves every other byte as it is.
 
-A YAML library that loads and dumps would indent and quote the whole text anew. So the parser only
-says where things stand, and each result is read again to prove that it means what was asked.
+A YAML library that loads and dumps would re-indent and re-quote the whole text. So the parser only
+supplies positions, and each result is read again to prove that it means what was asked.
 """
 
 import json
@@ -184,7 +184,7 @@ def _removed(text: str, parent: _Node, key: str | int) -> str:
 
 
 def _block_list(text: str, node: _Node, old: list[Any], new: list[Any]) -> str:
-    """Write a list with dashes anew. An entry that stays takes its lines and comments along."""
+    """Rewrite a block list. Entries that stay keep their lines and comments."""
     newline = _newline(text)
     cuts = [_line_start(text, node.start), *(_next_line(text, part.end) for part in node.parts)]
     indent = text[cuts[0] :].partition("-")[0]

@@ -83,7 +83,7 @@ def extra_of(info: FieldInfo | None) -> dict[str, Any]:
 
 
 def impact_of(model: type[BaseModel], path: Path) -> Impact:
-    """Return what a change at `path` disturbs. Without a declaration, that is `server`, the widest
+    """Return the impact of a change at `path`. Without a declaration, that is `server`, the widest
     impact."""
     declared = extra_of(field_at(model, path)).get("impact")
     return declared if declared in IMPACTS else "server"

@@ -1,4 +1,4 @@
-"""Rewrites pydantic's errors for users, each at its place. Only the loader uses it."""
+"""Rewrites pydantic's errors for users, each with its position. Only the loader uses it."""
 
 from typing import Any
 

@@ -96,7 +96,7 @@ def _expanded(given: str, warnings: list[SpecProblem]) -> Iterator[str]:
 
 def _is_new(directory: Path, seen: set[str]) -> bool:
     """Return whether the directory is new. A link may lead to one that was read before, even in a
-    circle."""
+    cycle."""
     real = os.path.realpath(directory)
     is_new = real not in seen
     seen.add(real)

@@ -121,7 +121,7 @@ def _fencing(specs: SpecSet) -> Iterator[SpecProblem]:
             item = specs.objects[ObjectRef("Server", name)]
             message = (
                 "without fencing levels no server can prove that this one is off, so its groups "
-                "stay blocked after a crash until a person confirms it"
+                "stay blocked after a crash until an operator confirms it"
             )
             message = f"{message}; {advice}" if advice else message
             yield item.problem(("spec", "fencing"), message, "W0602")

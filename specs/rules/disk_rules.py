@@ -18,7 +18,7 @@ def check_disks(specs: SpecSet) -> Iterator[SpecProblem]:
             for other, theirs in known:
                 servers = [
                     server
-                    for server in _both(
+                    for server in _common_servers(
                         specs, resource.spec.group, specs.resources[other].spec.group
                     )
                     if use.server in ("", server) and theirs.server in ("", server)
@@ -50,8 +50,8 @@ def _nested(specs: SpecSet) -> Iterator[SpecProblem]:
             if other == name or not directory.startswith(above.rstrip("/") + "/"):
                 continue
             mine, theirs = specs.resources[name].spec.group, specs.resources[other].spec.group
-            servers = _both(specs, mine, theirs)
-            if not servers or other in _needed(specs, name):
+            servers = _common_servers(specs, mine, theirs)
+            if not servers or other in _dependencies_of(specs, name):
                 continue
             there = specs.objects[ObjectRef("Resource", other)]
             message = (
@@ -68,7 +68,7 @@ def _nested(specs: SpecSet) -> Iterator[SpecProblem]:
             break
 
 
-def _needed(specs: SpecSet, name: str) -> set[str]:
+def _dependencies_of(specs: SpecSet, name: str) -> set[str]:
     """Return the resources of the same group that start before this one by `dependsOn`."""
     found: set[str] = set()
     ahead = [name]
@@ -84,7 +84,7 @@ def _needed(specs: SpecSet, name: str) -> set[str]:
     return found
 
 
-def _both(specs: SpecSet, one: str, two: str) -> list[str]:
+def _common_servers(specs: SpecSet, one: str, two: str) -> list[str]:
     """Return the servers that may run both groups."""
     if one not in specs.groups or two not in specs.groups:
         return []

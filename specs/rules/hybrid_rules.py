@@ -7,7 +7,7 @@ from specs.resource import STANDBY_SUFFIX, Resource
 from specs.spec_set import LoadedObject, ObjectRef, SpecSet
 
 CODE = "E0307"
-LONGEST_NAME = 63
+MAX_NAME = 63
 
 
 def check_hybrid_disks(specs: SpecSet) -> Iterator[SpecProblem]:
@@ -67,14 +67,14 @@ def _group(specs: SpecSet, item: LoadedObject, resource: Resource) -> Iterator[S
 
 
 def _name(specs: SpecSet, item: LoadedObject, kind: str, name: str) -> Iterator[SpecProblem]:
-    """Check the names. The side that follows is a group of its own, whose name is derived from this
+    """Check the names. The secondary side is a group of its own, whose name is derived from this
     one."""
     derived = name + STANDBY_SUFFIX
     path = ("spec", "group") if kind == "Group" else ("metadata", "name")
-    if len(derived) > LONGEST_NAME:
-        longest = LONGEST_NAME - len(STANDBY_SUFFIX)
+    if len(derived) > MAX_NAME:
+        longest = MAX_NAME - len(STANDBY_SUFFIX)
         yield item.problem(path, f"can have at most {longest} characters with a hybrid disk", CODE)
     there = specs.objects.get(ObjectRef(kind, derived))
     if there is not None:
-        message = f"{derived!r} is reserved for the side that follows"
+        message = f"{derived!r} is reserved for the secondary side"
         yield item.problem(path, f"{message} ({there.source}:{there.line})", CODE)

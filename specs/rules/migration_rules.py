@@ -1,4 +1,4 @@
-"""Checks resources that shall move to another server while they run."""
+"""Checks resources that use live migration."""
 
 from collections.abc import Iterator
 

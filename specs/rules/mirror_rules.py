@@ -22,19 +22,19 @@ def check_mirrors(specs: SpecSet) -> Iterator[SpecProblem]:
         item = specs.objects[ObjectRef("Resource", name)]
         servers = specs.eligible_servers(resource.spec.group)
         if mirror.two_servers and len(servers) != 2:
-            yield _two(item, resource.spec.group, servers)
+            yield _check_two_servers(item, resource.spec.group, servers)
         elif mirror.devices:
             yield from _own_devices(item, mirror, servers)
         yield from _networks(specs, item, mirror, servers)
-        yield from _own_files(item, mirror, resource.spec.uses())
+        yield from _check_file_locations(item, mirror, resource.spec.uses())
         if mirror.asynchronous and 0 < mirror.size < mirror.queue_limit:
             text = "the queue may become larger than the disk; a full copy would then be faster"
             yield item.problem(("spec", "queueLimit"), text, "W0610", at="key")
     yield from _ports(specs, found)
-    yield from _moments(specs, found)
+    yield from _check_async_consistency(specs, found)
 
 
-def _two(item: LoadedObject, group: str, servers: tuple[str, ...]) -> SpecProblem:
+def _check_two_servers(item: LoadedObject, group: str, servers: tuple[str, ...]) -> SpecProblem:
     names = f": {', '.join(servers)}" if servers else ""
     text = f"a mirror needs exactly two servers, but group {group!r} has {len(servers)}{names}"
     return item.problem(("spec", "group"), text, "E0308")
@@ -72,7 +72,9 @@ def _networks(
         yield item.problem(("spec", field), text, "E0310")
 
 
-def _own_files(item: LoadedObject, mirror: Mirror, uses: Iterable[Use]) -> Iterator[SpecProblem]:
+def _check_file_locations(
+    item: LoadedObject, mirror: Mirror, uses: Iterable[Use]
+) -> Iterator[SpecProblem]:
     """Yield files that are on the disk they belong to, and files with two purposes."""
     spec = item.model.to_json()["spec"]
     points = [posixpath.normpath(use.name) for use in uses if use.is_mount_point]
@@ -110,9 +112,9 @@ def _ports(specs: SpecSet, mirrors: dict[str, Mirror]) -> Iterator[SpecProblem]:
         seen.append((name, mirror.port, servers))
 
 
-def _moments(specs: SpecSet, mirrors: dict[str, Mirror]) -> Iterator[SpecProblem]:
-    """Warn of several asynchronous mirrors in a group. Each standby is a copy from another
-    moment."""
+def _check_async_consistency(specs: SpecSet, mirrors: dict[str, Mirror]) -> Iterator[SpecProblem]:
+    """Warn of several asynchronous mirrors in a group. Their secondaries may lag by different
+    amounts."""
     first: dict[str, str] = {}
     for name, mirror in mirrors.items():
         group = specs.resources[name].spec.group

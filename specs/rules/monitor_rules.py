@@ -72,7 +72,7 @@ def _members(item: LoadedObject, spec: MonitorSpec, specs: SpecSet) -> Iterator[
         if (member := specs.monitors.get(name)) is None:
             continue
         if member.spec.members():
-            message = f"{name!r} is a rule over monitors itself: list monitors that probe"
+            message = f"{name!r} itself combines monitors: list only monitors that probe"
             yield item.problem(path, message, "E0207")
         elif spec.servers and member.spec.servers and not {*spec.servers} & {*member.spec.servers}:
             message = f"{name!r} probes on none of the servers of this monitor"

@@ -1,7 +1,7 @@
 """Checks a set that may lack its Cluster or its Servers, as the files of one service do.
 
-Missing Servers are made up twice, as a small and as a larger cluster. Only what is wrong in both is
-reported, so no rule has to know that something is missing.
+Missing Servers are simulated twice, as a small and as a larger cluster. Only what is wrong in both
+is reported, so no rule has to know that something is missing.
 """
 
 import ipaddress
@@ -47,7 +47,7 @@ def _reserved(specs: SpecSet) -> Iterator[SpecProblem]:
 
 
 def unchecked(specs: SpecSet) -> Iterator[str]:
-    """Yield what `check_partial` cannot say of this set."""
+    """Yield the checks that `check_partial` cannot make for this set."""
     if not specs.servers:
         yield "names of servers (no Server was given)"
     if not any(ref.kind == "Cluster" for ref in specs.objects):

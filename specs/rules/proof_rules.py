@@ -14,7 +14,7 @@ from specs.spec_set import LoadedObject, ObjectRef, SpecSet
 WATCHDOG = "watchdog: {timeout: 1s}"
 BY_TIME = "proofs: [released, fenced, confirmed, expired]"
 PAUSABLE = "on a virtual machine, a watchdog is no proof for a group without a disk"
-_MOST_STEPS = 3
+_MAX_STEPS = 3
 
 
 class Expiry(Enum):
@@ -48,8 +48,8 @@ def _is_virtual(specs: SpecSet) -> bool:
 
 
 def can_promise(cluster: ClusterSpec, expiry: Expiry) -> bool:
-    """Return whether self-fencing can give this expiry in the cluster. With neighbours, no server
-    follows the heartbeats of a majority for long enough."""
+    """Return whether self-fencing can give this expiry in the cluster. With `heartbeatNeighbours`,
+    no server follows the heartbeats of a majority for long enough."""
     is_virtual = expiry is Expiry.HARDWARE_WATCHDOG and cluster.timing.profile == "virtual"
     return expiry is not Expiry.NEVER and not is_virtual and not cluster.heartbeat_neighbours
 
@@ -85,7 +85,7 @@ def advice_without_bmc(
         elif not is_enough or (cluster is not None and not can_promise(cluster, expiry)):
             missing[f"group/{name}"] = BY_TIME
     steps = [f"add {text} to {where}" for where, text in missing.items()]
-    return "; ".join(steps[:_MOST_STEPS])
+    return "; ".join(steps[:_MAX_STEPS])
 
 
 def unguarded(resources: Iterable[Resource]) -> list[str]:
@@ -103,12 +103,14 @@ def check_proofs(specs: SpecSet) -> Iterator[SpecProblem]:
     for name, group in specs.groups.items():
         item = specs.objects[ObjectRef("Group", name)]
         if "expired" in group.spec.proofs:
-            yield from _expired(specs, name, item, group.spec)
+            yield from _check_proof_expired(specs, name, item, group.spec)
         if "none" in group.spec.proofs:
-            yield from _none(specs, name, item, group.spec)
+            yield from _check_proof_none(specs, name, item, group.spec)
 
 
-def _none(specs: SpecSet, name: str, item: LoadedObject, spec: GroupSpec) -> Iterator[SpecProblem]:
+def _check_proof_none(
+    specs: SpecSet, name: str, item: LoadedObject, spec: GroupSpec
+) -> Iterator[SpecProblem]:
     path: Path = ("spec", "proofs", spec.proofs.index("none"))
     exposed = [r.metadata.name for r in specs.resources_of(name) if r.spec.one_writer]
     if exposed:
@@ -119,7 +121,7 @@ def _none(specs: SpecSet, name: str, item: LoadedObject, spec: GroupSpec) -> Ite
         yield item.problem(path, message, "W0607")
 
 
-def _expired(
+def _check_proof_expired(
     specs: SpecSet, name: str, item: LoadedObject, spec: GroupSpec
 ) -> Iterator[SpecProblem]:
     path: Path = ("spec", "proofs", spec.proofs.index("expired"))

@@ -57,8 +57,8 @@ def check_cycles(specs: SpecSet) -> Iterator[SpecProblem]:
 
 
 def circles(graph: Mapping[str, list[str]]) -> Iterator[list[str]]:
-    """Yield cycles of a graph, no name in two of them, until the rest has none."""
-    while circle := _circle(graph):
+    """Yield disjoint cycles of a graph until the remainder is acyclic."""
+    while circle := _find_cycle(graph):
         yield circle
         gone = set(circle)
         graph = {
@@ -68,7 +68,7 @@ def circles(graph: Mapping[str, list[str]]) -> Iterator[list[str]]:
         }
 
 
-def _circle(graph: Mapping[str, list[str]]) -> list[str]:
+def _find_cycle(graph: Mapping[str, list[str]]) -> list[str]:
     """Return one cycle, in which each resource depends on the next, beginning with the
     alphabetically first name; an empty list if there is none."""
     try:

@@ -1,5 +1,5 @@
-"""Refuses relations between groups that cannot all be met, with the names on the way and the place
-of the other side."""
+"""Refuses constraints between groups that cannot all be met. Each message names the groups
+involved, and where the conflicting constraint is declared."""
 
 from collections.abc import Iterator, Mapping
 
@@ -18,11 +18,11 @@ CIRCLES = {
 
 
 def check_relations(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield circles and contradictions of `with`, `apart`, `after` and `stopAfter`."""
-    found = [*_circles(specs)]
+    """Yield cycles and contradictions of `with`, `apart`, `after` and `stopAfter`."""
+    found = [*_check_cycles(specs)]
     yield from found
     if found:
-        return  # what the chains of a circle mean together says nobody
+        return  # the other checks are undefined for a cycle
     relations = relations_of(specs.groups)
     for name, group in specs.groups.items():
         yield from _two_leaders(specs, relations, name, group)
@@ -32,7 +32,7 @@ def check_relations(specs: SpecSet) -> Iterator[SpecProblem]:
         yield from _exclusion(specs, (leader, *followers))
 
 
-def _circles(specs: SpecSet) -> Iterator[SpecProblem]:
+def _check_cycles(specs: SpecSet) -> Iterator[SpecProblem]:
     for key, verb in CIRCLES.items():
         for circle in circles(_graph(specs.groups, key)):
             links = zip(circle, (*circle[1:], circle[0]), strict=True)

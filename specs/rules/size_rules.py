@@ -1,4 +1,4 @@
-"""Refuses a cluster that is larger than its agents can look after; see docs/reference/limits.md."""
+"""Refuses a cluster that exceeds the supported size; see docs/reference/limits.md."""
 
 from collections.abc import Iterator
 

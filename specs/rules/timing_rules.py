@@ -26,8 +26,8 @@ _ROUNDING = 1e-9
 
 
 def timing_sums(timing: Timing, watchdog: float = 0.0) -> tuple[str, ...]:
-    """Return the checked sums with their results, one a line. `watchdog` is the longest time-out
-    (W) of a Server's watchdog, 0 if there is none."""
+    """Return the checked sums with their results, one a line. `watchdog` is the longest timeout (W)
+    of a Server's watchdog, 0 if there is none."""
     armed = timing.watchdog_timeout(watchdog) if watchdog else 0.0
     return (
         _renewal_sum(timing),
@@ -44,7 +44,7 @@ def self_end(timing: Timing, watchdog: float) -> float:
 
 
 def check_watchdog(item: LoadedObject, timeout: float, timing: Timing) -> Iterator[SpecProblem]:
-    """Check the time-out of a Server's watchdog. `item` is the Server."""
+    """Check the timeout of a Server's watchdog. `item` is the Server."""
     usable, timeout = timing.session_ttl * (1 - CLOCK_DRIFT), timing.watchdog_timeout(timeout)
     if self_end(timing, timeout) > usable + _ROUNDING:
         longest = int((usable - RESET_S) / (1 + CLOCK_DRIFT) - timing.dead_man + _ROUNDING)

@@ -76,7 +76,7 @@ def test_a_field_is_explained_with_all_its_facts() -> None:
         "  required  no\n"
         "  default   1h\n"
         "  range     at least 1s\n"
-        "  impact    none (a change disturbs nothing)\n"
+        "  impact    none (a change restarts nothing)\n"
         "  example   1h\n"
     )
 
