@@ -219,9 +219,7 @@ def check(call: Call) -> None:
     action = call.action
     if action.seconds or action.move_back:
         is_pause = action.verb == "pause"
-        require_new_agents(
-            call.cluster.records, "a pause" if is_pause else "--for and --move-back"
-        )
+        require_new_agents(call.cluster.records, "a pause" if is_pause else "--for and --move-back")
     VERBS[action.verb].guard(call)
 
 

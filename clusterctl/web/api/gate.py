@@ -158,13 +158,20 @@ async def _check_origin(visit: Visit, request: Request) -> None:
     raise Forbidden("this request was made by a page of another site")
 
 
+def _proof(visit: Visit) -> str:
+    """Return the key or pass that a redirect within the console must carry, or ""."""
+    if visit.lacks_key and session_key.is_pass(visit.in_address):
+        # A public page reads no session. After a handover, the browser has no other copy yet.
+        return visit.in_address
+    has_no_scripts = visit.in_address == visit.key
+    return visit.key and (visit.key if has_no_scripts else visit.new_pass())
+
+
 def _add_headers(visit: Visit, headers: MutableHeaders) -> None:
     view = visit.site.live.latest if visit.caller.method is not Method.NONE else None
     consoles = " ".join(("'self'", *(visit.other_consoles(view).values() if view else ())))
     headers["Content-Security-Policy"] = _POLICY.format(consoles=consoles)
-    if visit.key and re.match(r"/(?![/\\])", headers.get("location", "")):
-        has_no_scripts = visit.in_address == visit.key
-        if proof := visit.key if has_no_scripts else visit.new_pass():
-            headers["location"] = session_key.with_key(headers["location"], proof)
+    if re.match(r"/(?![/\\])", headers.get("location", "")) and (proof := _proof(visit)):
+        headers["location"] = session_key.with_key(headers["location"], proof)
     for name, value in _HEADERS.items():
         headers.setdefault(name, value)

@@ -121,6 +121,15 @@ async def test_a_logged_address_is_soon_no_session(
 
 
 @pytest.mark.usefixtures("ann")
+async def test_a_handover_keeps_the_session_through_a_public_redirect(world: World) -> None:
+    browser, other = await client_at(world, 1), await client_at(world, 1)
+    await log_in(other, "ann")
+    form = {"ticket": ticket_of(*other.cookies.values()), "next": "/login/preferences?next=/groups"}
+    page = await browser.post("/handover", data=form, headers=PAGE, follow_redirects=True)
+    assert (page.status_code, page.url.path) == (200, "/groups")
+
+
+@pytest.mark.usefixtures("ann")
 @pytest.mark.parametrize("way", ["password", "link", "handover"])
 async def test_a_browsers_cookie_alone_is_no_session(world: World, way: str) -> None:
     browser, other = await client_at(world, 1), await client_at(world, 1)  # as behind a proxy
