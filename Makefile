@@ -39,7 +39,7 @@ test-pythons: setup ## tests without labs, with each Python from 3.11 on that is
 
 guest-test: setup ## disks on Debian's kernel, in virtual machines
 	@sh packaging/tools/setup.sh guest
-	@$(PYTHON) -m pytest -m guest tests/system/guests $(ARGS)
+	@$(PYTHON) -m pytest -m guest tests/system/guests tests/benchmarks $(ARGS)
 
 lint: setup ## style, types, import directions and translations
 	@$(PYTHON) -m ruff check .
@@ -75,7 +75,7 @@ faults: setup ## real faults on a lab, out of a seed (ARGS="--minutes 10 --seed 
 docs: setup ## write the generated pages under docs/
 	@$(PYTHON) -m reconciler.reference
 	@$(PYTHON) -m reconciler.events
-	@$(PYTHON) -m clusterctl.cli.reference > docs/reference/cli.md
+	@$(PYTHON) -m clusterctl.reference > docs/reference/cli.md
 	@$(PYTHON) packaging/tools/error_codes.py > docs/reference/error-codes.md
 
 translations: setup ## bring the catalogues up to date, and list the texts that lack a translation

@@ -5,4 +5,5 @@ import asyncio
 from clusterctl.notices.service import NoticeService
 from clusterctl.sidecar import run_beside_agent
 
-asyncio.run(run_beside_agent(lambda link, connection: NoticeService(link, connection).run()))
+if __name__ == "__main__":
+    asyncio.run(run_beside_agent(lambda link, connection: NoticeService(link, connection).run()))

@@ -5,11 +5,11 @@ from collections.abc import Iterator, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from clusterctl.planning.changes import short
 from clusterctl.views.group import GroupView, group_view, iso
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import Phase
 from reconciler.decide.records.sync import Difference, SyncState
+from specs.object_ref import ObjectRef
 from specs.spec_set import SpecSet
 
 _NOT_COMPARED = {
@@ -57,7 +57,9 @@ def drift_from_sync(records: StoredRecords, wall: float) -> SpecDrift | None:
     is_running = status.syncer in records.syncers
     unknown = _NOT_COMPARED.get(status.state, "") if is_running else "no syncer runs"
     overridden = {
-        short(name): f"overridden by {one.who} until {iso(one.until_wall)}: {one.why}"
+        ObjectRef.parse(
+            name
+        ).short: f"overridden by {one.who} until {iso(one.until_wall)}: {one.why}"
         for name, one in (control.overridden(wall) if control else {}).items()
     }
     files = status.origin + (f" at {status.commit}" if status.commit else "")

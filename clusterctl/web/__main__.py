@@ -5,4 +5,5 @@ import asyncio
 from clusterctl.sidecar import run_beside_agent
 from clusterctl.web.server import WebService
 
-asyncio.run(run_beside_agent(lambda link, connection: WebService(link, connection).run()))
+if __name__ == "__main__":
+    asyncio.run(run_beside_agent(lambda link, connection: WebService(link, connection).run()))

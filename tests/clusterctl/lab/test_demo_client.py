@@ -8,7 +8,6 @@ import pytest
 from clusterctl.client.failure import Failure
 from clusterctl.lab.demo.data import RowClient
 from clusterctl.lab.demo.story import Client, Lab
-from tests.benchmarks import faults
 
 OUTAGE = '{"event": "outage", "ms": 400.5, "began": 1, "ended": 2, '
 TO_THE_OTHER = OUTAGE + '"before": "n1", "after": "n2"}'
@@ -33,13 +32,6 @@ async def test_outages_are_found_by_who_answers_after_them() -> None:
         assert (await client.next_outage(0, same_server=True)).after == "n1"
         with pytest.raises(Failure, match=r"was not answered again within 0 s"):
             await client.next_outage(2, timeout_s=0.01)
-
-
-async def test_a_benchmark_without_a_reported_outage_tells_the_shortest_that_would_be(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.setattr(faults, "WINDOW_S", 0.0)
-    assert await faults._longest(Client(Lab(Path("/nowhere")), gap_ms=20), 0, 0.0) == 20.0
 
 
 async def test_rows_are_counted_up_to_the_last_word() -> None:

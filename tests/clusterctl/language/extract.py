@@ -14,7 +14,7 @@ UNSEEN = "tests/clusterctl/language/unseen.txt"
 # docs/guides/languages.md follows this.
 SENTENCES = re.compile(
     r"clusterctl/(?!lab/(?!forecast/|examples)|notices/|report/|recipes/|web/|language/"
-    r"|quick_status/|text/(redact|translating)|actions/dry_run|cli/(reference|terminal|translated_help)"
+    r"|quick_status/|text/(redact|translating)|actions/dry_run|reference|cli/(terminal|translated_help)"
     r"|cli/commands/(demo|lab)\.)"
     r"|specs/|reconciler/(decide/|events/catalogue/|loops/|repository|spec_revisions"
     r"|resources/|monitors/|fences/|probe/|runner/|binding)"

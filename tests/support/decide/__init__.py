@@ -1,0 +1,1 @@
+"""Builders of snapshots for decision tests."""

@@ -1,0 +1,1 @@
+"""Helpers for fault tests on labs."""

@@ -1,0 +1,1 @@
+"""Simulated fence devices."""

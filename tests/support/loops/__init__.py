@@ -1,0 +1,1 @@
+"""Stand-ins for the ports of the agent's loops."""

@@ -1,0 +1,1 @@
+"""Specs and clusters for tests of plans."""

@@ -1,0 +1,1 @@
+"""A host in memory, and drivers of resource types."""

@@ -1,0 +1,1 @@
+"""Helpers for tests against real network services."""

@@ -1,8 +1,8 @@
 """The probe of the monitor `link` on a bond of a real kernel."""
 
 from tests.support.guests.guest import Guest
+from tests.support.guests.marks import guest_test
 from tests.system.guests.machine_setup import python
-from tests.system.guests.marks import guest_test
 
 pytestmark = guest_test
 

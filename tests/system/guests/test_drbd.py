@@ -6,10 +6,10 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.guests.guest import Guest
+from tests.support.guests.marks import guest_test
 from tests.system.guests.drbd_setup import Cluster
 from tests.system.guests.driving import Refused
 from tests.system.guests.fixtures import Pair
-from tests.system.guests.marks import guest_test
 
 pytestmark = guest_test
 

@@ -2,9 +2,9 @@
 
 from contextlib import closing
 
+from tests.support.guests.marks import guest_test
 from tests.system.guests.drbd_setup import SPEC, Cluster
 from tests.system.guests.fixtures import Pair
-from tests.system.guests.marks import guest_test
 
 pytestmark = guest_test
 

@@ -1,8 +1,8 @@
 """DRBD over existing data, and under another name. The test plays the coordinator."""
 
+from tests.support.guests.marks import guest_test
 from tests.system.guests.drbd_setup import SIZE_MIB, SPEC, Cluster
 from tests.system.guests.fixtures import Pair
-from tests.system.guests.marks import guest_test
 
 pytestmark = guest_test
 

@@ -1,7 +1,7 @@
 """DRBD is found on Debian's kernel, loaded or not."""
 
 from tests.support.guests.guest import TREE, Guest
-from tests.system.guests.marks import guest_test
+from tests.support.guests.marks import guest_test
 
 pytestmark = guest_test
 

@@ -1,8 +1,8 @@
 """`clusterctl volume gate` on a machine with udev and LVM: a disk of the cluster is left alone."""
 
 from tests.support.guests.guest import Guest
+from tests.support.guests.marks import guest_test
 from tests.system.guests.driving import Driving, Store
-from tests.system.guests.marks import guest_test
 
 pytestmark = guest_test
 

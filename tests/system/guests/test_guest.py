@@ -1,7 +1,7 @@
 """The guests themselves: they boot, run programs, and die as machines do."""
 
+from tests.support.guests.marks import guest_test
 from tests.system.guests.fixtures import Pair
-from tests.system.guests.marks import guest_test
 
 pytestmark = guest_test
 

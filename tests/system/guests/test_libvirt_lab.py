@@ -5,10 +5,10 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.guests.libvirt_lab import set_up, why_no_libvirt
+from tests.support.guests.marks import guest_test
 from tests.support.guests.tiny import boots, put_into_lab
 from tests.support.lab.groups import apply, document, events, ocf, until, until_on, until_well
 from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, in_process
-from tests.system.guests.marks import guest_test
 
 pytestmark = [*guest_test, pytest.mark.skipif(bool(why_no_libvirt()), reason=why_no_libvirt())]
 

@@ -17,8 +17,8 @@ from reconciler.decide.local.circumstances import Circumstances
 from reconciler.ports.driver import ResourceState
 from reconciler.ports.host import HostError
 from reconciler.resources import _live_migration
+from tests.support.guests.marks import guest_test
 from tests.support.resources.places import permit
-from tests.system.guests.marks import guest_test
 from tests.system.guests.virtual_machine_setup import Machines, tiny
 
 __all__ = ["tiny"]

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.guests.guest import Guest, GuestError, why_not
+from tests.support.guests.marks import guest_test
 from tests.system.guests.machine_setup import python
-from tests.system.guests.marks import guest_test
 
 pytestmark = guest_test
 

@@ -5,10 +5,10 @@ from collections.abc import Iterator
 
 import pytest
 
+from tests.support.guests.marks import guest_test
 from tests.system.guests.driving import Driving, Store
 from tests.system.guests.fixtures import Pair
 from tests.system.guests.iscsi import offer, see
-from tests.system.guests.marks import guest_test
 from tests.system.guests.multipath_setup import NAME, SPEC
 
 pytestmark = guest_test

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.guests.guest import Guest
+from tests.support.guests.marks import guest_test
 from tests.support.services.bed import needs
 from tests.system.guests.driving import Driving, Refused, Store
-from tests.system.guests.marks import guest_test
 
 pytestmark = [*guest_test, *needs("smbd")]
 

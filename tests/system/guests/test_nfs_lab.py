@@ -11,9 +11,9 @@ import pytest
 
 from clusterctl.lab import inside
 from tests.support.guests.guest import Guest, why_not
+from tests.support.guests.marks import guest_test
 from tests.support.lab.groups import apply, until, until_on, until_well
 from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, missing
-from tests.system.guests.marks import guest_test
 
 MISSING = missing() or why_not() or ("" if shutil.which("ganesha.nfsd") else "needs nfs-ganesha")
 pytestmark = [*guest_test, pytest.mark.skipif(bool(MISSING), reason=MISSING)]

@@ -6,10 +6,10 @@ from dataclasses import dataclass
 import pytest
 
 from tests.support.guests.guest import Guest
+from tests.support.guests.marks import guest_test
 from tests.system.guests.driving import Driving, Refused, Store
 from tests.system.guests.fixtures import Pair
 from tests.system.guests.iscsi import see, share
-from tests.system.guests.marks import guest_test
 
 pytestmark = guest_test
 

@@ -3,11 +3,11 @@
 from contextlib import closing
 
 from tests.support.guests.guest import TREE
+from tests.support.guests.marks import guest_test
 from tests.support.lab.groups import ocf
 from tests.system.guests.driving import Driving, Store
 from tests.system.guests.fixtures import Pair
 from tests.system.guests.iscsi import share
-from tests.system.guests.marks import guest_test
 
 pytestmark = guest_test
 

@@ -12,8 +12,8 @@ import pytest
 from reconciler.adapters.linux.host import LinuxHost
 from reconciler.ports.driver import ResourceError, ResourceState
 from tests.support.guests.guest import blank_disk
+from tests.support.guests.marks import guest_test
 from tests.support.resources.places import driver_of, permit, resource_from
-from tests.system.guests.marks import guest_test
 from tests.system.guests.virtual_machine_setup import Machines, driver_document
 from tests.system.guests.virtual_machine_setup import tiny as tiny
 

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from tests.support.guests.guest import why_not
+from tests.support.guests.marks import guest_test
 from tests.support.guests.tiny import boots, put_into_lab
 from tests.support.lab.lab_under_test import LabUnderTest, clusterctl, eventually, missing
-from tests.system.guests.marks import guest_test
 
 pytestmark = [
     *guest_test,

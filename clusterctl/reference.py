@@ -1,4 +1,4 @@
-"""Writes docs/reference/cli.md from the commands: `python -m clusterctl.cli.reference >
+"""Writes docs/reference/cli.md from the commands: `python -m clusterctl.reference >
 docs/reference/cli.md`."""
 
 import sys

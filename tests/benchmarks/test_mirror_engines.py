@@ -6,7 +6,7 @@ import pytest
 
 from tests.benchmarks import mirror_engines
 from tests.support.guests.guest import why_not
-from tests.system.guests.marks import guest_test
+from tests.support.guests.marks import guest_test
 
 pytestmark = guest_test
 
