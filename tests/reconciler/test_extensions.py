@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from reconciler import extensions, plugin
+from reconciler import agent, extensions, plugin
 from reconciler.plugin import HostError, Registry
 from reconciler.resources.floating_ip import FloatingIp
 from reconciler.vocabulary import vocabulary_id
@@ -143,3 +143,17 @@ def test_the_manual_lists_every_public_name() -> None:
 
 def test_the_former_names_stay() -> None:
     assert (plugin.Place, plugin.Site) == (plugin.ResourceContext, plugin.MonitorContext)
+
+
+def test_the_agents_check_names_a_faulty_extension(
+    install: Install, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(sys, "argv", ["reconciler", "--check"])
+    monkeypatch.setattr(agent.structlog, "configure", lambda **_: None)
+    monkeypatch.setattr(agent, "LossyLog", lambda stream: stream)
+    monkeypatch.setattr(agent, "load_config", lambda _: None)
+    monkeypatch.setattr(agent, "installed", Registry.discover)
+    assert agent.main() == 0
+    install(MARKER, "import absent")
+    assert agent.main() == agent.EXIT_BAD_CONFIG
+    assert "No module named 'absent'" in capsys.readouterr().err
