@@ -87,7 +87,7 @@ CODES: dict[str, str] = {
     "E0009": "no object was found",
     "E0010": "there are too many problems to list",
     "E0101": "the apiVersion or kind is unknown, or the document is not an object",
-    "E0102": "a key is unknown",
+    "E0102": "unknown key",
     "E0103": "a required key is missing",
     "E0104": "a value has the wrong type",
     "E0105": "a value is not allowed",
