@@ -50,7 +50,7 @@ class BoundDriver:
         preparing = self._preparing = asyncio.create_task(
             self._prepare(), name=f"preparation of resource {self.place.name}"
         )
-        preparing.add_done_callback(_see)
+        preparing.add_done_callback(_retrieve_exception)
         await self.spec.warm_up(self.place)
         await asyncio.shield(preparing)
 
@@ -235,7 +235,7 @@ class BoundDriver:
             )
 
 
-def _see(task: "asyncio.Task[None]") -> None:
+def _retrieve_exception(task: "asyncio.Task[None]") -> None:
     """Retrieve a task's exception, so that asyncio does not log it as never retrieved."""
     if not task.cancelled():
         task.exception()
@@ -342,7 +342,7 @@ async def clear(host: Host, name: str, epoch: int) -> None:
         if claim.directory:
             await host.volumes.unmount(claim.directory, UNMOUNT_GRACE_S)
         if await _end_engine(host, name):
-            await _see_free(host, claim)
+            await _require_free(host, claim)
         if claim.reserved:
             await host.disks.release(claim.device, name, claim.epoch)
         host.disks.disclaim(name)
@@ -382,7 +382,7 @@ async def _served_since(host: Host, mirror: str) -> int | None:
     return view.epoch if view is not None and view.serves else None
 
 
-async def _see_free(host: Host, claim: Claim) -> None:
+async def _require_free(host: Host, claim: Claim) -> None:
     """Raise `HostError` if the disk is in use, or if that is unknown."""
     if claim.directory:
         await host.volumes.release(claim.node or claim.device, (claim.directory,), UNMOUNT_GRACE_S)

@@ -9,10 +9,10 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager, contextmanager, suppress
 from contextvars import ContextVar
 
-_LOOK_S = 0.5
+_POLL_S = 0.5
 _LATE_S = 0.25
 _BEFORE_END_S = 0.001
-_MOST_STALLED_S = 120.0
+_MAX_STALLED_S = 120.0
 """The maximum `stallTolerance`. Even a server that stalls constantly must time out."""
 
 _timer: ContextVar[asyncio.Timeout | None] = ContextVar("timer", default=None)
@@ -25,7 +25,7 @@ async def awake_timeout(seconds: float | None) -> AsyncIterator[asyncio.Timeout]
 
     The work was stalled too, and a stop that failed for that reason would reset a healthy server.
     """
-    loop, credit_s = asyncio.get_running_loop(), _MOST_STALLED_S
+    loop, credit_s = asyncio.get_running_loop(), _MAX_STALLED_S
     handle: asyncio.TimerHandle | None = None
 
     def look(since: float, due: float) -> None:
@@ -38,7 +38,7 @@ async def awake_timeout(seconds: float | None) -> AsyncIterator[asyncio.Timeout]
             credit_s -= stalled_s
             until += stalled_s
             timer.reschedule(until)
-        due = now + _LOOK_S
+        due = now + _POLL_S
         # After a stall, overdue callbacks run in time order, and this one must be first.
         if until is not None and until - now > 2 * _BEFORE_END_S:
             due = min(due, until - _BEFORE_END_S)

@@ -199,7 +199,7 @@ class SpecRepository:
             commit=commit.id if commit else None,
             dirty=commit is not None and commit.dirty,
         )
-        return await self._flip(record, objects, change, along or _NOTHING)
+        return await self._switch_head(record, objects, change, along or _NOTHING)
 
     async def rollback(
         self, to: int, *, author: str = "", message: str = "", expected_head: HeadInfo | None = None
@@ -224,9 +224,9 @@ class SpecRepository:
                 raise Conflict(f"somebody applied revision {state.revision} in between")
             return manifest
 
-        return await self._flip(record, objects, change)
+        return await self._switch_head(record, objects, change)
 
-    async def _flip(
+    async def _switch_head(
         self,
         record: Revision,
         objects: Mapping[str, bytes],

@@ -22,7 +22,7 @@ from reconciler import __version__
 from reconciler.adapters.linux.diagnostics import answers
 from reconciler.config import DEFAULT_CONFIG, load_config
 from reconciler.decide.records import EventRecord
-from reconciler.decide.records.logs import MOST_LINES, LogBatch, LogQuery
+from reconciler.decide.records.logs import MAX_LINES, LogBatch, LogQuery
 from reconciler.diagnostics import events as event_file
 from reconciler.ports.store import Denied, StoreError
 from reconciler.spec_revisions import RepositoryError, StoredObject
@@ -44,7 +44,7 @@ class Material:
     missing: list[str] = field(default_factory=list)
 
     def query(self, **what: Any) -> LogQuery:
-        return LogQuery(since_wall=self.since, until_wall=self.until, lines=MOST_LINES, **what)
+        return LogQuery(since_wall=self.since, until_wall=self.until, lines=MAX_LINES, **what)
 
     def add_events(self, lines: Iterable[str]) -> None:
         for line in lines:
@@ -149,7 +149,7 @@ async def _servers(connection: Connection, cluster: ClusterState, found: Materia
                     f"{'files' if server in logs.silent else what} on {server}: {note}"
                 )
             for server, count in Counter(line.server for line in logs.lines).items():
-                if count >= MOST_LINES:
+                if count >= MAX_LINES:
                     found.missing.append(f"{what} on {server}: all before the last {count} lines")
             if query.topic == "events":
                 found.add_events(line.text for line in logs.lines)

@@ -10,12 +10,12 @@ from pydantic import BaseModel, ConfigDict, Field
 
 from reconciler.decide.records.base import Record
 
-MOST_ENTRIES = 1000
+MAX_ENTRIES = 1000
 FILE_BYTES = 1 << 20
 KEYED_FILE_BYTES = 128 << 10
 TOTAL_BYTES = 4 << 20
 OVER_LIMIT = (
-    f"the resource has more than {MOST_ENTRIES} files or {TOTAL_BYTES >> 20}MiB; exclude some"
+    f"the resource has more than {MAX_ENTRIES} files or {TOTAL_BYTES >> 20}MiB; exclude some"
 )
 STAGED_PREFIX = ".clusterctl-staged-"
 NEVER = (f"{STAGED_PREFIX}*", "*~", ".*.sw?", ".#*", "*.dpkg-new", "*.dpkg-tmp")

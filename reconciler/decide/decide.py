@@ -76,14 +76,19 @@ from reconciler.decide.servers.membership import (
     standing,
     unreadable,
 )
-from reconciler.decide.servers.other_store import LOOK_FOR_S, follow_up, is_bypassed, maybe_replaced
+from reconciler.decide.servers.other_store import (
+    MIN_SEARCH_S,
+    follow_up,
+    is_bypassed,
+    maybe_replaced,
+)
 from reconciler.decide.servers.promises import (
     end_of_promises,
     for_an_older_coordinator,
     own_promise,
 )
 from reconciler.decide.servers.proofs import proof_of_stop
-from reconciler.decide.servers.store_leader import LOOK_EVERY_S, better_leader, members_known
+from reconciler.decide.servers.store_leader import POLL_INTERVAL_S, better_leader, members_known
 from reconciler.decide.servers.store_life import doubt, forget_owner, plan_store, waiting
 from reconciler.decide.settled import Settled
 from reconciler.decide.snapshot import Snapshot, Stored
@@ -201,7 +206,7 @@ def _as_coordinator(
     barrier = None if operations.bypass else barrier_reason(known)
     wake = [*fencing.wake_at, *drills_end(known), *maintenance_due(known), *waits_end(known)]
     if barrier is not None:
-        wake += _barrier_end(known), known.now + LOOK_FOR_S / 4
+        wake += _barrier_end(known), known.now + MIN_SEARCH_S / 4
     # If this decision frees the slot, what is blocked is known only at the next one.
     blocked = None if fencing.results else dict(fencing.blocked)
     plan = partial(_group, known, keys, blocked, fencing.unanswered, barrier, operations)
@@ -274,7 +279,7 @@ def _compared(writes: list[Write]) -> int:
 
 
 def _care_for_store(snapshot: Snapshot, barrier: str | None) -> tuple[Effect, ...]:
-    if not members_known(snapshot, LOOK_EVERY_S if barrier is None else LOOK_FOR_S / 5):
+    if not members_known(snapshot, POLL_INTERVAL_S if barrier is None else MIN_SEARCH_S / 5):
         return (AskMembers(),)
     target = better_leader(snapshot)
     return (MoveStoreLeader(target),) if target is not None else ()
@@ -489,7 +494,9 @@ def _barrier_end(snapshot: Snapshot) -> float:
     mine = holder is not None and holder.record.server == snapshot.me
     since = holder.seen_at if holder is not None and mine else snapshot.now
     unheard = any(_never_heard(snapshot, name) for name in snapshot.specs.servers)
-    return since + max(snapshot.specs.cluster.spec.startup_barrier, LOOK_FOR_S if unheard else 0.0)
+    return since + max(
+        snapshot.specs.cluster.spec.startup_barrier, MIN_SEARCH_S if unheard else 0.0
+    )
 
 
 def _earliest(snapshot: Snapshot, times: tuple[float, ...]) -> float | None:

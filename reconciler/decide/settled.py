@@ -52,7 +52,7 @@ class Settled:
         if not is_same or snapshot.now >= self._until or any(one and one.stuck for one in both):
             self._specs, self._common, self._until = snapshot.specs, common, snapshot.now + TRUST_S
             self._servers, self._open = {}, set(groups)
-        for name in self._servers_with_news(snapshot) & self._servers.keys():
+        for name in self._changed_servers(snapshot) & self._servers.keys():
             if self._servers[name] != _of_server(snapshot, name):
                 del self._servers[name]
                 self._open.update(self._owners.groups_of(name))
@@ -64,7 +64,7 @@ class Settled:
         self._open = {name for name in self._open if name in groups}
         return planning_order(snapshot, self._open)
 
-    def _servers_with_news(self, snapshot: Snapshot) -> set[str]:
+    def _changed_servers(self, snapshot: Snapshot) -> set[str]:
         """Return the servers that may have become unavailable or unhealthy."""
         peers, slot = snapshot.peers.peers, snapshot.fence_slot
         boots = {name: peer.boot_id or "" for name, peer in peers.items()}

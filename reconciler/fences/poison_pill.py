@@ -15,7 +15,7 @@ from reconciler.ports.clock import Clock
 from reconciler.ports.power import FenceError, PowerOffReport, PowerState, SelfTest, Wanted, always
 from reconciler.pulse.disk_layout import (
     BLOCK,
-    MOST_SERVERS,
+    MAX_SERVERS,
     owner_of,
     pill_offset,
     promise_offset,
@@ -212,7 +212,7 @@ class _Disk:
 
     def promise(self) -> dict[str, Any]:
         """Return the server's latest promise. Raises `FenceError` if it never wrote one."""
-        numbers = range(MOST_SERVERS) if self._number is None else (self._number,)
+        numbers = range(MAX_SERVERS) if self._number is None else (self._number,)
         for number in numbers:
             note = read_note(self._read(promise_offset(number)))
             if note is not None and note.get("server") == self._settings.server:

@@ -46,10 +46,10 @@ from reconciler.ports.store import (
 ObeyMachine = Callable[[ActOnMachine | ForgetMachineActions], Awaitable[None]]
 """See `loops.machine.MachineActions.obey`."""
 
-TELL_S = 1.0
+STORE_REASON_TIMEOUT_S = 1.0
 """The timeout for storing the reason of a reset, in cases where the delay is safe."""
 
-LOOK_AGAIN_S = 1.0
+POWER_POLL_S = 1.0
 QUIET_S = 5.0
 """A decision is made again after this time, even if none of its inputs has changed."""
 RESET_AGAIN_S = 5.0
@@ -59,7 +59,7 @@ GROUPS_AT_ONCE = 50
 """More groups than this are planned in slices, between which the other loops run."""
 SLICE_S = 0.005
 BETWEEN_SLICES_S = 0.001
-LONGEST_REST_S = 0.05
+MAX_REST_S = 0.05
 
 
 async def _at_once(limit_s: float) -> None:
@@ -130,7 +130,7 @@ class LocalLoop:
                     elif isinstance(effect, ActOnMachine | ForgetMachineActions):
                         self._begin(effect)
                 await rest_after(self._state, took_s)
-            await until_next_look(self._state, self._wake, LOOK_AGAIN_S / 4)
+            await until_next_look(self._state, self._wake, POWER_POLL_S / 4)
 
     def _begin(self, effect: ActOnMachine | ForgetMachineActions) -> None:
         """Start an action on the machine, at most one at a time.
@@ -157,7 +157,7 @@ class LocalLoop:
             return
         state.events.emit("machine_reset", reason=reason)
         if effect.tell_first:
-            await self.until_stored(TELL_S)
+            await self.until_stored(STORE_REASON_TIMEOUT_S)
         try:
             await state.machine.reset(reason)
         except ResetRefused as error:
@@ -181,7 +181,7 @@ class CoordinationLoop:
             self._wake.clear()
             snapshot = None if self._quiet.lasts() else self._state.snapshot()
             if snapshot is None:
-                await until_next_look(self._state, self._wake, LOOK_AGAIN_S)
+                await until_next_look(self._state, self._wake, POWER_POLL_S)
                 continue
             if len(snapshot.specs.groups) <= GROUPS_AT_ONCE:
                 decision = decide(snapshot)
@@ -197,7 +197,7 @@ class CoordinationLoop:
             if follows_calmly(snapshot):
                 self._quiet.note(snapshot, decision)
             await rest_after(self._state, self._state.clock.now() - snapshot.now)
-            until = self._state.next_look(LOOK_AGAIN_S)
+            until = self._state.next_look(POWER_POLL_S)
             if decision.wake_at is not None:
                 until = min(until, max(0.0, decision.wake_at - self._state.clock.now()))
             await wait_for(self._state, self._wake, until)
@@ -339,7 +339,7 @@ async def rest_after(state: AgentState, took_s: float) -> None:
     Otherwise each of many groups that start would cause a round over all, at real-time priority.
     """
     if took_s and state.specs and len(state.specs.groups) > GROUPS_AT_ONCE:
-        await state.clock.sleep(min(4 * took_s, LONGEST_REST_S))
+        await state.clock.sleep(min(4 * took_s, MAX_REST_S))
 
 
 async def wait_for(state: AgentState, event: asyncio.Event, seconds: float) -> None:

@@ -12,7 +12,7 @@ from reconciler.ports.store import StoreError, Transaction, Unchanged
 
 ANSWER_S = 0.5
 AGAIN_S = 0.1
-LOOK_S = 1.0
+POLL_S = 1.0
 
 
 class ConfirmLoop:
@@ -32,7 +32,7 @@ class ConfirmLoop:
         while True:
             self._wake.clear()
             if not state.peers.view().asks:
-                await until_next_look(state, self._wake, LOOK_S)
+                await until_next_look(state, self._wake, POLL_S)
                 continue
             snapshot = state.snapshot()
             found = claims(snapshot, state.keys) if snapshot is not None else ()

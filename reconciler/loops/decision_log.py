@@ -20,7 +20,7 @@ DELAY_S = 1.0
 """Writing is delayed by this long, so that a failover gets the processor first."""
 
 PAUSE_S = 0.05
-MOST_WAITING = 64
+MAX_WAITING = 64
 
 _Kept = tuple[Snapshot, Decision, Sequence[Reason]]
 
@@ -30,7 +30,7 @@ class DecisionLog:
 
     def __init__(self, state_directory: Path, clock: Clock, version: str) -> None:
         self._directory, self._clock, self._version = state_directory, clock, version
-        self._waiting: deque[_Kept] = deque(maxlen=MOST_WAITING)
+        self._waiting: deque[_Kept] = deque(maxlen=MAX_WAITING)
         self._wake = asyncio.Event()
 
     def note(self, snapshot: Snapshot, decision: Decision) -> Callable[[Sequence[Reason]], None]:

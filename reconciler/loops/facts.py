@@ -10,7 +10,7 @@ from specs.server import DEFAULT_WATCHDOG
 FIRST_S = 3.0
 AGAIN_S = 30.0
 EVERY_S = 300.0
-MEMBER_LOOK_S = 10.0
+MEMBER_POLL_S = 10.0
 STORE_TRIES = 5
 DAY_S = 86400.0
 EXPIRY_WARNING_DAYS = 30
@@ -44,7 +44,7 @@ class FactsLoop:
             # After a rolling step, `doctor` must not go on asking for it for minutes.
             end = state.clock.now() + state.jitter(pause)
             while (left := end - state.clock.now()) > 0 and member == self._gauges.store_member():
-                await state.clock.sleep(min(left, MEMBER_LOOK_S))
+                await state.clock.sleep(min(left, MEMBER_POLL_S))
 
     def warn_of_expiry(self) -> None:
         for name, until_wall in self._gauges.certificates().items():

@@ -12,7 +12,7 @@ from reconciler.ports.clock import Clock
 from reconciler.ports.driver import ResourceError, ResourceState
 
 GRACE_S = 30.0
-LOOK_EVERY_S = 5.0
+POLL_INTERVAL_S = 5.0
 
 
 async def kill_without_storage(
@@ -23,7 +23,7 @@ async def kill_without_storage(
     Runs beside the stop until it is cancelled. With any healthy storage left, the workload may
     still be saving data there, and keeps its own timeout.
     """
-    await clock.sleep(LOOK_EVERY_S)  # most stops end before this
+    await clock.sleep(POLL_INTERVAL_S)  # most stops end before this
     slot = slots[name]
     try:
         needed = prerequisites([name], {n: each.resource for n, each in slots.items()})
@@ -42,4 +42,4 @@ async def kill_without_storage(
         elif clock.now() - since >= GRACE_S:
             await slot.kill(epoch, f"it did not stop within {GRACE_S:g} s after its storage failed")
             since = None
-        await clock.sleep(LOOK_EVERY_S)
+        await clock.sleep(POLL_INTERVAL_S)

@@ -196,7 +196,7 @@ class FenceLoop:
             device = self._device(intent.victim, intent.level, guid)
             right = RightToFence(state, intent)
             if intent.reason == FenceReason.DRILL and guid is None:
-                await right.while_it_lasts(self._look_first(device, effect))
+                await right.while_it_lasts(self._check_device_first(device, effect))
             work = device.power_off(effect.valid_until, self._boots(intent), right.check)
             report = await right.while_it_lasts(work)
         except FenceError as error:
@@ -235,7 +235,7 @@ class FenceLoop:
         )
         return outcome, detail, report.guid
 
-    async def _look_first(self, device: FenceDevice, effect: ExecuteFence) -> None:
+    async def _check_device_first(self, device: FenceDevice, effect: ExecuteFence) -> None:
         """Check the device before a drill, so that no command reaches another server's machine.
 
         A device with a known GUID compares the GUID itself. Raises `FenceError`.

@@ -13,7 +13,7 @@ from reconciler.loops.state import AgentState
 from reconciler.plugin import ResourceType
 from specs.resource import Resource
 
-LOOK_EVERY_S = 5.0
+POLL_INTERVAL_S = 5.0
 UNFOLLOW_TIMEOUT_S = 10.0
 
 
@@ -50,7 +50,7 @@ class FollowLoop:
                     self._revision = snapshot.specs.revision
                     await self._compare(self._wanted(snapshot))
                 wake = self._wake if self._tasks else self._new_specs
-                await until_next_look(self._state, wake, LOOK_EVERY_S)
+                await until_next_look(self._state, wake, POLL_INTERVAL_S)
         finally:
             for _, task in self._tasks.values():
                 task.cancel()

@@ -7,7 +7,7 @@ from reconciler.loops.resource_slot import ResourceSlot
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import Observation
 
-LOOK_S = 0.05
+POLL_S = 0.05
 END_S = 2.0
 
 
@@ -29,7 +29,7 @@ class GroupFreeze:
 
     async def until_thawed(self) -> None:
         while self.is_on:
-            await self._state.clock.sleep(LOOK_S)
+            await self._state.clock.sleep(POLL_S)
 
     async def look_at(self, slot: ResourceSlot) -> Observation:
         """Observe a resource, but never during a freeze.
@@ -45,7 +45,7 @@ class GroupFreeze:
                 return observation
             # The next check must begin after the thaw; an immediate one would be discarded
             # repeatedly.
-            await self._state.clock.sleep(LOOK_S)
+            await self._state.clock.sleep(POLL_S)
 
     async def end(self) -> None:
         """Kill the frozen programs before a stop.
@@ -55,4 +55,4 @@ class GroupFreeze:
         until = self._state.clock.now() + END_S
         while self.is_on and self._state.clock.now() < until:
             self._state.peers.end_frozen((self._group,))
-            await self._state.clock.sleep(LOOK_S)
+            await self._state.clock.sleep(POLL_S)

@@ -223,7 +223,7 @@ class GroupRunner:
                     continue
                 if has_waited and self._why_not(want.epoch) is None:
                     has_waited = False
-                    await self._look_again()
+                    await self._recheck()
                     continue
                 # Remember which request was brought up: a newer one ends the watch below.
                 current, revision = self._want, self._revision
@@ -412,7 +412,7 @@ class GroupRunner:
             if changed and await self._deviates(changed.pop(0)):
                 return
 
-    async def _look_again(self) -> None:
+    async def _recheck(self) -> None:
         """Recheck the resources that were up before a wait, so that none starts on a failed one."""
         for name in [name for name, slot in self.slots.items() if slot.is_up]:
             if self._why_not(self._epoch) is not None or await self._deviates(name):

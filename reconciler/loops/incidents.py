@@ -7,7 +7,7 @@ from reconciler.decide.snapshot import Snapshot
 from reconciler.loops.act import until_next_look
 from reconciler.loops.state import AgentState
 
-LOOK_EVERY_S = 5.0
+POLL_INTERVAL_S = 5.0
 PATH_LOST_S = 10.0
 """A shorter loss is not worth a notification, such as a link that renegotiates."""
 
@@ -30,7 +30,7 @@ class IncidentLoop:
         while True:
             self._wake.clear()
             self.check()
-            await until_next_look(self._state, self._wake, LOOK_EVERY_S)
+            await until_next_look(self._state, self._wake, POLL_INTERVAL_S)
 
     def check(self) -> None:
         if (snapshot := self._state.snapshot()) is None:

@@ -26,7 +26,7 @@ GATHER_S = 0.1
 LATE_AFTER_MISSES = 2
 STEADY_AFTER_S = 60.0
 FORGET_AFTER_S = 3600.0
-MOST_DOUBLINGS = 5
+MAX_DOUBLINGS = 5
 
 
 @dataclass(slots=True)
@@ -53,7 +53,7 @@ class History:
             self.contact, self.out_since, self.due = Contact.MISSING, None, float("inf")
 
     def works(self, now: float, limit_s: float) -> None:
-        factor = 2 ** min(max(self.losses - 1, 0), MOST_DOUBLINGS)
+        factor = 2 ** min(max(self.losses - 1, 0), MAX_DOUBLINGS)
         steady_after_s = max(STEADY_AFTER_S, limit_s) * factor
         # A short interruption counts only while the link is not yet trusted after an earlier loss.
         is_probation = (self.out_since or now) < self.back_since + steady_after_s

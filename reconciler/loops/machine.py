@@ -21,7 +21,7 @@ LEAVE_S = 20.0
 EVENTS_LEAVE_S = 0.5
 """The time allowed for events to reach the store, so that the reason can be read later."""
 
-_LOOK_S = 0.1
+_POLL_S = 0.1
 _REMEMBERED = 50
 
 
@@ -61,7 +61,7 @@ class MachineActions:
             state.events.emit("machine_action_taken", action=action, reason=reason)
             chosen = MachineAction(action)
             if chosen in IN_ORDER:
-                await self._give_groups_away(reason)
+                await self._evacuate(reason)
             await state.clock.sleep(EVENTS_LEAVE_S)
             await self._end(chosen, reason)
         finally:
@@ -78,7 +78,7 @@ class MachineActions:
         self._state.wake()
         return True
 
-    async def _give_groups_away(self, reason: str) -> None:
+    async def _evacuate(self, reason: str) -> None:
         """Drain this server for the current boot, as a graceful shutdown does.
 
         It accepts no new groups, and evacuates its own.
@@ -88,7 +88,7 @@ class MachineActions:
         await ask(state, OperationKind.DRAIN, f"server/{state.me}", name, reason, state.boot_id)
         end = state.clock.now() + LEAVE_S
         while self._runs_something() and state.clock.now() < end:
-            await state.clock.sleep(_LOOK_S)
+            await state.clock.sleep(_POLL_S)
 
     def _runs_something(self) -> bool:
         return any(group.phase is not Phase.OFFLINE for group in self._state.local_groups.values())

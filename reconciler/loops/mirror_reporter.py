@@ -22,7 +22,7 @@ from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import STATE_DIRECTORY, DiskBindings, EngineView, Mirrors
 from specs.scalars import format_size
 
-LOOK_EVERY_S = 1.0
+POLL_INTERVAL_S = 1.0
 WITHOUT_ANY_S = 5.0
 AS_OF_STEP_S = 5.0
 """Precision of the reported age of an asynchronous copy. Each step costs a write to the store."""
@@ -82,7 +82,7 @@ class MirrorReporter:
 
     async def _rest(self, names: tuple[str, ...]) -> None:
         """Wait until the next poll is due, or until there is a request."""
-        deadline = self._state.clock.now() + LOOK_EVERY_S
+        deadline = self._state.clock.now() + POLL_INTERVAL_S
         while (left := deadline - self._state.clock.now()) > 0:
             await wait_for(self._state, self._wake, left)
             self._wake.clear()
@@ -195,7 +195,7 @@ class MirrorReporter:
             return MirrorStatus(**common, engine=False, problem=why or "its engine does not run")
         fields = side(view)
         if fields["as_of_wall"] is None:
-            fields["as_of_wall"] = self._last_whole(name, view)
+            fields["as_of_wall"] = self._last_in_sync(name, view)
         return MirrorStatus(**common, **fields)
 
     def _seen(self, snapshot: Snapshot, status: MirrorStatus, seen: Seen) -> MirrorStatus:
@@ -220,7 +220,7 @@ class MirrorReporter:
             fields["at_rest"] = True
         return status.model_copy(update=fields)
 
-    def _last_whole(self, name: str, view: EngineView) -> float | None:
+    def _last_in_sync(self, name: str, view: EngineView) -> float | None:
         """Return when a side that is no longer connected was last seen with all data, or None."""
         if view.serves or view.header.fresh:
             self._whole.pop(name, None)

@@ -29,12 +29,12 @@ from reconciler.ports.probes import ProbeUnavailable, Sample
 from specs.monitor import Monitor
 from specs.scalars import format_duration
 
-LOOK_EVERY_S = 1.0
+POLL_INTERVAL_S = 1.0
 GRACE_S = 15.0
 """Extra time beyond the probe's own timeout, which is enforced where the probe runs."""
 
 STORE_WAIT_S = 5.0
-RETELL_S = 60.0
+REPUBLISH_S = 60.0
 """How often a status that differs only in its times is stored."""
 
 WOKEN_GAP_S = 0.25
@@ -128,12 +128,12 @@ class MonitorRun:
             if since is None:
                 self._grace_began = None
                 self._note_offline()
-                await clock.sleep(self._state.next_look(LOOK_EVERY_S))
+                await clock.sleep(self._state.next_look(POLL_INTERVAL_S))
                 continue
             due = max(self._not_before, since + self._delay_s)
             if clock.now() >= due:
                 return since
-            await clock.sleep(min(due - clock.now(), LOOK_EVERY_S))
+            await clock.sleep(min(due - clock.now(), POLL_INTERVAL_S))
 
     async def _pause(self, sample: Sample, began: float, until: float, since: float) -> bool:
         """Wait until the next probe, or until the companion has stopped or restarted.
@@ -148,7 +148,7 @@ class MonitorRun:
                     await clock.sleep(max(0.0, min(began + WOKEN_GAP_S, until) - clock.now()))
                     return clock.now() < until
                 self._alarm.clear()
-                look_s = self._state.next_look(LOOK_EVERY_S)
+                look_s = self._state.next_look(POLL_INTERVAL_S)
                 await wait_for(self._state, self._alarm, min(until - clock.now(), look_s))
         finally:
             if watch is not None:
@@ -412,7 +412,7 @@ class MonitorRun:
         times = {"probed_wall": new.probed_wall, "took_ms": new.took_ms, "output": new.output}
         if shown is not None and shown.model_copy(update={**times, "reason": new.reason}) == new:
             quiet = new.state is MonitorState.HEALTHY or shown.reason == new.reason
-            gap_s = LOOK_EVERY_S if self._is_awaited() else RETELL_S
+            gap_s = POLL_INTERVAL_S if self._is_awaited() else REPUBLISH_S
             if quiet and abs(new.probed_wall - shown.probed_wall) < gap_s:
                 return
         self._state.monitors[self.name] = new

@@ -16,7 +16,7 @@ from reconciler.loops.state import AgentState
 from reconciler.ports.probes import Sample
 from specs.monitor import Monitor
 
-LOOK_EVERY_S = 1.0
+POLL_INTERVAL_S = 1.0
 BATCH, BATCH_GAP_S = 10, 0.2
 """Monitors begin in batches: hundreds of probes at once would use up a service's connections."""
 
@@ -48,7 +48,7 @@ class MonitorLoop:
         try:
             while True:
                 self._follow_specs()
-                await self._state.clock.sleep(self._state.next_look(LOOK_EVERY_S))
+                await self._state.clock.sleep(self._state.next_look(POLL_INTERVAL_S))
         finally:
             tasks = [task for _, task in self._tasks.values()]
             for task in tasks:

@@ -25,8 +25,8 @@ from reconciler.ports.store import Put, StoreError, Transaction, Unchanged
 from reconciler.resources._program import ended
 from specs.program import DEFAULT_PATH
 
-LOOK_S = 0.5
-FAREWELL_S = 2.0
+POLL_S = 0.5
+LAST_WRITES_S = 2.0
 """Time for the last records to reach everybody, before the store may lose its quorum."""
 
 ShutDown = Callable[[bool], Awaitable[None]]
@@ -64,7 +64,7 @@ class ProcedureLoop:
                 self._problem = "the command was not started, because the cluster has changed"
             except HostError as error:
                 self._problem = str(error)
-            await wait_for(state, self._wake, LOOK_S)
+            await wait_for(state, self._wake, POLL_S)
 
     async def _take_turn(self) -> None:
         snapshot = self._state.snapshot()
@@ -143,7 +143,7 @@ class ProcedureLoop:
         state = self._state
         await self._require_idle()
         state.events.emit("server_shuts_down", reboot=procedure.reboot, who=procedure.who)
-        await state.clock.sleep(FAREWELL_S)
+        await state.clock.sleep(LAST_WRITES_S)
         if self._may_begin(procedure):
             self._is_ending = True
             await self._shut_down(procedure.reboot)

@@ -39,7 +39,7 @@ from specs.cluster import Timing
 from specs.server import WatchdogSpec
 
 KILL_LIST_EVERY_S = 1.0
-KEYS_LOOK_S = 1.0
+KEYS_POLL_S = 1.0
 ANNOUNCED_AFTER_S = (0.0, 0.05, 0.2)
 
 
@@ -78,7 +78,7 @@ class PulseSetup:
         """Reconfigure the heartbeat daemon whenever the cluster's key file is replaced."""
         path, seen = self._config.cluster_key_file, (0, 0)
         while True:
-            await self._state.clock.sleep(self._state.next_look(KEYS_LOOK_S))
+            await self._state.clock.sleep(self._state.next_look(KEYS_POLL_S))
             specs = self._state.specs
             try:
                 entry = path.stat()

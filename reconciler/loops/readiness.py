@@ -28,17 +28,17 @@ from reconciler.ports.host import HostError
 from reconciler.ports.inventory import StartCheck
 from specs.resource import Resource
 
-LOOK_EVERY_S = 20.0
+POLL_INTERVAL_S = 20.0
 """The interval for polling the paths that the last results depend on."""
 
 COMPARE_EVERY_S = 2.0
 """The polling interval until a start has shown which server's user IDs fit the files."""
 
-ANEW_S = 300.0
+RECHECK_ALL_S = 300.0
 """Everything is checked again after about this time, whether a path has changed or not."""
 
 AT_ONCE = 4
-LOOKS_AT_ONCE = 32
+MAX_PARALLEL_CHECKS = 32
 """The maximum number of concurrent checks that run no program; they share one process."""
 TIMEOUT_S = 15.0
 
@@ -91,7 +91,7 @@ class ReadinessLoop:
         self._read, self._publish = read, publish
         self._wake = state.new_spec_wake()
         state.on_inquiry = self._wake.set
-        state.on_update, self._is_outdated = self._check_anew, False
+        state.on_update, self._is_outdated = self._recheck, False
         self._known: dict[str, _Known] = {}
         self._stamps: dict[str, str] = {}
         self._answers: dict[str, _Answer] = {}
@@ -100,9 +100,9 @@ class ReadinessLoop:
         self._failing: dict[str, str] = {}
         self._databases = DatabaseFiles(state, checks.files_outside)
         self._free = asyncio.Semaphore(AT_ONCE)
-        self._free_to_look = asyncio.Semaphore(LOOKS_AT_ONCE)
+        self._free_to_look = asyncio.Semaphore(MAX_PARALLEL_CHECKS)
 
-    def _check_anew(self) -> None:
+    def _recheck(self) -> None:
         self._is_outdated = True
         self._wake.set()
 
@@ -118,9 +118,9 @@ class ReadinessLoop:
             if specs is not None and (clock.now() >= due or specs.revision != revision):
                 await self._look(specs)
                 await self._databases.look(specs)
-                due, revision = clock.now() + LOOK_EVERY_S, specs.revision
+                due, revision = clock.now() + POLL_INTERVAL_S, specs.revision
             self._report(specs)
-            pause_s = COMPARE_EVERY_S if self._awaits_start else LOOK_EVERY_S
+            pause_s = COMPARE_EVERY_S if self._awaits_start else POLL_INTERVAL_S
             await wait_for(self._state, self._wake, pause_s)
 
     # -- what is applied -----------------------------------------------------------------------
@@ -138,7 +138,7 @@ class ReadinessLoop:
         for resource, found in zip(due, await self._ask_all(due, mounted), strict=True):
             if found is not None:
                 # Spread the next checks over time.
-                until = self._state.clock.now() + self._state.jitter(ANEW_S)
+                until = self._state.clock.now() + self._state.jitter(RECHECK_ALL_S)
                 self._known[resource.metadata.name] = _Known(resource, found, until)
         await self._note_new_paths()
 

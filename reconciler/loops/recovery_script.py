@@ -18,7 +18,7 @@ from reconciler.ports.probes import ProbeUnavailable, Sample
 from specs.monitor import MonitorSpec
 from specs.script import Script
 
-LOOK_EVERY_S = 0.2
+POLL_INTERVAL_S = 0.2
 RESTART_LIMIT_S = 900.0
 """After this time, a restart no longer keeps other operations waiting."""
 
@@ -43,7 +43,7 @@ async def run_script(
     )
     try:
         while not running.done():
-            timer = asyncio.ensure_future(state.clock.sleep(LOOK_EVERY_S))
+            timer = asyncio.ensure_future(state.clock.sleep(POLL_INTERVAL_S))
             await asyncio.wait({running, timer}, return_when=asyncio.FIRST_COMPLETED)
             timer.cancel()
             if not running.done() and (why := must_end(state, status, spec)):
@@ -81,7 +81,7 @@ async def until_restarted(
         here = [runners()[group] for group in status.recovering_groups if group in runners()]
         if all(r.is_settled or r.failure or r.stuck or r.phase is Phase.OFFLINE for r in here):
             return
-        await state.clock.sleep(LOOK_EVERY_S)
+        await state.clock.sleep(POLL_INTERVAL_S)
 
 
 def recovery_variables(

@@ -23,7 +23,7 @@ from specs.resource import DriftRule, Resource
 
 RETRY_PAUSE_S = 0.2
 OBSERVE_EVERY_S = 10.0
-LOOKS_PER_WAIT = 6
+CHECKS_PER_WAIT = 6
 """While healthy, change listeners are kept for this many checks; they cost more than a check."""
 UNKNOWN_PAUSE_S = 0.5
 HOLDS_S = 1.0
@@ -313,9 +313,9 @@ async def first_change(
     timer = asyncio.ensure_future(state.clock.sleep(OBSERVE_EVERY_S))
     others: list[asyncio.Future[Any]] = [*alarmed, timer]
     try:
-        for look in range(1, LOOKS_PER_WAIT + 1):
+        for look in range(1, CHECKS_PER_WAIT + 1):
             done, _ = await asyncio.wait({*waiters, *others}, return_when=asyncio.FIRST_COMPLETED)
-            if done != {timer} or look == LOOKS_PER_WAIT or not is_calm():
+            if done != {timer} or look == CHECKS_PER_WAIT or not is_calm():
                 break
             if found := await _first_deviating(slots):
                 return found

@@ -16,7 +16,7 @@ from reconciler.ports.store import Put, StoreError, Transaction, Unchanged
 from specs.guid import same_guid
 
 TEST_EVERY_S = 300.0
-LOOK_S = 3.0
+POLL_S = 3.0
 WRITES = 3
 """The number of attempts to store a result, because several agents may write it at once."""
 
@@ -39,7 +39,7 @@ class SelfTests:
         """
         state = self._state
         while True:
-            await state.clock.sleep(state.jitter(LOOK_S))
+            await state.clock.sleep(state.jitter(POLL_S))
             servers = near(state.specs, state.me, state.specs.servers) if state.specs else []
             known = {(name, level) for name in servers for level in range(len(self._levels(name)))}
             for gone in set(self.results) - known:

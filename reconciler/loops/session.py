@@ -37,7 +37,7 @@ RETRY_S = 0.3
 REREAD_S = 30.0  # there are many records, and all servers read them at the same time
 REMEMBER_EVERY_S = 10.0
 WATCHDOG_WAIT_S = 2.0
-WATCHDOG_LOOK_S = 0.05
+WATCHDOG_POLL_S = 0.05
 
 
 class SessionLoop:
@@ -85,7 +85,7 @@ class SessionLoop:
             await state.clock.sleep(state.jitter(RETRY_S))
             return
         if waits_for_watchdog(snapshot, state.clock.now() - state.started_at):
-            await state.clock.sleep(WATCHDOG_LOOK_S)
+            await state.clock.sleep(WATCHDOG_POLL_S)
             return
         timing = snapshot.specs.timing
         proof = await state.store.grant(timing.session_ttl)

@@ -34,8 +34,8 @@ SILENT_S = 60.0
 """A sidecar that sends nothing for this long is killed. Normally it asks every few seconds."""
 
 SETTLE_S = 0.1
-LOOK_S = 1.0
-LONGEST_PAUSE_S = 60.0
+POLL_S = 1.0
+MAX_BACKOFF_S = 60.0
 UNSTORED_AFTER_S = 3.0
 _DEAD = (Standing.FENCED, Standing.OFFLINE)
 
@@ -124,8 +124,8 @@ class Sidecars:
                 first = errors.exceptions[0]
                 reason = "it hung" if isinstance(first, TimeoutError) else str(first)[:300]
                 self._state.events.emit("sidecar_ended", process=module, reason=reason)
-            was_steady = clock.now() - began > LONGEST_PAUSE_S
-            pause = 0.0 if was_steady else min(2 * pause + 0.5, LONGEST_PAUSE_S)
+            was_steady = clock.now() - began > MAX_BACKOFF_S
+            pause = 0.0 if was_steady else min(2 * pause + 0.5, MAX_BACKOFF_S)
             await clock.sleep(pause)
 
     async def _attend(self, module: str, wake: asyncio.Event) -> None:
@@ -182,7 +182,7 @@ class Sidecars:
             await writer.drain()
             if module == WEB:
                 await self._save_listeners()
-            await wait_for(self._state, wake, LOOK_S)
+            await wait_for(self._state, wake, POLL_S)
             await self._state.clock.sleep(SETTLE_S)
 
     async def _save_listeners(self) -> None:

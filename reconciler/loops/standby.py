@@ -20,7 +20,7 @@ from reconciler.ports.probes import ProbeUnavailable, Sample
 from specs.resource import Resource
 
 AT_ONCE = 4
-LOOK_EVERY_S = 1.0
+POLL_INTERVAL_S = 1.0
 
 
 class StandbyLoop:
@@ -49,7 +49,7 @@ class StandbyLoop:
                     self._look(self._state.snapshot())
                 self._first = self._first and self._state.specs is None
                 wake = self._wake if busy else self._new_specs
-                await until_next_look(self._state, wake, LOOK_EVERY_S)
+                await until_next_look(self._state, wake, POLL_INTERVAL_S)
         finally:
             for task in self._tasks.values():
                 task.cancel()

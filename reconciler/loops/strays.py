@@ -127,11 +127,11 @@ class StrayLoop:
                 group.cause = cause
                 group.task = tasks.create_task(self._sweep(snapshot.specs, name, group, pause))
             elif not is_busy and snapshot.now >= group.cheap_due:
-                group.task = tasks.create_task(self._glance(snapshot.specs, name, group))
+                group.task = tasks.create_task(self._quick_check(snapshot.specs, name, group))
         self._pause_revision = min(checked)
         self._publish()
 
-    async def _glance(self, specs: Specs, name: str, group: _Group) -> None:
+    async def _quick_check(self, specs: Specs, name: str, group: _Group) -> None:
         """Run only the cheap checks. A new finding triggers a check of the whole group."""
         group.cheap_due, before = self._state.clock.now() + INTERVAL_S * 0.9, set(group.found)
         for each, resource in specs.resources_of(name).items():

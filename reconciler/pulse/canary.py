@@ -56,7 +56,7 @@ class Canary:
         except OSError:
             return False
         if self._pid == 0:
-            _sing(theirs)
+            _report_alive(theirs)
         os.close(theirs)
         return True
 
@@ -89,7 +89,7 @@ class Canary:
         self._pid, self._pipe = 0, -1
 
 
-def _sing(pipe: int) -> NoReturn:
+def _report_alive(pipe: int) -> NoReturn:
     """Report regularly, in the child process. It keeps only the pipe, and ends with its parent."""
     try:
         ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)

@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 
 RETRY_S = 1.0
-LONGEST_HOLD_S = 4 * 3600.0
+MAX_HOLD_S = 4 * 3600.0
 
 
 class Policy(StrEnum):

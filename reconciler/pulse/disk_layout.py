@@ -23,9 +23,9 @@ from typing import Any
 
 BLOCK = 4096
 SLOT = 4 * BLOCK
-MOST_SERVERS = 32
-_MAILBOX = BLOCK + MOST_SERVERS * SLOT
-SIZE = _MAILBOX + 2 * MOST_SERVERS * BLOCK
+MAX_SERVERS = 32
+_MAILBOX = BLOCK + MAX_SERVERS * SLOT
+SIZE = _MAILBOX + 2 * MAX_SERVERS * BLOCK
 _MAGIC = b"clusterctl heartbeat disk 1\n"
 _COUNT = struct.Struct(">H")
 _DIGEST = 32
@@ -46,8 +46,8 @@ def owner_of(block: bytes) -> str | None:
 
 def slot_offset(number: int) -> int:
     """Return the offset of a server's slot. Raises `ValueError` if there is no such slot."""
-    if not 0 <= number < MOST_SERVERS:
-        raise ValueError(f"a heartbeat disk has room for {MOST_SERVERS} servers")
+    if not 0 <= number < MAX_SERVERS:
+        raise ValueError(f"a heartbeat disk has room for {MAX_SERVERS} servers")
     return BLOCK + number * SLOT
 
 

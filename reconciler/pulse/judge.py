@@ -180,7 +180,7 @@ class Judge:
         if peer:
             if heard.refused is None:
                 peer.usual[path] = content
-            peer.usual = {name: one for name, one in peer.usual.items() if _is_no_news(peer, one)}
+            peer.usual = {name: one for name, one in peer.usual.items() if _is_unchanged(peer, one)}
         return heard
 
     def hear(self, beat: Heartbeat, path: str, at: float) -> Heard:
@@ -241,7 +241,7 @@ class Judge:
         self._dirty = True
 
     def _take_report(self, peer: Peer, beat: Heartbeat) -> None:
-        if not _is_no_news(peer, beat):
+        if not _is_unchanged(peer, beat):
             peer.silent_there, peer.suspect_there = beat.silent, beat.suspect
             peer.store, peer.agent_alive, peer.expects = beat.store, beat.agent_alive, beat.expects
             peer.generation = beat.generation
@@ -442,7 +442,7 @@ class Judge:
         )
 
 
-def _is_no_news(peer: Peer, beat: Heartbeat) -> bool:
+def _is_unchanged(peer: Peer, beat: Heartbeat) -> bool:
     """Return whether the heartbeat carries no new information about its sender."""
     return (
         beat.start == peer.start == peer.claimed_start

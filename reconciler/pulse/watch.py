@@ -84,7 +84,7 @@ class DeadMan:
         """
         if not hold:
             raise ValueError("stretch: the hold has no name")
-        until = min(until, now + deadman.LONGEST_HOLD_S)
+        until = min(until, now + deadman.MAX_HOLD_S)
         if hold == self._stretch:
             until = min(until, self._stretched_until)
         self._stretch, self._stretched_until = hold, until
@@ -318,7 +318,7 @@ class DeadMan:
         self.promises = {str(path): (int(s), float(at)) for path, (s, at) in told}
         self._stretch = str(content.get("stretch", ""))
         until = float(content.get("stretched_until", 0.0))
-        self._stretched_until = min(until, now + deadman.LONGEST_HOLD_S)
+        self._stretched_until = min(until, now + deadman.MAX_HOLD_S)
 
 
 def _policy(entry: Mapping[str, Any]) -> Policy:

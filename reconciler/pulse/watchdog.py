@@ -35,12 +35,12 @@ For iTCO_wdt this is so if TCO SMIs are off, which no program can find out.
 """
 _LONGER_BY = 16  # seconds above the wanted timeout to try before the driver's own is used
 _FEEDS_PER_TIMEOUT = 5
-_LONGEST_PAUSE_S = 0.5  # time since the last feeding shortens the stall that can be survived
+_MAX_FEED_INTERVAL_S = 0.5  # time since the last feeding shortens the stall that can be survived
 
 
 def feed_pause_s(timeout: float) -> float:
     """Return the time between two feedings of a device with this timeout."""
-    return min(timeout / _FEEDS_PER_TIMEOUT, _LONGEST_PAUSE_S)
+    return min(timeout / _FEEDS_PER_TIMEOUT, _MAX_FEED_INTERVAL_S)
 
 
 class WatchdogDevice(Protocol):

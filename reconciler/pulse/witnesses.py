@@ -33,7 +33,7 @@ def unheard_at(listed_since: Iterable[float], servers: int) -> float | None:
 
 
 @dataclass(frozen=True, slots=True)
-class _Testimony:
+class _PeerReport:
     """A sender's newest heartbeat, and since when it has listed each server without a break."""
 
     start: str
@@ -46,7 +46,7 @@ class Witnesses:
     """Tracks which servers each server, including this one, lists as silent."""
 
     def __init__(self) -> None:
-        self._of: dict[str, _Testimony] = {}
+        self._of: dict[str, _PeerReport] = {}
 
     def note(
         self, sender: str, beat: tuple[str, int], silent: frozenset[str], at: float, span: float
@@ -64,7 +64,7 @@ class Witnesses:
                 since = known.since
         if since.keys() != silent:
             since = {name: since.get(name, at) for name in silent}
-        self._of[sender] = _Testimony(start, sequence, at, since)
+        self._of[sender] = _PeerReport(start, sequence, at, since)
 
     def unheard_since(self, servers: frozenset[str], heard_after: float) -> dict[str, float]:
         """Return `unheard_at` by server, from the witnesses heard after `heard_after`."""

@@ -32,7 +32,7 @@ class Refused(Exception):
     """Nothing was started. The message goes to the agent."""
 
 
-def _words(control: socket.socket) -> Iterator[dict[str, Any]]:
+def _messages(control: socket.socket) -> Iterator[dict[str, Any]]:
     """Yield the agent's messages. End this process if the agent is gone or gave up."""
     lines = json_lines.LineBuffer(JOB_LIMIT)
     while data := control.recv(CHUNK):
@@ -121,7 +121,7 @@ def main() -> NoReturn:
     wake = _detach()
     holder: Holder | None = None
     with socket.socket(fileno=CONTROL) as control:
-        words = _words(control)
+        words = _messages(control)
         while "load" in (word := next(words)):
             launch.read_ahead(*word["load"])
             json_lines.try_send(control, {"loaded": True})

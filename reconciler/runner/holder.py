@@ -22,7 +22,7 @@ CLIENT_LIMIT = 64
 LINE_LIMIT = 1 << 20
 _KILL_PAUSE_S = 0.01
 _DEFAULT_GRACE_S = 20.0
-_LOOK_S = 0.5
+_POLL_S = 0.5
 _LATE_S = 0.25
 
 
@@ -144,7 +144,7 @@ class Holder:
             return _KILL_PAUSE_S * 1000
         now = time.monotonic()
         until = self.stop.patience if now < self.stop.patience else self.stop.deadline
-        return min(max(0.0, until - now), _LOOK_S) * 1000 + 1
+        return min(max(0.0, until - now), _POLL_S) * 1000 + 1
 
     @property
     def _is_clearing(self) -> bool:

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from reconciler.decide.operations.prepared_moves import LONGEST_WAIT_S
+from reconciler.decide.operations.prepared_moves import MAX_WAIT_S
 from reconciler.decide.records import OperationKind
 from tests.support.simulator.cluster import SimCluster
 from tests.support.simulator.play import never, play, until
@@ -23,7 +23,7 @@ def test_the_owner_serves_while_the_target_prepares_but_not_for_ever(
         await all_up(cluster)
         monkeypatch.setattr(SimDriver, "prepare", lambda _: asyncio.sleep(takes_s))
         cluster.operate(OperationKind.MOVE, "group/a", "n3")
-        await never(cluster, has_begun, "an early stop", for_s=min(takes_s, LONGEST_WAIT_S) - 0.1)
+        await never(cluster, has_begun, "an early stop", for_s=min(takes_s, MAX_WAIT_S) - 0.1)
         await until(cluster, has_begun, "the owner is asked to stop", within_s=0.3)
         await until(cluster, lambda: runs_on(cluster, "n3"), "a on n3")
 

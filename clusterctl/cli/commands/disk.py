@@ -16,7 +16,7 @@ from clusterctl.client.failure import Failure
 from reconciler.adapters.linux.blank import first_trace
 from reconciler.pulse.disk_layout import (
     BLOCK,
-    MOST_SERVERS,
+    MAX_SERVERS,
     SIZE,
     SLOT,
     header,
@@ -59,7 +59,7 @@ def prepare(cli: CliContext, device: str, said: str | None) -> ExitCode:
             text = f"refused: {device} is {what}. Overwrite it with --erase {device}"
             raise Failure(text, ExitCode.REFUSED)
         empty = mmap.mmap(-1, SLOT)
-        for number in range(MOST_SERVERS):
+        for number in range(MAX_SERVERS):
             os.pwritev(descriptor, [empty], slot_offset(number))
         first = mmap.mmap(-1, BLOCK)
         first[:] = header(cluster)
@@ -78,7 +78,7 @@ def show(device: str, output: str) -> ExitCode:
         cluster = owner_of(_read(descriptor, 0, BLOCK))
         used = []
         if cluster is not None:
-            slots = range(MOST_SERVERS)
+            slots = range(MAX_SERVERS)
             used = [n for n in slots if unpack(_read(descriptor, slot_offset(n), SLOT))]
     if output == "json":
         click.echo(json.dumps({"device": device, "cluster": cluster, "slots": used}))

@@ -21,7 +21,7 @@ from clusterctl.text.style import Style
 from clusterctl.text.table import clean
 from clusterctl.views.cluster_state import read_cluster_state
 from clusterctl.views.logs import KINDS, query_about
-from reconciler.decide.records.logs import MOST_LINES, LogBatch, LogQuery
+from reconciler.decide.records.logs import MAX_LINES, LogBatch, LogQuery
 
 DEFAULT_LINES = 100
 
@@ -32,9 +32,9 @@ DEFAULT_LINES = 100
 @click.option(
     "-n",
     "--tail",
-    type=click.IntRange(0, MOST_LINES),
+    type=click.IntRange(0, MAX_LINES),
     metavar="LINES",
-    help=f"Show only the last lines (default {DEFAULT_LINES}; with --since, {MOST_LINES}).",
+    help=f"Show only the last lines (default {DEFAULT_LINES}; with --since, {MAX_LINES}).",
 )
 @click.option("--since", type=SECONDS, metavar="DURATION", help="Show only the last DURATION.")
 @click.option(
@@ -72,7 +72,7 @@ def command(
     if local and servers:
         raise click.UsageError("give either --local or --server")
     query = LogQuery(
-        lines=tail if tail is not None else DEFAULT_LINES if since is None else MOST_LINES,
+        lines=tail if tail is not None else DEFAULT_LINES if since is None else MAX_LINES,
         since_wall=cli.clock.wall() - since if since is not None else 0.0,
         follow=follow,
     )
@@ -105,8 +105,8 @@ async def _remote(
         async with asking(connection, servers, query_about(query, ref, cluster)) as answers:
             logs = await answers.first()
             show(replace(logs, lines=logs.lines[max(0, len(logs.lines) - query.lines) :]))
-            if query.lines == MOST_LINES <= len(logs.lines):
-                click.echo(f"only the last {MOST_LINES} lines are shown", err=True)
+            if query.lines == MAX_LINES <= len(logs.lines):
+                click.echo(f"only the last {MAX_LINES} lines are shown", err=True)
             while query.follow:
                 await cli.clock.sleep(HOLD_S / 5)
                 show(answers.take(HOLD_S))

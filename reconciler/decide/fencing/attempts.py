@@ -16,7 +16,7 @@ from reconciler.decide.snapshot import Snapshot
 
 RETRY_FIRST_S = 5.0
 RETRY_LAST_S = 300.0
-MOST_DOUBLINGS = 16
+MAX_DOUBLINGS = 16
 
 
 def executors(snapshot: Snapshot, victim: str) -> list[str]:
@@ -75,7 +75,7 @@ def retry_at(snapshot: Snapshot, victim: str) -> float:
     seen_at = snapshot.fences[victim].seen_at
     if failed % round_size:
         return seen_at
-    pause = RETRY_FIRST_S * 2.0 ** min(failed // round_size - 1, MOST_DOUBLINGS)
+    pause = RETRY_FIRST_S * 2.0 ** min(failed // round_size - 1, MAX_DOUBLINGS)
     return seen_at + min(RETRY_LAST_S, pause)
 
 

@@ -9,7 +9,7 @@ from specs.scalars import parse_duration
 
 PILL = "poison-pill"
 PILL_TIMEOUT_S = 60.0
-LONGEST_PILL_S = 300.0
+MAX_PILL_S = 300.0
 
 
 def levels_in_force(specs: Specs, server: str) -> tuple[dict[str, Any], ...]:
@@ -35,4 +35,4 @@ def levels_in_force(specs: Specs, server: str) -> tuple[dict[str, Any], ...]:
 def _prolonged(level: dict[str, Any], added_s: float) -> dict[str, Any]:
     written = level.get("timeout")
     timeout_s = PILL_TIMEOUT_S if written is None else parse_duration(str(written))
-    return {**level, "timeout": f"{math.ceil(min(LONGEST_PILL_S, timeout_s + added_s))}s"}
+    return {**level, "timeout": f"{math.ceil(min(MAX_PILL_S, timeout_s + added_s))}s"}

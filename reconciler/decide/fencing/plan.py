@@ -62,9 +62,9 @@ SPARE_S = 5.0
 CHALLENGE_LEAD_S = 1.0
 MEMBERS_FRESH_S = 1.0
 MEMBERS_ASK_S = 0.3
-LOOK_AGAIN_S = (0.2, 1.0)
+POWER_POLL_S = (0.2, 1.0)
 """The minimum and maximum interval for polling the power state of a silent server."""
-LAST_LOOK_S = 0.3
+LAST_POLL_S = 0.3
 """No poll starts this shortly before a fence, which would find the device's session in use."""
 
 
@@ -134,7 +134,7 @@ def suspicion(snapshot: Snapshot, server: str) -> Suspicion:
     return Suspicion.DEAD_OR_ISOLATED
 
 
-def _patient_until(snapshot: Snapshot, server: str) -> float:
+def _silence_deadline(snapshot: Snapshot, server: str) -> float:
     """Return when silence alone has lasted long enough for a fence."""
     since = silent_since(snapshot, server)
     return tolerated_until(snapshot, server, since, idle=not _may_run(snapshot, server))
@@ -147,16 +147,16 @@ def _is_due(snapshot: Snapshot, server: str) -> bool:
     wrong or the server is on again.
     """
     is_evident = reads_off(snapshot, server) and not failures(snapshot, server)
-    return is_evident or snapshot.now >= _patient_until(snapshot, server)
+    return is_evident or snapshot.now >= _silence_deadline(snapshot, server)
 
 
 def _prepare(snapshot: Snapshot, server: str) -> PrepareFence:
     """Open the session to the fence device, and poll the power state while that can save time."""
     whose = known(snapshot, server, boots_of(snapshot, server))
-    is_late = snapshot.now >= _patient_until(snapshot, server) - LAST_LOOK_S
+    is_late = snapshot.now >= _silence_deadline(snapshot, server) - LAST_POLL_S
     if is_late or reads_off(snapshot, server) or failures(snapshot, server):
         return PrepareFence(server, whose)
-    shortest, longest = LOOK_AGAIN_S
+    shortest, longest = POWER_POLL_S
     waited = snapshot.now - silent_since(snapshot, server)
     return PrepareFence(server, whose, min(longest, max(shortest, waited / 10)))
 
@@ -186,7 +186,7 @@ def challenge_writes(snapshot: Snapshot, keys: Keys, suspects: Sequence[str]) ->
     """Write a new challenge for each suspect that has none for this suspicion."""
     writes = []
     for server in suspects:
-        if _outstanding(snapshot, server) or _rests(snapshot, server):
+        if _outstanding(snapshot, server) or _is_backing_off(snapshot, server):
             continue
         if unreadable(snapshot, keys.challenge(server)) is not None:
             continue
@@ -205,7 +205,7 @@ def challenge_writes(snapshot: Snapshot, keys: Keys, suspects: Sequence[str]) ->
     return writes
 
 
-def _rests(snapshot: Snapshot, server: str) -> bool:
+def _is_backing_off(snapshot: Snapshot, server: str) -> bool:
     """Return whether the next fence attempt is not due yet.
 
     Its challenge is renewed shortly before.
@@ -236,7 +236,7 @@ def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> F
         and not (cold and snapshot.peers.peers[name].heard_at is None)
     ]
     requested = fences_requested(snapshot)
-    near = [name for name in suspects if not _rests(snapshot, name)]
+    near = [name for name in suspects if not _is_backing_off(snapshot, name)]
     effects = effects + tuple(_prepare(snapshot, name) for name in near)
     doomed = [*suspects, *requested, *deserters(snapshot), *deaf_owners(snapshot)]
     doomed += drills_asked(snapshot)
@@ -248,14 +248,14 @@ def plan_fencing(snapshot: Snapshot, keys: Keys, role: Role, *, cold: bool) -> F
     for name in suspects:
         challenge = snapshot.challenges.get(name)
         lead = snapshot.specs.timing.challenge_timeout + CHALLENGE_LEAD_S
-        wake += retry_at(snapshot, name) - lead + 0.001, _patient_until(snapshot, name) + 0.001
+        wake += retry_at(snapshot, name) - lead + 0.001, _silence_deadline(snapshot, name) + 0.001
         if challenge is not None:
             wake.append(challenge.seen_at + snapshot.specs.timing.challenge_timeout)
             wake.append(challenge.seen_at + CHALLENGE_RENEW_S + 0.001)
     challenges = [*challenge_writes(snapshot, keys, suspects), *deaf_challenges(snapshot, keys)]
     unanswered = [n for n in suspects if suspicion(snapshot, n) is Suspicion.DEAD_OR_ISOLATED]
     victims = [n for n in unanswered if _is_due(snapshot, n)]
-    victims += [n for n in cut_off(snapshot) if not _rests(snapshot, n)]
+    victims += [n for n in cut_off(snapshot) if not _is_backing_off(snapshot, n)]
     victims += [n for n in deserters(snapshot) if n not in victims]
     victims = [n for n in victims if not is_spared(snapshot, n)]
     victims += [n for n in requested if n not in victims]
@@ -305,7 +305,7 @@ def deserters(snapshot: Snapshot) -> list[str]:
     return [
         server
         for server in deserting(snapshot)
-        if snapshot.now >= deserted_at(snapshot, server) and not _rests(snapshot, server)
+        if snapshot.now >= deserted_at(snapshot, server) and not _is_backing_off(snapshot, server)
     ]
 
 

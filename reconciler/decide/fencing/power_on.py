@@ -20,10 +20,10 @@ from reconciler.decide.servers.pause import (
 )
 from reconciler.decide.snapshot import Snapshot, Stored
 
-MOST_TRIES = 5
+MAX_TRIES = 5
 OFF_FOR_S = 0.25
 """The delay before the first attempt, which would compete with the start of the groups."""
-FIRST_PAUSE_S = 10.0
+FIRST_BACKOFF_S = 10.0
 """The backoff after the first attempt; it doubles after each further one."""
 
 
@@ -73,7 +73,7 @@ def plan_power_on(snapshot: Snapshot, keys: Keys, asked_off: list[str], room: in
 
 def _again_at(stored: Stored[FenceRecord]) -> float:
     tries = stored.record.power_on_tries
-    return stored.seen_at + (FIRST_PAUSE_S * 2.0 ** (tries - 1) if tries else OFF_FOR_S)
+    return stored.seen_at + (FIRST_BACKOFF_S * 2.0 ** (tries - 1) if tries else OFF_FOR_S)
 
 
 def _end(
@@ -89,7 +89,7 @@ def _end(
         return (Reason.of("server_powered_on", server=server),)
     if _is_back(snapshot, server, record):
         return (None,)
-    if record.power_on_tries >= MOST_TRIES and snapshot.now >= _again_at(stored):
+    if record.power_on_tries >= MAX_TRIES and snapshot.now >= _again_at(stored):
         return (Reason.of("server_stays_off", server=server, tries=record.power_on_tries),)
     return None
 
@@ -112,4 +112,4 @@ def gave_up(snapshot: Snapshot, server: str) -> bool:
         return False
     record = stored.record
     is_on = snapshot.local_power_ons.get(server) == record.at_wall
-    return record.power_on_tries >= MOST_TRIES and not is_on
+    return record.power_on_tries >= MAX_TRIES and not is_on

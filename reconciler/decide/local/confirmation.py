@@ -16,7 +16,7 @@ from specs.cluster import Timing
 from specs.group import GroupSpec
 from specs.server import ServerSpec
 
-MOST_GROUPS = 100
+MAX_GROUPS = 100
 SHORTEST_S = 0.3
 PILL = "poison-pill"
 
@@ -92,7 +92,7 @@ def claims(snapshot: Snapshot, keys: Keys) -> tuple[Claim, ...]:
         (keys.store_life, life.mod_revision if life else 0),
     )
     mine = [g for g, s in sorted(snapshot.ownerships.items()) if _is_mine(snapshot, s.record)]
-    parts = [tuple(mine[i : i + MOST_GROUPS]) for i in range(0, len(mine), MOST_GROUPS)]
+    parts = [tuple(mine[i : i + MAX_GROUPS]) for i in range(0, len(mine), MAX_GROUPS)]
     return tuple(
         Claim(
             part, shared + tuple((keys.group(g), snapshot.ownerships[g].mod_revision) for g in part)

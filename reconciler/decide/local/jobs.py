@@ -13,7 +13,7 @@ from reconciler.decide.records.jobs import JobRecord
 from reconciler.decide.snapshot import Snapshot
 from specs.schedule import last_tick, next_tick, ticks_after
 
-MOST_COUNTED = 1000
+MAX_COUNTED = 1000
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,8 +45,8 @@ def next_step(record: JobRecord, wall: float, not_before: float) -> JobStep | No
         return None
     runs = latest >= not_before
     passed = takewhile(lambda tick: tick < latest, ticks_after(schedule, record.through_wall))
-    skipped = min(MOST_COUNTED, len(list(islice(passed, MOST_COUNTED))) + (not runs))
-    missed = 0 if runs else min(MOST_COUNTED, record.missed + skipped)
+    skipped = min(MAX_COUNTED, len(list(islice(passed, MAX_COUNTED))) + (not runs))
+    missed = 0 if runs else min(MAX_COUNTED, record.missed + skipped)
     new = rescheduled(record, schedule, latest).model_copy(update={"missed": missed})
     return JobStep(new, latest if runs else None, skipped)
 

@@ -95,10 +95,10 @@ def _failed(
         return new.model_copy(update={"state": state}), None
     if status.parked:
         return new.model_copy(update={"state": MonitorState.PARKED}), None
-    return _climb(new.model_copy(update={"state": MonitorState.FAULTY}), spec, obstacles)
+    return _escalate(new.model_copy(update={"state": MonitorState.FAULTY}), spec, obstacles)
 
 
-def _climb(
+def _escalate(
     status: MonitorStatus, spec: MonitorSpec, obstacles: Mapping[Step, Obstacle]
 ) -> tuple[MonitorStatus, Step | None]:
     restart = obstacles.get(Step.RESTART)

@@ -17,7 +17,7 @@ from reconciler.decide.servers.membership import Standing, slot_open, standing
 from reconciler.decide.servers.pause import pause_of
 from reconciler.decide.snapshot import Snapshot
 
-_UNWELL = (MonitorState.SUSPECT, MonitorState.FAULTY, MonitorState.PARKED)
+_UNHEALTHY = (MonitorState.SUSPECT, MonitorState.FAULTY, MonitorState.PARKED)
 
 
 def about_servers(snapshot: Snapshot, servers: Iterable[str]) -> Iterator[str]:
@@ -29,7 +29,11 @@ def about_servers(snapshot: Snapshot, servers: Iterable[str]) -> Iterator[str]:
             yield f"the store member on {server} does not answer"
         for monitor in sorted(snapshot.specs.monitors):
             status = snapshot.monitor_status.get((server, monitor))
-            if status and status.state in _UNWELL and not pause_of(snapshot, f"monitor/{monitor}"):
+            if (
+                status
+                and status.state in _UNHEALTHY
+                and not pause_of(snapshot, f"monitor/{monitor}")
+            ):
                 yield f"monitor {monitor} is {status.state.value} on {server}: {status.reason}"
 
 

@@ -13,7 +13,7 @@ from reconciler.decide.records.maintenance import CLUSTER, ProcedureKind
 from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import date_and_time
 
-LOOK_S = 0.5
+POLL_S = 0.5
 
 
 def plan_maintenance(
@@ -38,7 +38,7 @@ def maintenance_due(snapshot: Snapshot) -> list[float]:
     ends = [stored.record.until_wall for stored in snapshot.pauses.values()]
     ends += [stored.record.until_wall for stored in snapshot.cordons.values()]
     if snapshot.returns or any(stored.record.is_open for stored in snapshot.procedures.values()):
-        ends.append(snapshot.wall + LOOK_S)
+        ends.append(snapshot.wall + POLL_S)
     return [snapshot.now + end - snapshot.wall for end in ends if end]
 
 

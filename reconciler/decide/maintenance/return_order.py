@@ -18,7 +18,9 @@ from reconciler.decide.snapshot import Snapshot
 
 def obstacle_to(snapshot: Snapshot, way: WayBack) -> str:
     """Explain why the move-back has to wait, or return ""."""
-    return next(filter(None, (_why_not_now(snapshot, one) for one in _party(snapshot, way))), "")
+    return next(
+        filter(None, (_why_not_now(snapshot, one) for one in _moving_together(snapshot, way))), ""
+    )
 
 
 def detour(snapshot: Snapshot, ways: Mapping[str, WayBack]) -> tuple[str, str] | None:
@@ -44,7 +46,11 @@ def _waits_for_itself(snapshot: Snapshot, ways: Mapping[str, WayBack], group: st
         home = ways[name].server
         if availability(snapshot, home) is not None:
             return set()
-        rivals = (r for one in _party(snapshot, ways[name]) for r in _rivals(snapshot, one.group))
+        rivals = (
+            r
+            for one in _moving_together(snapshot, ways[name])
+            for r in _rivals(snapshot, one.group)
+        )
         return {rival for rival in rivals if rival in ways and online_on(snapshot, rival) == home}
 
     awaited = sorted(occupants(group))
@@ -60,7 +66,7 @@ def _rivals(snapshot: Snapshot, group: str) -> set[str]:
     return {relations.bundle_of(rival) for name in bundle for rival in incompatible(snapshot, name)}
 
 
-def _party(snapshot: Snapshot, way: WayBack) -> list[WayBack]:
+def _moving_together(snapshot: Snapshot, way: WayBack) -> list[WayBack]:
     """Return the move-backs that must begin together, because their groups have a stop order."""
     relations, party = snapshot.specs.relations, [way]
     for one in party:

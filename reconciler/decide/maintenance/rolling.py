@@ -54,7 +54,7 @@ def plan_rolling(progress: Progress) -> list[Write]:
     if (pause := pause_of(snapshot)) is not None:
         return progress.halt(pause_words(pause))
     if procedure.step is not ProcedureStep.CHECK and procedure.server not in snapshot.cordons:
-        return _halt_and_begin_anew(progress, f"somebody has undrained {procedure.server}")
+        return _halt_and_undrain(progress, f"somebody has undrained {procedure.server}")
     steps = {
         ProcedureStep.DRAIN: _drain,
         ProcedureStep.COMMAND: _command,
@@ -120,9 +120,9 @@ def _drain(progress: Progress) -> list[Write]:
     procedure, snapshot = progress.procedure, progress.snapshot
     server = procedure.server
     if problem := next(_drain_problems(progress), ""):
-        return _halt_and_begin_anew(progress, problem)
+        return _halt_and_undrain(progress, problem)
     if failure := next(_failures(progress), ""):
-        return _halt_and_begin_anew(progress, failure, retreat=True)
+        return _halt_and_undrain(progress, failure, retreat=True)
     here, ending = groups_on(snapshot, server), is_leaving(snapshot, server)
     moved = set(snapshot.cordons[server].record.groups) - set(here)
     if procedure.kind is not ProcedureKind.UPDATE:
@@ -134,7 +134,7 @@ def _drain(progress: Progress) -> list[Write]:
     )
     if reason := next(waits, ""):
         if progress.waited_s >= procedure.step_timeout_s:
-            return _halt_and_begin_anew(progress, reason, retreat=True)
+            return _halt_and_undrain(progress, reason, retreat=True)
         return progress.note(passed_wall=0.0) if procedure.passed_wall else progress.wait(reason)
     if moved and procedure.kind is ProcedureKind.UPDATE:
         if not procedure.passed_wall:
@@ -188,7 +188,7 @@ def _stays(snapshot: Snapshot, group: str) -> bool:
     return verdict is not None and verdict.record.stranded
 
 
-def _halt_and_begin_anew(progress: Progress, reason: str, *, retreat: bool = False) -> list[Write]:
+def _halt_and_undrain(progress: Progress, reason: str, *, retreat: bool = False) -> list[Write]:
     """Halt and undrain the server, which may be the only one that can run its groups.
 
     With `retreat`, an update also moves back the groups that it has moved from there.

@@ -98,7 +98,7 @@ def held_back(
     other = owners.get(partner)
     if pairing.follows:
         free = by_operator and other is None
-        return None if free else _why_not_follow(snapshot, pairing, site, other)
+        return None if free else _why_not_secondary(snapshot, pairing, site, other)
     if other is None or other == server or pairing.site_of(other) != site:
         return None
     stored = snapshot.ownerships.get(partner)
@@ -107,7 +107,7 @@ def held_back(
     return f"{other} already uses the disk of server group {site}"
 
 
-def _why_not_follow(
+def _why_not_secondary(
     snapshot: Snapshot, pairing: Pairing, site: str, serving: str | None
 ) -> str | None:
     """Explain why the secondary cannot run here: this is the current or last primary side."""

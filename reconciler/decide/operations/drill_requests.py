@@ -188,7 +188,7 @@ def _coming_back(case: _Case, drill: Stored[Drill]) -> tuple[Write | None, list[
     if session is not None and standing(snapshot, server) is Standing.ONLINE:
         if record.detail:
             return case.ended(drill, DrillStep.OFF, False, record.detail)
-        return case.ended(drill, DrillStep.BACK, True, _story(snapshot, record))
+        return case.ended(drill, DrillStep.BACK, True, _summarise(snapshot, record))
     failed = f" ({DrillStep.OFF.value} had failed, too: {record.detail})" if record.detail else ""
     on = f"clusterctl fence on {server}"
     if server in fences_requested(snapshot):
@@ -203,7 +203,7 @@ def _coming_back(case: _Case, drill: Stored[Drill]) -> tuple[Write | None, list[
     return None, []
 
 
-def _story(snapshot: Snapshot, drill: Drill) -> str:
+def _summarise(snapshot: Snapshot, drill: Drill) -> str:
     """Summarise a drill that passed."""
     fence = snapshot.fences[drill.server].record
     took = snapshot.wall - drill.began_wall

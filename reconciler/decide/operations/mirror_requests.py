@@ -47,7 +47,7 @@ MIRROR_KINDS = (
     OperationKind.MIRROR_DISCARD,
     OperationKind.MIRROR_PROMOTE,
 )
-LONGEST_ISOLATION_S = 7 * 86400.0
+MAX_ISOLATION_S = 7 * 86400.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,8 +123,8 @@ def _why_not(
         return Advice(text, move)
     serves = _owner(snapshot, group) == to
     if operation.kind is OperationKind.MIRROR_ISOLATE:
-        if not 0 < (operation.for_s or 0.0) <= LONGEST_ISOLATION_S:
-            return f"a side can be isolated for at most {LONGEST_ISOLATION_S / 86400:.0f} days"
+        if not 0 < (operation.for_s or 0.0) <= MAX_ISOLATION_S:
+            return f"a side can be isolated for at most {MAX_ISOLATION_S / 86400:.0f} days"
         return f"{to} serves {name}; isolate the other side" if serves else None
     if operation.kind in (OperationKind.MIRROR_RESYNC, OperationKind.MIRROR_VERIFY):
         return _isolated(snapshot, resource)

@@ -204,7 +204,7 @@ def _refusal(
     owner = record.owner if record else None
     if operation.kind is OperationKind.STOP:
         return None
-    if (ended := _pointless(snapshot, operation, name, record)) is not None:
+    if (ended := _needless_result(snapshot, operation, name, record)) is not None:
         return ended
     places = places_of(snapshot)
     found = candidates(snapshot, name, Placing(places=places, previous=owner, by_operator=True))
@@ -252,7 +252,7 @@ def _taking_along(snapshot: Snapshot, name: str, found: Candidate, places: Place
     return found.model_copy(update={"eligible": False, "reason": left}) if left else found
 
 
-def _pointless(
+def _needless_result(
     snapshot: Snapshot, operation: Operation, name: str, record: Ownership | None
 ) -> tuple[bool, str | Advice] | None:
     """Return (ok, message) if the group is already at its target, or is stopped and cannot move."""
@@ -280,7 +280,7 @@ def _group_progress(
         return None
     if record.operation != operation.id:
         # Another operation came first: its id is older, because its clock is behind.
-        ended = None if record.releasing else _pointless(snapshot, operation, name, record)
+        ended = None if record.releasing else _needless_result(snapshot, operation, name, record)
         return finish(snapshot, keys, stored, *ended) if ended is not None else None
     if operation.kind is OperationKind.STOP:
         if record.owner is None:

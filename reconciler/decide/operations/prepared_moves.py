@@ -12,13 +12,13 @@ from reconciler.decide.records.preparations import FEATURE, Prepared
 from reconciler.decide.servers.membership import Standing, session_of, standing, unreadable
 from reconciler.decide.snapshot import Snapshot, Stored
 
-LONGEST_WAIT_S = 1.0
+MAX_WAIT_S = 1.0
 
 
 def waits_for_target(snapshot: Snapshot, stored: Stored[Operation]) -> bool:
     """Return whether this moves a running group to a server that is still preparing it."""
     move = stored.record
-    if not _may_wait(move) or snapshot.now >= stored.seen_at + LONGEST_WAIT_S:
+    if not _may_wait(move) or snapshot.now >= stored.seen_at + MAX_WAIT_S:
         return False
     group = move.target.removeprefix("group/")
     ownership = snapshot.ownerships.get(group)
@@ -43,7 +43,7 @@ def _may_wait(operation: Operation) -> bool:
 def waits_end(snapshot: Snapshot) -> list[float]:
     """Return when waiting moves proceed without their target's report."""
     moves = open_moves(snapshot).values()
-    return [one.seen_at + LONGEST_WAIT_S for one in moves if waits_for_target(snapshot, one)]
+    return [one.seen_at + MAX_WAIT_S for one in moves if waits_for_target(snapshot, one)]
 
 
 def own_preparations(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:

@@ -189,7 +189,7 @@ def grant(
     previous = record.owner or record.previous_owner
     choice = _staying(case, record, proof, _choose(case, record, leaving, previous))
     found, chosen = choice.found, choice.chosen
-    if (left := _left_to_a_person(case, record, proof, cause, choice)) is not None:
+    if (left := _left_to_operator(case, record, proof, cause, choice)) is not None:
         return left
     session = session_of(snapshot, chosen.server) if chosen else None
     if chosen is None or session is None:
@@ -254,7 +254,7 @@ def _staying(case: GroupCase, record: Ownership, proof: Proof, choice: _Choice) 
     return replace(choice, chosen=back or choice.chosen)
 
 
-def _left_to_a_person(
+def _left_to_operator(
     case: GroupCase, record: Ownership, proof: Proof, cause: Cause, choice: _Choice
 ) -> GroupPlan | None:
     """Leave the failover to an operator if the group's failover mode requires that."""

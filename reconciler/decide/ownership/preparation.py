@@ -9,7 +9,7 @@ from reconciler.decide.records import Operation, OperationKind, Ownership, Wante
 from reconciler.decide.servers.membership import named_in_slot, owned_by
 from reconciler.decide.snapshot import Snapshot, Stored
 
-MOST_CANDIDATES = 600
+MAX_CANDIDATES = 600
 """Bounds the work of one prediction. Groups are granted by name, so the later ones have time."""
 
 
@@ -32,7 +32,7 @@ def groups_to_prepare(snapshot: Snapshot) -> dict[str, str]:
         if likely_taker(snapshot, group, stored.record, move) == snapshot.me:
             found[group] = stage
         weighed += len(snapshot.specs.servers_of(group))
-        if weighed >= MOST_CANDIDATES:
+        if weighed >= MAX_CANDIDATES:
             break
     return found
 

@@ -16,8 +16,8 @@ from reconciler.decide.snapshot import Snapshot
 from reconciler.decide.wall_time import is_recent
 from specs.group import FailoverSpec
 
-FIRST_PAUSE_S = 1.0
-LONGEST_PAUSE_S = 300.0
+FIRST_BACKOFF_S = 1.0
+MAX_BACKOFF_S = 300.0
 STEADY_S = 60.0
 """A run of this length counts as successful, and resets the backoff."""
 
@@ -30,7 +30,7 @@ LOSSES_FOR_WARNING = 3
 
 def pause_after(tries: int) -> float:
     """Return the backoff after that many failures in a row: 1 s, 2 s, 4 s, up to five minutes."""
-    return min(LONGEST_PAUSE_S, FIRST_PAUSE_S * 2.0 ** min(max(0, tries - 1), 16))
+    return min(MAX_BACKOFF_S, FIRST_BACKOFF_S * 2.0 ** min(max(0, tries - 1), 16))
 
 
 def counted(failures: Sequence[Failure], digest: str, wall: float) -> tuple[Failure, ...]:
@@ -101,7 +101,7 @@ def next_try(failures: Sequence[Failure], wall: float) -> float:
         if not is_lost and (not failed or waited_s >= pause_s):
             failed += 1
         before, pause_s = failure.at_wall, 0.0 if is_lost else pause_after(failed)
-    return last + max(pause_s, FIRST_PAUSE_S)
+    return last + max(pause_s, FIRST_BACKOFF_S)
 
 
 def resets_in_an_hour(snapshot: Snapshot, group: str, epoch: int) -> int:

@@ -32,7 +32,7 @@ class Wait:
 
 
 @dataclass(frozen=True, slots=True)
-class _Words:
+class _Wording:
     """The wording of a wait: what the other group must do, and what follows the timeout."""
 
     wanted: str
@@ -46,9 +46,9 @@ class _Words:
         return f"{text}; at {clock_time(end_wall)} it {self.goes_on if goes_on else self.stays}"
 
 
-_START = _Words("to be online", "starts all the same", "counts as blocked")
-_STOP = _Words("to stop", "stops all the same", "keeps running, and the request fails")
-_LEAVE = _Words("to stop", "leaves all the same", "goes on waiting")
+_START = _Wording("to be online", "starts all the same", "counts as blocked")
+_STOP = _Wording("to stop", "stops all the same", "keeps running, and the request fails")
+_LEAVE = _Wording("to stop", "leaves all the same", "goes on waiting")
 
 
 def wait_to_start(
@@ -108,7 +108,7 @@ def _wait(
     snapshot: Snapshot,
     entries: Iterable[AfterSpec | StopAfterSpec],
     since_wall: float,
-    words: _Words,
+    words: _Wording,
 ) -> Wait | None:
     """Return the wait for these groups, except those whose timeout lets the group proceed."""
     found = []

@@ -6,8 +6,8 @@ from pydantic import BaseModel, Field, IPvAnyAddress
 
 from reconciler.decide.records.base import Record
 
-MOST_LINES = 10_000
-MOST_ADDRESSES = 16
+MAX_LINES = 10_000
+MAX_ADDRESSES = 16
 _FileName = Annotated[str, Field(pattern=r"^[a-zA-Z0-9][a-zA-Z0-9.-]*$")]
 
 
@@ -26,10 +26,10 @@ class LogQuery(BaseModel, frozen=True, defer_build=True):
     agent: bool = False
     since_wall: float = 0.0
     until_wall: float | None = None
-    lines: int = Field(default=100, ge=0, le=MOST_LINES)
+    lines: int = Field(default=100, ge=0, le=MAX_LINES)
     follow: bool = False
     decision: _FileName | None = None
-    addresses: tuple[IPvAnyAddress, ...] = Field(default=(), max_length=MOST_ADDRESSES)
+    addresses: tuple[IPvAnyAddress, ...] = Field(default=(), max_length=MAX_ADDRESSES)
 
 
 class ResourceUsage(BaseModel, frozen=True, defer_build=True):

@@ -22,7 +22,7 @@ from reconciler.decide.servers.membership import (
 from reconciler.decide.snapshot import Snapshot, Stored
 from reconciler.decide.wall_time import clock_time
 
-LONGEST_S = 4 * 3600.0
+MAX_HOLD_S = 4 * 3600.0
 """The maximum length of a hold. `reconciler.pulse.deadman` enforces the same limit."""
 
 
@@ -87,8 +87,10 @@ def _until(hold: Hold) -> str:
 def _refusal(
     snapshot: Snapshot, operation: Operation, server: str, stored: Stored[Hold] | None
 ) -> str | Advice | None:
-    if not 0 < (operation.for_s or 0.0) <= LONGEST_S:
-        return f"a hold can last at most {LONGEST_S / 3600:.0f} h; request another one when it ends"
+    if not 0 < (operation.for_s or 0.0) <= MAX_HOLD_S:
+        return (
+            f"a hold can last at most {MAX_HOLD_S / 3600:.0f} h; request another one when it ends"
+        )
     if stored is not None and not stored.record.released:
         text = f"the agent of {server} is already on hold until {_until(stored.record)}"
         return Advice(text, f"clusterctl agent release --server {server}")
@@ -155,7 +157,7 @@ def plan_own_hold(snapshot: Snapshot, keys: Keys) -> tuple[tuple[Write, ...], tu
         return (), ((StretchDeadline(pulse.stretch, 0.0),) if stretched else ())
     record = stored.record
     known = pulse.stretch == record.id
-    remaining = min(record.until_wall - snapshot.wall, record.for_s, LONGEST_S)
+    remaining = min(record.until_wall - snapshot.wall, record.for_s, MAX_HOLD_S)
     if record.released or remaining <= 0 or (known and snapshot.now >= pulse.stretched_until):
         if known and snapshot.now < pulse.stretched_until:
             return (), (StretchDeadline(record.id, 0.0),)

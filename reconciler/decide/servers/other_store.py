@@ -12,7 +12,7 @@ from reconciler.decide.servers.membership import reachable_peers, session_of
 from reconciler.decide.servers.store_leader import members_known
 from reconciler.decide.snapshot import Snapshot
 
-LOOK_FOR_S = 3.0
+MIN_SEARCH_S = 3.0
 """The minimum time that a cold start checks for another store. A first connection may be slow."""
 
 

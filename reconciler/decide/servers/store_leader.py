@@ -13,11 +13,11 @@ from reconciler.decide.servers.pause import (
 )
 from reconciler.decide.snapshot import Snapshot
 
-LOOK_EVERY_S = 5.0
+POLL_INTERVAL_S = 5.0
 STEADY_FOR_S = 3.0
 
 
-def members_known(snapshot: Snapshot, within_s: float = LOOK_EVERY_S) -> bool:
+def members_known(snapshot: Snapshot, within_s: float = POLL_INTERVAL_S) -> bool:
     """Return whether the voting members were asked recently."""
     return any(
         member.answered_at is not None and snapshot.now - member.answered_at < within_s

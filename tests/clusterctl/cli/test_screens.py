@@ -43,7 +43,7 @@ def test_logs_of_a_group_come_from_all_servers_in_order(served: FakeCluster) -> 
     assert "did you mean 'web'" in served.run("logs", "wbe").err
     assert "did you mean 'web-server'" in served.run("logs", "web-serve").err
     assert served.run("logs", "server/n1", "--server", "n2").code == 2
-    served.monkeypatch.setattr("clusterctl.cli.commands.logs.MOST_LINES", 2)
+    served.monkeypatch.setattr("clusterctl.cli.commands.logs.MAX_LINES", 2)
     assert "only the last 2 lines" in served.run("logs", "web", "-n", "2").err
 
 

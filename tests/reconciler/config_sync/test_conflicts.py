@@ -17,7 +17,7 @@ def on_n1(servers: Servers) -> None:
     servers.switch_to("n1")
 
 
-@pytest.mark.parametrize("limit", ["FILE_BYTES", "MOST_ENTRIES"])
+@pytest.mark.parametrize("limit", ["FILE_BYTES", "MAX_ENTRIES"])
 async def test_files_that_were_too_large_to_publish_are_a_conflict(
     servers: Servers, monkeypatch: pytest.MonkeyPatch, limit: str
 ) -> None:

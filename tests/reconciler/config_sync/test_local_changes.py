@@ -122,7 +122,7 @@ def test_an_edit_during_a_restore_is_saved(servers: Servers, tmp_path: Path) -> 
 async def test_a_folder_over_its_limit_still_starts_and_follows(
     servers: Servers, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(reading, "MOST_ENTRIES", 5)
+    monkeypatch.setattr(reading, "MAX_ENTRIES", 5)
     cache = dict.fromkeys("abcdef", "cached")
     await servers.change(z="1", gone="1")
     await servers.change(z="2", **cache)

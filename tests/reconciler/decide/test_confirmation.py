@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from reconciler.decide.fencing.levels import levels_in_force
-from reconciler.decide.local.confirmation import MOST_GROUPS, claims, confirm_within, may_freeze
+from reconciler.decide.local.confirmation import MAX_GROUPS, claims, confirm_within, may_freeze
 from reconciler.decide.snapshot import OwnSession
 from specs.cluster import PROFILES, TimingSpec
 from specs.server import Server
@@ -54,9 +54,9 @@ def test_it_claims_nothing_when(case: str) -> None:
 
 def test_many_groups_are_several_questions() -> None:
     scene = Scene()
-    for number in range(MOST_GROUPS + 1):
+    for number in range(MAX_GROUPS + 1):
         scene.own("n1", f"g{number}")
-    assert [len(claim.groups) for claim in claims(scene.snapshot(), KEYS)] == [MOST_GROUPS, 1]
+    assert [len(claim.groups) for claim in claims(scene.snapshot(), KEYS)] == [MAX_GROUPS, 1]
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from reconciler.decide.actions import PowerOn
-from reconciler.decide.fencing.power_on import MOST_TRIES
+from reconciler.decide.fencing.power_on import MAX_TRIES
 from reconciler.decide.operations.drill_requests import IDLE_S, RETURN_S
 from reconciler.decide.records import (
     Cordon,
@@ -206,7 +206,7 @@ def test_a_server_that_does_not_come_back_fails_at_that_step() -> None:
 
 def test_a_device_that_cannot_switch_on_fails_at_that_step() -> None:
     scene = off()
-    scene.fenced("n3", power_on_tries=MOST_TRIES, age=0.0)
+    scene.fenced("n3", power_on_tries=MAX_TRIES, age=0.0)
     found = result(scene.decide())
     assert found is not None
     assert found[1].startswith("switching on failed: no fence device could")

@@ -6,7 +6,7 @@ import pytest
 
 from reconciler.decide.actions import StretchDeadline, Want
 from reconciler.decide.records import Hold, OperationKind, OperationPhase, Phase
-from reconciler.decide.servers.agent_hold import LONGEST_S
+from reconciler.decide.servers.agent_hold import MAX_HOLD_S
 from tests.reconciler.decide.placement_setup import chosen, reason
 from tests.support.decide.build import (
     KEYS,
@@ -67,7 +67,7 @@ def test_a_wish_is_recorded_and_done_only_when_the_servers_pulse_has_it() -> Non
 
 
 def test_a_hold_is_bounded() -> None:
-    phase, text = result(wish(Scene(), for_s=LONGEST_S + 1).decide()) or (None, "")
+    phase, text = result(wish(Scene(), for_s=MAX_HOLD_S + 1).decide()) or (None, "")
     assert phase is OperationPhase.FAILED
     assert "at most 4 h" in text
     assert result(wish(Scene(), for_s=0).decide()) is not None
@@ -141,7 +141,7 @@ def test_the_pulse_is_told_only_what_is_recorded_and_not_for_longer() -> None:
     assert stretches(mine()) == [StretchDeadline("01", NOW + 600)]
     assert stretches(mine(until_wall=WALL + 50)) == [StretchDeadline("01", NOW + 50)]
     assert stretches(mine(for_s=1e9, until_wall=WALL + 1e9)) == [
-        StretchDeadline("01", NOW + LONGEST_S)
+        StretchDeadline("01", NOW + MAX_HOLD_S)
     ]
 
 

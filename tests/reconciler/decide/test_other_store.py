@@ -6,7 +6,7 @@ import pytest
 
 from reconciler.decide.actions import AskMembers
 from reconciler.decide.records import OperationKind, OperationPhase, Phase
-from reconciler.decide.servers.other_store import LOOK_FOR_S, maybe_replaced
+from reconciler.decide.servers.other_store import MIN_SEARCH_S, maybe_replaced
 from tests.support.decide.build import Scene, boot, granted, intent, verdict
 
 
@@ -71,7 +71,9 @@ def test_a_cold_start_without_a_barrier_looks_first() -> None:
     scene = missing().lead(None)
     assert granted(scene.decide()) is None
     scene = missing("200s")
-    scene.members = tuple(replace(m, answered_at=scene.now - LOOK_FOR_S / 4) for m in scene.members)
+    scene.members = tuple(
+        replace(m, answered_at=scene.now - MIN_SEARCH_S / 4) for m in scene.members
+    )
     assert AskMembers() in scene.decide().effects
 
 

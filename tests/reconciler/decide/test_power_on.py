@@ -8,7 +8,7 @@ import pytest
 
 from reconciler.decide.actions import PowerOn
 from reconciler.decide.decide import WRITES_PER_DECISION
-from reconciler.decide.fencing.power_on import FIRST_PAUSE_S, MOST_TRIES, OFF_FOR_S
+from reconciler.decide.fencing.power_on import FIRST_BACKOFF_S, MAX_TRIES, OFF_FOR_S
 from reconciler.decide.records import (
     FenceOutcome,
     FenceRecord,
@@ -64,7 +64,7 @@ def test_a_coordinator_that_died_after_its_write_costs_nothing() -> None:
     early = successor(age=1.0).decide()
     assert early.after_commit == ()
     assert early.wake_at is not None
-    assert successor(age=FIRST_PAUSE_S + 1).decide().after_commit == (COMMAND,)
+    assert successor(age=FIRST_BACKOFF_S + 1).decide().after_commit == (COMMAND,)
 
 
 def test_once_a_device_says_so_it_is_done_for_good() -> None:
@@ -93,9 +93,9 @@ def test_the_tries_have_pauses_and_an_end_that_is_told() -> None:
         times += [scene.now] if COMMAND in decision.after_commit else []
         later(scene.store(decision), 1.0)
     pauses = [b - a for a, b in pairwise(times)]
-    assert len(times) == MOST_TRIES
+    assert len(times) == MAX_TRIES
     assert pauses == sorted(pauses)
-    assert pauses[0] >= FIRST_PAUSE_S
+    assert pauses[0] >= FIRST_BACKOFF_S
     assert told == ["server_stays_off"]
     assert not record(scene).power_on_due
 

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from reconciler.decide.decide import decide
-from reconciler.decide.operations.prepared_moves import LONGEST_WAIT_S
+from reconciler.decide.operations.prepared_moves import MAX_WAIT_S
 from reconciler.decide.records import Cordon, Operation, OperationKind, OperationPhase, Requester
 from reconciler.decide.records.preparations import FEATURE, Prepared
 from tests.support.decide.build import KEYS, Scene
@@ -30,7 +30,7 @@ def written(scene: Scene) -> dict[str, Any]:
 def test_a_move_stays_pending_until_its_own_target_reports_it() -> None:
     for scene in (moving(), prepared(moving(), "n1"), prepared(moving(), operation="00")):
         assert written(scene) == {}
-        assert scene.decide().wake_at == scene.now + LONGEST_WAIT_S
+        assert scene.decide().wake_at == scene.now + MAX_WAIT_S
 
 
 def test_a_drain_does_not_send_the_group_elsewhere_meanwhile() -> None:
@@ -39,7 +39,7 @@ def test_a_drain_does_not_send_the_group_elsewhere_meanwhile() -> None:
 
 GO_ON: dict[str, Callable[[], Scene]] = {
     "reported": lambda: prepared(moving()),
-    "too slow": lambda: moving(age=LONGEST_WAIT_S),
+    "too slow": lambda: moving(age=MAX_WAIT_S),
     "older agent": lambda: moving().session("n3"),
     "preempting": lambda: moving(preempt=True),
     "way back": lambda: moving(move_back=True),

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 import pytest
 
-from reconciler.loops.readiness import LOOK_EVERY_S, ReadinessLoop, StartChecks
+from reconciler.loops.readiness import POLL_INTERVAL_S, ReadinessLoop, StartChecks
 from reconciler.ports.host import HostError
 from specs.resource import Resource, Use
 from tests.reconciler.loops.readiness_setup import Server, read
@@ -37,7 +37,7 @@ class Owner(Server):
 
     async def warnings_with(self, found: list[str] | HostError | None) -> str:
         self.found = found
-        await self.later(LOOK_EVERY_S)
+        await self.later(POLL_INTERVAL_S)
         return " ".join(one.text for one in self.said.warnings.get("disk", ()) if one.needs_action)
 
 

@@ -53,7 +53,7 @@ def hanging_database():
 def _quick(monkeypatch):
     monkeypatch.setattr(GroupRunner, "_why_not", lambda *_: None)
     monkeypatch.setattr(failed_storage, "GRACE_S", 0.0)
-    monkeypatch.setattr(failed_storage, "LOOK_EVERY_S", 0.001)
+    monkeypatch.setattr(failed_storage, "POLL_INTERVAL_S", 0.001)
 
 
 async def test_the_kill_waits_until_all_storage_has_failed():

@@ -2,7 +2,7 @@
 
 from reconciler.decide.records.readiness import Inquiry, LackCode
 from reconciler.decide.snapshot import Stored
-from reconciler.loops.readiness import ANEW_S, LOOK_EVERY_S
+from reconciler.loops.readiness import POLL_INTERVAL_S, RECHECK_ALL_S
 from reconciler.ports.driver import ResourceError
 from reconciler.ports.host import HostError
 from tests.reconciler.loops.readiness_setup import Server, settle
@@ -15,13 +15,13 @@ async def test_a_removed_program_is_reported_at_the_next_look() -> None:
         assert server.said.checked == {"app": "web"}
         assert (server.said.lacks, server.asked) == ({}, ["app"])
         server.files.remove("/bin/app")
-        await server.later(LOOK_EVERY_S)
+        await server.later(POLL_INTERVAL_S)
         assert [str(lack) for lack in server.said.lacks["app"]] == ["program /bin/app"]
         server.files.add("/bin/app")
-        await server.later(LOOK_EVERY_S)
+        await server.later(POLL_INTERVAL_S)
         assert server.said.lacks == {}
     assert server.events == ["resource_not_ready", "resource_ready"]
-    assert LOOK_EVERY_S <= 30
+    assert POLL_INTERVAL_S <= 30
 
 
 async def test_as_long_as_nothing_changes_little_is_done_and_nothing_written() -> None:
@@ -30,9 +30,9 @@ async def test_as_long_as_nothing_changes_little_is_done_and_nothing_written() -
     async with server.running():
         before = server.published
         for _ in range(5):
-            await server.later(LOOK_EVERY_S)
+            await server.later(POLL_INTERVAL_S)
         assert (server.asked, server.published) == (["app"], before)
-        await server.later(1.5 * ANEW_S)
+        await server.later(1.5 * RECHECK_ALL_S)
         assert (server.asked, server.published) == (["app", "app"], before)
 
 
@@ -52,11 +52,11 @@ async def test_if_nobody_can_look_the_last_result_stays() -> None:
         server.files.remove("/bin/app")
         server.error = HostError("the process hung")
         for _ in range(2):
-            await server.later(LOOK_EVERY_S)
+            await server.later(POLL_INTERVAL_S)
         assert server.said.lacks == {}
         assert server.events == ["readiness_unknown"]
         server.error = None
-        await server.later(LOOK_EVERY_S)
+        await server.later(POLL_INTERVAL_S)
         assert list(server.said.lacks) == ["app"]
 
 

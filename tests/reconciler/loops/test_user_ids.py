@@ -3,7 +3,7 @@
 import pytest
 
 from reconciler.decide.records.readiness import ServerReadiness
-from reconciler.loops.readiness import LOOK_EVERY_S
+from reconciler.loops.readiness import POLL_INTERVAL_S
 from reconciler.ports.inventory import StartCheck
 from reconciler.probe import inventory
 from specs.resource import Resource
@@ -38,7 +38,7 @@ async def test_another_id_counts_also_after_the_owner_is_lost(
     monkeypatch.setattr(Plain, "one_writer", True)
     async with Standby(998, "active").running() as server:
         server.scene.own(None, epoch=2)
-        await server.later(LOOK_EVERY_S)
+        await server.later(POLL_INTERVAL_S)
         (lack,) = server.said.lacks["app"]
         assert str(lack) == "user app has uid 999 on n2, but uid 998 on n1"
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from reconciler.pulse.deadman import LONGEST_HOLD_S, DeadManState, Scope, Situation, step
+from reconciler.pulse.deadman import MAX_HOLD_S, DeadManState, Scope, Situation, step
 from reconciler.pulse.watch import DeadMan
 
 
@@ -43,7 +43,7 @@ def test_the_first_end_of_a_hold_stands_and_a_new_pulse_knows_it(tmp_path: Path)
 def test_a_hold_is_bounded_and_has_a_name() -> None:
     watch = DeadMan(None, 0.0)
     watch.stretch("01", 1e9, 10.0)
-    assert watch.summary(10.0)["stretched_until"] == 10.0 + LONGEST_HOLD_S
+    assert watch.summary(10.0)["stretched_until"] == 10.0 + MAX_HOLD_S
     with pytest.raises(ValueError, match="no name"):
         watch.stretch("", 20.0, 10.0)
 

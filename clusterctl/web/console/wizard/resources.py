@@ -11,7 +11,7 @@ from clusterctl.web.console.configure.choices import ask_servers
 from clusterctl.web.console.configure.workspace import Workspace
 from clusterctl.web.console.wizard.group import group_rows
 from reconciler.decide.local.ordering import dependencies
-from reconciler.decide.records.logs import MOST_ADDRESSES, LogQuery
+from reconciler.decide.records.logs import MAX_ADDRESSES, LogQuery
 from reconciler.loops.start_order import levels, ordered
 from reconciler.ports.driver import ResourceError
 from specs.resource import Resource
@@ -67,7 +67,7 @@ async def address_users(space: Workspace) -> dict[str, list[str] | None]:
             wanted.append(ip_address(text))
     if not wanted:
         return {}
-    query = LogQuery(topic="neighbours", addresses=tuple(wanted[:MOST_ADDRESSES]))
+    query = LogQuery(topic="neighbours", addresses=tuple(wanted[:MAX_ADDRESSES]))
     scan = await ask_servers(space.connection, space.records.sessions or space.specs.servers, query)
     answers = [one.get("neighbour", {}) for one in scan.answers.values()]
     said = {text: {one[text] for one in answers if text in one} for text in map(str, wanted)}

@@ -18,7 +18,7 @@ from reconciler.config_sync.key_syntax import UnsupportedContent
 from reconciler.config_sync.manifest import (
     FILE_BYTES,
     KEYED_FILE_BYTES,
-    MOST_ENTRIES,
+    MAX_ENTRIES,
     OVER_LIMIT,
     TOTAL_BYTES,
     Entry,
@@ -159,10 +159,10 @@ class _Reader:
         is_whole_file = stat.S_ISREG(found.st_mode) and not selection.keys
         size = found.st_size if is_whole_file and found.st_size <= FILE_BYTES else 0
         if path != selection.path and path not in self._tracked:
-            share = max(1 / MOST_ENTRIES, size / TOTAL_BYTES)
+            share = max(1 / MAX_ENTRIES, size / TOTAL_BYTES)
             self._growth[selection.path] = self._growth.get(selection.path, 0.0) + share
         is_too_large = size > 0 and self._bytes + size > TOTAL_BYTES
-        if self._growth and (is_too_large or len(self.entries) + len(self.skipped) >= MOST_ENTRIES):
+        if self._growth and (is_too_large or len(self.entries) + len(self.skipped) >= MAX_ENTRIES):
             raise _OverLimit(max(self._growth, key=self._growth.__getitem__))
         if is_too_large:
             raise UnsupportedContent(OVER_LIMIT)
