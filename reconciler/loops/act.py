@@ -49,7 +49,7 @@ ObeyMachine = Callable[[ActOnMachine | ForgetMachineActions], Awaitable[None]]
 STORE_REASON_TIMEOUT_S = 1.0
 """The timeout for storing the reason of a reset, in cases where the delay is safe."""
 
-POWER_POLL_S = 1.0
+POLL_INTERVAL_S = 1.0
 QUIET_S = 5.0
 """A decision is made again after this time, even if none of its inputs has changed."""
 RESET_AGAIN_S = 5.0
@@ -130,7 +130,7 @@ class LocalLoop:
                     elif isinstance(effect, ActOnMachine | ForgetMachineActions):
                         self._begin(effect)
                 await rest_after(self._state, took_s)
-            await until_next_look(self._state, self._wake, POWER_POLL_S / 4)
+            await until_next_look(self._state, self._wake, POLL_INTERVAL_S / 4)
 
     def _begin(self, effect: ActOnMachine | ForgetMachineActions) -> None:
         """Start an action on the machine, at most one at a time.
@@ -181,7 +181,7 @@ class CoordinationLoop:
             self._wake.clear()
             snapshot = None if self._quiet.lasts() else self._state.snapshot()
             if snapshot is None:
-                await until_next_look(self._state, self._wake, POWER_POLL_S)
+                await until_next_look(self._state, self._wake, POLL_INTERVAL_S)
                 continue
             if len(snapshot.specs.groups) <= GROUPS_AT_ONCE:
                 decision = decide(snapshot)
@@ -197,7 +197,7 @@ class CoordinationLoop:
             if follows_calmly(snapshot):
                 self._quiet.note(snapshot, decision)
             await rest_after(self._state, self._state.clock.now() - snapshot.now)
-            until = self._state.next_look(POWER_POLL_S)
+            until = self._state.next_look(POLL_INTERVAL_S)
             if decision.wake_at is not None:
                 until = min(until, max(0.0, decision.wake_at - self._state.clock.now()))
             await wait_for(self._state, self._wake, until)
