@@ -3,6 +3,7 @@
 import pytest
 
 from reconciler.decide.records import Cordon, Ownership
+from reconciler.decide.records.readiness import Lack, LackCode, ServerReadiness
 from tests.support.cli.fixtures import KEYS, FakeCluster
 
 
@@ -25,6 +26,21 @@ def test_nothing_is_stopped_that_could_not_start_again(cluster: FakeCluster) -> 
     result = cluster.run("restart", "web")
     assert (result.code, cluster.operations()) == (5, [])
     assert "n1 could not start group/web again (drained)" in result.err
+
+
+@pytest.mark.parametrize("target", ["web", "web-server"])
+def test_a_missing_prerequisite_refuses_it(cluster: FakeCluster, target: str) -> None:
+    report = ServerReadiness(
+        server="n1",
+        boot_id="boot-n1",
+        incarnation="i1",
+        checked={"web-server": "web"},
+        lacks={"web-server": (Lack(code=LackCode.PROGRAM, name="python3"),)},
+    )
+    cluster.online().put(KEYS.server_readiness("n1"), report)
+    result = cluster.run("restart", target)
+    assert (result.code, cluster.operations()) == (5, [])
+    assert "python3" in result.err
 
 
 def test_what_is_stopped_is_not_started(cluster: FakeCluster) -> None:
