@@ -69,6 +69,11 @@ async def _plan_cancel(_call: Call) -> ActionPlan:
     return ActionPlan(notes=("the operation ends, unless something was done for it",))
 
 
+def _guard_drain(call: Call) -> None:
+    if call.action.seconds or call.action.move_back:
+        require_new_agents(call.cluster.records, "--for and --move-back")
+
+
 async def _plan_pause(call: Call) -> ActionPlan:
     cluster, target = call.cluster, call.action.target
     require_new_agents(cluster.records, "a pause")
@@ -122,8 +127,8 @@ VERBS: Mapping[str, Verb] = {
     "stop": Verb(("group", "resource"), ("preempt",), OperationKind.STOP),
     "clear": Verb(("group", "server"), kind=OperationKind.CLEAR),
     "cancel": Verb(("operation",), kind=OperationKind.CANCEL, plan=_plan_cancel),
-    "drain": Verb(("server",), ("seconds", "moveBack"), OperationKind.DRAIN),
-    "undrain": Verb(("server",), ("moveBack",), OperationKind.UNDRAIN),
+    "drain": Verb(("server",), ("seconds", "moveBack"), OperationKind.DRAIN, guard=_guard_drain),
+    "undrain": Verb(("server",), ("moveBack",), OperationKind.UNDRAIN, guard=_guard_drain),
     "pause": Verb(
         pauses.TARGETS,
         ("seconds", "force"),
@@ -216,11 +221,7 @@ def named_objects(action: Action, cluster: ClusterState) -> list[Ref]:
 
 def check(call: Call) -> None:
     """Raise `Failure` if the action must be refused in the present state of the cluster."""
-    action = call.action
-    if action.seconds or action.move_back:
-        is_pause = action.verb == "pause"
-        require_new_agents(call.cluster.records, "a pause" if is_pause else "--for and --move-back")
-    VERBS[action.verb].guard(call)
+    VERBS[call.action.verb].guard(call)
 
 
 def operation_fields(call: Call) -> dict[str, Any]:
