@@ -14,6 +14,7 @@ from clusterctl.views.maintenance import pause_for
 from clusterctl.views.stored import StoredRecords
 from reconciler.decide.decide import decide
 from reconciler.decide.hearing import PathView, PeersView, PeerView
+from reconciler.decide.keys import Keys
 from reconciler.decide.local.ordering import OrderError
 from reconciler.decide.records import (
     GroupStatus,
@@ -80,6 +81,7 @@ def preview(records: StoredRecords, old: Specs, new: Specs, wall: float) -> tupl
     """Return the impacts, sorted by group. Changes that would happen without the apply are left
     out. Without any session nobody decides, and the result is empty."""
     before, after = _settled(records, old, wall), _settled(records, new, wall)
+    keys = Keys(new.cluster.metadata.name)
     found: list[Impact] = []
     for group in sorted({*old.groups, *new.groups}):
         now, will = records.groups.get(group), after.owned.get(group)
@@ -90,7 +92,9 @@ def preview(records: StoredRecords, old: Specs, new: Specs, wall: float) -> tupl
             or old.resources_of(group) != new.resources_of(group)
             or old.servers_of(group) != new.servers_of(group)
         )
-        if not after.is_final and changes and not (moved and moved.starts_on):
+        if changes and keys.group(group) in records.unreadable:
+            found.append(_unreadable(records, group))
+        elif not after.is_final and changes and not (moved and moved.starts_on):
             found.append(Impact(group, "no forecast: too many groups change", stops_on=here))
         elif moved is not None:
             away = _whole(records, group, now) if moved.starts_on else None
@@ -104,6 +108,13 @@ def preview(records: StoredRecords, old: Specs, new: Specs, wall: float) -> tupl
         elif changes and group in new.groups and records.sessions:
             found.extend(_unowned(group, new, after))
     return tuple(found)
+
+
+def _unreadable(records: StoredRecords, group: str) -> Impact:
+    """Return that a group with an unknown owner may stop where it is reported to run."""
+    reports = (one for one in records.group_status.values() if one.group == group)
+    here = min((one.server for one in reports if one.phase is not Phase.OFFLINE), default=None)
+    return Impact(group, "no forecast: this version cannot read the group's record", stops_on=here)
 
 
 def _moved(

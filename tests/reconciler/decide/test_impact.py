@@ -14,7 +14,7 @@ from reconciler.decide.records import (
     Session,
 )
 from reconciler.decide.snapshot import Specs
-from tests.support.decide.build import WALL, Scene, agent, boot
+from tests.support.decide.build import KEYS, WALL, Scene, agent, boot
 
 
 def specs(**group: Any) -> Specs:
@@ -119,3 +119,10 @@ def test_a_group_that_must_be_with_another_one_moves_to_it() -> None:
     )
     new = with_db(**{"with": [{"group": "db"}]})
     assert [one.text for one in preview(records, with_db(), new, WALL)] == ["moves from n1 to n2"]
+
+
+def test_a_group_with_an_unreadable_record_is_not_taken_for_stopped() -> None:
+    records = replace(running(*ALL), groups={}, unreadable=(KEYS.group("web"),))
+    (impact,) = preview(records, specs(), specs(servers=["n3", "n2"]), WALL)
+    assert impact.text == "no forecast: this version cannot read the group's record"
+    assert (impact.stops_on, impact.starts_on) == ("n1", None)
