@@ -230,14 +230,19 @@ def allow(cli: CliContext) -> ExitCode:
     """
 
     async def work() -> None:
+        from clusterctl.bootstrap import departed
         from clusterctl.bootstrap.etcd_member import admit_agent
         from clusterctl.bootstrap.leaving import open_admin
 
         async with connected(cli) as connection:
             servers = (await read_cluster_state(connection)).refs("Server")
+            gone = await departed.read(connection.store, connection.keys)
             admin = open_admin(connection.settings.endpoints, connection.settings.tls)
             try:
                 for server in servers:
+                    if server.name in gone:  # Only a join may end its read-only access.
+                        click.echo(f"{server.name} is skipped: it was given up or replaced")
+                        continue
                     await admit_agent(admin, connection.keys, server.name)
                     click.echo(f"{server.name} may publish files")
             finally:
