@@ -12,13 +12,14 @@ SOURCE_ROOT = str(Path(__file__).resolve().parents[1])
 """The directory that contains this package. A child without site-packages finds it only there."""
 
 
-def command(module: str, *arguments: str, site: bool = False, safe_path: bool = False) -> list[str]:
+def command(module: str, *arguments: str, site: bool = False) -> list[str]:
     """Return the command that runs a module with this interpreter.
 
-    Without `site`, the child cannot import from site-packages, and starts in about 30 ms. With
-    `safe_path`, it cannot import from the current directory.
+    Without `site`, the child cannot import from site-packages, and starts in about 30 ms. It
+    never imports from the current directory. Unlike PYTHONSAFEPATH, `-P` is not inherited by users'
+    programs.
     """
-    options = ([] if site else ["-S"]) + (["-P"] if safe_path else [])
+    options = ["-P"] if site else ["-S", "-P"]
     return [sys.executable, *options, "-m", module, *arguments]
 
 

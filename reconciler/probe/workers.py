@@ -44,7 +44,7 @@ class _Worker:
         self._channel, theirs = socket.socketpair()
         with theirs:
             self._process = subprocess.Popen(
-                children.command("reconciler.probe.clients", client, site=True, safe_path=True),
+                children.command("reconciler.probe.clients", client, site=True),
                 stdin=theirs.fileno(),
                 env={**environment, **os.environ, "MALLOC_ARENA_MAX": "1"},
             )

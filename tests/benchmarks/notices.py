@@ -33,7 +33,7 @@ def usage(lab: LabUnderTest) -> dict[str, tuple[float, int]]:
     found = {}
     for pid in sidecars(lab, "n1"):
         stat = lab.output("n1", "cat", f"/proc/{pid}/stat").split()
-        name = lab.output("n1", "cat", f"/proc/{pid}/cmdline").split("\0")[2]
+        name = lab.output("n1", "cat", f"/proc/{pid}/cmdline").split("\0")[3]
         ticks, size = int(stat[13]) + int(stat[14]), int(stat[23]) * os.sysconf("SC_PAGE_SIZE")
         found[name] = (ticks / os.sysconf("SC_CLK_TCK"), size >> 20)
     return found

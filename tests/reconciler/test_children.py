@@ -11,9 +11,8 @@ from reconciler import children
 
 
 def test_the_options_come_before_the_module() -> None:
-    assert children.command("a.b", "x") == [sys.executable, "-S", "-m", "a.b", "x"]
-    assert children.command("a", safe_path=True) == [sys.executable, "-S", "-P", "-m", "a"]
-    assert children.command("a", site=True) == [sys.executable, "-m", "a"]
+    assert children.command("a.b", "x") == [sys.executable, "-S", "-P", "-m", "a.b", "x"]
+    assert children.command("a", site=True) == [sys.executable, "-P", "-m", "a"]
 
 
 def test_only_the_search_path_is_inherited(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -22,7 +21,11 @@ def test_only_the_search_path_is_inherited(monkeypatch: pytest.MonkeyPatch) -> N
     assert children.environment(os.defpath)["PATH"] == os.defpath
 
 
-def test_a_child_without_site_packages_finds_the_source(tmp_path: Path) -> None:
-    command = children.command("reconciler.pulse", "--help", safe_path=True)
+@pytest.mark.parametrize("site", [False, True])
+def test_a_child_imports_the_source_and_not_the_current_directory(
+    tmp_path: Path, site: bool
+) -> None:
+    (tmp_path / "reconciler.py").write_text("raise SystemExit('the wrong module')")
+    command = children.command("reconciler.pulse", "--help", site=site)
     printed = subprocess.check_output(command, env=children.environment(), cwd=tmp_path, timeout=60)
     assert b"--socket" in printed

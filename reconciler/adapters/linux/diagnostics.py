@@ -32,7 +32,7 @@ async def answers(
         "units": _units(query, resources),
     }
     process = await asyncio.create_subprocess_exec(
-        *children.command("reconciler.diagnostics", safe_path=True),
+        *children.command("reconciler.diagnostics"),
         stdin=asyncio.subprocess.PIPE,
         stdout=asyncio.subprocess.PIPE,
         env=children.environment(),

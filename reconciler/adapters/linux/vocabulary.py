@@ -12,7 +12,7 @@ TIMEOUT_S = 300.0
 
 async def describe_vocabulary() -> bytes:
     """Return the `PublishedVocabulary` of the installed files. Raises `HostError`."""
-    command = children.command("reconciler.vocabulary", site=True, safe_path=True)
+    command = children.command("reconciler.vocabulary", site=True)
     environment = {**os.environ, "PYTHONPATH": children.SOURCE_ROOT}
     code, output = await run(command, TIMEOUT_S, environment, limit=1 << 20)
     last = output.rpartition("\n")[2]  # A type may print something when it is imported.

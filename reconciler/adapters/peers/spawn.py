@@ -19,7 +19,7 @@ def spawn_pulse(socket_path: Path, state_path: Path | None, log_path: Path | Non
     It has its own session, and inherits nothing but the log. It exits by itself if another daemon
     holds the socket. Raises `OSError`.
     """
-    argv = children.command("reconciler.pulse", "--socket", str(socket_path), safe_path=True)
+    argv = children.command("reconciler.pulse", "--socket", str(socket_path))
     if state_path is not None:
         argv += ["--state", str(state_path)]
     log = str(log_path) if log_path is not None else None
