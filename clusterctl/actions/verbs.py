@@ -12,22 +12,25 @@ from pydantic import Field, ValidationError, field_validator, model_validator
 
 from clusterctl.actions import fencing, operations
 from clusterctl.actions.action_plan import ActionPlan, Effect
-from clusterctl.actions.maintenance import pauses
+from clusterctl.actions.maintenance import pauses, procedures
 from clusterctl.actions.maintenance.records import LONGEST_REASON, LONGEST_S, require_new_agents
+from clusterctl.actions.mirrors import plan_mirror_operation
 from clusterctl.client.connection import Connection
-from clusterctl.client.failure import UsageError
+from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure, UsageError
 from clusterctl.client.objects import Ref, parse_ref
 from clusterctl.views.cluster_state import ClusterState
+from clusterctl.views.maintenance import procedure_words
 from reconciler.decide.keys import Keys
-from reconciler.decide.records import OperationKind
-from reconciler.decide.records.maintenance import CLUSTER, Pause, pause_name
+from reconciler.decide.records import Operation, OperationKind
+from reconciler.decide.records.maintenance import CLUSTER, Pause, ProcedureKind, pause_name
 from specs.document import Model
 from specs.scalars import Name
 
 if TYPE_CHECKING:
     from specs.loading.load import TypeCatalogue
 
-PAUSE_S = 3600.0
+PAUSE_S = ISOLATION_S = 3600.0
 PAUSE_TIMEOUT_S = 10.0
 
 
@@ -63,6 +66,9 @@ class Verb:
     """Describes the effects. By default, the operation is simulated."""
     needs_password: bool = False
     needs_admin: bool = False
+    """Only an admin of the whole cluster may request it."""
+    binds_notes: bool = False
+    """The notes of its plan are part of what a user agrees to."""
 
 
 async def _plan_cancel(_call: Call) -> ActionPlan:
@@ -121,6 +127,76 @@ async def _plan_fence_confirm(call: Call) -> ActionPlan:
     return ActionPlan(effects=effects, notes=(risk,))
 
 
+def _power_order(call: Call) -> procedures.Order:
+    action, reboot = call.action, call.action.verb == "reboot"
+    settings = {"reboot": reboot, **action.model_dump(include={"why", "move_back", "stop_groups"})}
+    if action.target == CLUSTER:
+        return procedures.Order(ProcedureKind.CLUSTER_SHUTDOWN, settings)
+    kind = ProcedureKind.SERVER_REBOOT if reboot else ProcedureKind.SERVER_SHUTDOWN
+    return procedures.Order(kind, settings, (action.name,))
+
+
+async def _plan_power(call: Call) -> ActionPlan:
+    _, steps = await procedures.plan_procedure(call.connection, call.types(), _power_order(call))
+    return ActionPlan(notes=tuple(steps))
+
+
+async def _power(call: Call) -> None:
+    planned, _ = await procedures.plan_procedure(call.connection, call.types(), _power_order(call))
+    await procedures.store_procedure(call.connection, planned)
+
+
+def _power_verb(*options: str) -> Verb:
+    return Verb(
+        ("server", CLUSTER),
+        options,
+        run=_power,
+        writes=lambda keys: keys.procedure(CLUSTER),
+        plan=_plan_power,
+        needs_password=True,
+        needs_admin=True,
+        binds_notes=True,
+    )
+
+
+def _amending_verb(
+    amended: procedures.Amendment, *kinds: ProcedureKind, needs_password: bool = False
+) -> Verb:
+    """Return a verb that changes the open procedure, if that is of one of these kinds."""
+
+    async def plan(call: Call) -> ActionPlan:
+        found = call.cluster.records.procedures.get(CLUSTER)
+        return ActionPlan(notes=(procedure_words(procedures.require_open(found, kinds)),))
+
+    async def run(call: Call) -> None:
+        await procedures.amend_procedure(call.connection, kinds, amended)
+
+    return Verb(
+        (CLUSTER,),
+        run=run,
+        writes=lambda keys: keys.procedure(CLUSTER),
+        plan=plan,
+        needs_password=needs_password,
+        needs_admin=True,
+        binds_notes=True,
+    )
+
+
+async def _plan_mirror(call: Call) -> ActionPlan:
+    operation = Operation(id="0", who=operations.who(), **operation_fields(call))
+    return await plan_mirror_operation(call.connection, call.types(), call.cluster, operation)
+
+
+def _mirror_verb(kind: OperationKind, *options: str, **more: Any) -> Verb:
+    return Verb(("resource",), options, kind, plan=_plan_mirror, binds_notes=True, **more)
+
+
+def _require_accepted_loss(call: Call) -> None:
+    if not call.action.accept_data_loss:
+        text = "refused: this side may lack acknowledged data; accept the data loss to continue"
+        raise Failure(text, ExitCode.REFUSED)
+
+
 VERBS: Mapping[str, Verb] = {
     "move": Verb(("group",), ("to", "force", "preempt"), OperationKind.MOVE),
     "start": Verb(("group", "resource"), ("to", "preempt"), OperationKind.START),
@@ -155,6 +231,50 @@ VERBS: Mapping[str, Verb] = {
         needs_password=True,
         needs_admin=True,  # a false confirmation makes two owners
     ),
+    "reboot": _power_verb("moveBack", "stopGroups"),
+    "shutdown": _power_verb("stopGroups"),
+    "shutdown-cancel": _amending_verb(
+        procedures.cancelled,
+        ProcedureKind.SERVER_REBOOT,
+        ProcedureKind.SERVER_SHUTDOWN,
+        ProcedureKind.CLUSTER_SHUTDOWN,
+    ),
+    "shutdown-resume": _amending_verb(
+        procedures.resumed, ProcedureKind.CLUSTER_SHUTDOWN, needs_password=True
+    ),
+    "mirror-resync": _mirror_verb(
+        OperationKind.MIRROR_RESYNC, "how", fields=lambda call: {"how": call.action.how}
+    ),
+    "mirror-verify": _mirror_verb(OperationKind.MIRROR_VERIFY),
+    "mirror-limit": _mirror_verb(
+        OperationKind.MIRROR_LIMIT, "limit", fields=lambda call: {"limit": call.action.limit}
+    ),
+    "mirror-isolate": _mirror_verb(
+        OperationKind.MIRROR_ISOLATE,
+        "to",
+        "seconds",
+        fields=lambda call: {"for_s": call.action.seconds or ISOLATION_S},
+        needs_admin=True,
+    ),
+    "mirror-rejoin": _mirror_verb(OperationKind.MIRROR_REJOIN, "to"),
+    "mirror-discard": _mirror_verb(
+        OperationKind.MIRROR_DISCARD, "to", needs_password=True, needs_admin=True
+    ),
+    "mirror-promote": _mirror_verb(
+        OperationKind.MIRROR_PROMOTE,
+        "to",
+        "acceptDataLoss",
+        guard=_require_accepted_loss,
+        needs_password=True,
+        needs_admin=True,
+    ),
+}
+
+_NOT_FOR_TARGET = {
+    ("start", "resource/NAME", "to"),
+    ("reboot", CLUSTER, "moveBack"),
+    ("reboot", CLUSTER, "stopGroups"),
+    ("shutdown", CLUSTER, "stopGroups"),
 }
 
 if TYPE_CHECKING:
@@ -174,6 +294,10 @@ class Action(Model):
     force: bool = False
     preempt: bool = False
     move_back: bool = False
+    stop_groups: bool = False
+    accept_data_loss: bool = False
+    how: Literal["difference", "checksum", "full"] = "difference"
+    limit: int = Field(default=0, ge=0, le=2**40, description="Bytes per second; 0 for no limit.")
 
     @property
     def name(self) -> str:
@@ -197,7 +321,7 @@ class Action(Model):
         if form not in forms:
             raise ValueError(f"the target of {self.verb} is one of: {', '.join(forms)}")
         for option in self.options:
-            if option not in verb.options or (option, form) == ("to", "resource/NAME"):
+            if option not in verb.options or (self.verb, form, option) in _NOT_FOR_TARGET:
                 raise ValueError(f"{self.verb} {form} has no option {option}")
         return self
 

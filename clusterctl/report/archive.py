@@ -5,6 +5,7 @@ import json
 import re
 import tarfile
 from collections.abc import Iterable, Mapping
+from datetime import UTC, datetime
 
 from clusterctl.render.events import event_line
 from clusterctl.report.collect import Material
@@ -51,6 +52,10 @@ def files_of(found: Material) -> tuple[dict[str, str], int]:
     removed = sorted(redactor.removed.items())
     files["removed.txt"] = _lines(f"{place}: {what} ({count})" for (place, what), count in removed)
     return files, redactor.removed.total()
+
+
+def archive_name(cluster: str, wall: float) -> str:
+    return f"report-{cluster}-{datetime.fromtimestamp(wall, UTC):%Y%m%d-%H%M%S}"
 
 
 def packed(files: Mapping[str, str], folder: str, wall: float) -> bytes:

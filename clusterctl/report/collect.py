@@ -60,22 +60,33 @@ class Material:
             self.missing.append(f"{what}: {error}")
 
 
-async def collect(cli: CliContext, since: float, until: float) -> Material:
-    """Raises `StoreError` only if the store fails and this is no server of the cluster either."""
-    found = Material(cli.settings().cluster, since, until)
+def new_material(cluster: str, since: float, until: float) -> Material:
+    """Return a report that so far has only the versions on this machine."""
+    found = Material(cluster, since, until)
     found.documents["versions.json"] = {
         "clusterctl": __version__,
         "python": platform.python_version(),
         "system": f"{platform.node()}: Linux {platform.release()} {platform.machine()}",
         "packages": {one.name: one.version for one in metadata.distributions()},
     }
+    return found
+
+
+async def collect_from(connection: Connection, found: Material) -> None:
+    """Add what the store and the servers have. Raises `StoreError` if the store cannot be read."""
+    cluster = await read_cluster_state(connection)
+    await _specs(connection, cluster, found)
+    with found.trying("the state"):
+        await _state(connection, cluster, found)
+    await _servers(connection, cluster, found)
+
+
+async def collect(cli: CliContext, since: float, until: float) -> Material:
+    """Raises `StoreError` only if the store fails and this is no server of the cluster either."""
+    found = new_material(cli.settings().cluster, since, until)
     try:
         async with connected(cli) as connection:
-            cluster = await read_cluster_state(connection)
-            await _specs(connection, cluster, found)
-            with found.trying("the state"):
-                await _state(connection, cluster, found)
-            await _servers(connection, cluster, found)
+            await collect_from(connection, found)
     except StoreError as error:
         if isinstance(error, Denied) or not await _this_server(found):
             raise

@@ -7,6 +7,7 @@ the whole commit or nothing, and git refuses to overwrite what somebody else did
 import asyncio
 import os
 import re
+import stat
 import tempfile
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,7 +15,8 @@ from pathlib import Path
 from clusterctl.planning.changes import short
 from clusterctl.planning.edits import Content, Edit, Edits, ended
 from clusterctl.sync.git import GitError, git
-from clusterctl.sync.origin import SpecReader, script_path
+from clusterctl.sync.origin import Reading, SpecReader, script_path
+from reconciler.files import replace_file
 from specs.loading.load import ObjectRef, SpecSet, TypeCatalogue, load
 from specs.loading.yaml_text import split
 
@@ -69,10 +71,60 @@ async def _mail(clone: Path) -> str:
         return "clusterctl@localhost"
 
 
-class _Folder:
-    """The specs in a clone."""
+def read_folder(directory: Path, types: TypeCatalogue) -> Reading:
+    """Read a folder that is edited. Unlike a followed one, it may have no specs yet."""
+    reading = SpecReader(directory, types).read()
+    is_empty = not reading.files and not any(directory.rglob("*.y*ml"))
+    return Reading({}, SpecSet.of(())) if is_empty else reading
 
-    def __init__(self, clone: Path, below: Path, types: TypeCatalogue) -> None:
+
+def edit_folder(directory: Path, edits: Edits, types: TypeCatalogue) -> None:
+    """Make the edits in a copy, and then replace the files that differ.
+
+    Raises `NotCommitted`, `SpecError` and `OSError`.
+    """
+    before = read_folder(directory, types)
+    if before.specs is None:
+        raise NotCommitted(f"the files are not valid: {before.errors[0]}")
+    for name, edit in edits.items():
+        if edit.conflicts_with(Content.of(before.specs.objects.get(ObjectRef.parse(name)))):
+            raise NotCommitted(f"{short(name)} exists in another version; open it again")
+    with tempfile.TemporaryDirectory(prefix="clusterctl-edit-") as scratch:
+        copy = Path(scratch).resolve()
+        old = {str(_below(copy, name).relative_to(copy)): one for name, one in before.files.items()}
+        for name, data in old.items():
+            (copy / name).parent.mkdir(parents=True, exist_ok=True)
+            (copy / name).write_bytes(data)
+        _Folder(copy, Path(), types, may_be_empty=True).edit(edits)
+        files = filter(Path.is_file, copy.rglob("*"))
+        new = {str(path.relative_to(copy)): path.read_bytes() for path in files}
+    changed = {n: _below(directory, n) for n in sorted({*old, *new}) if old.get(n) != new.get(n)}
+    for name, path in changed.items():
+        if (path.read_bytes() if path.exists() else None) != old.get(name):
+            raise NotCommitted(f"{name} has other content than was read; nothing was saved")
+    for name, path in changed.items():
+        if name in new:
+            mode = stat.S_IMODE(path.stat().st_mode) if name in old else 0o600
+            path.parent.mkdir(parents=True, exist_ok=True)
+            replace_file(path, new[name], mode=mode, durable=True)
+        else:
+            (directory / name).unlink()
+
+
+def _below(directory: Path, name: str) -> Path:
+    path = Path(os.path.realpath(directory / name))
+    if not path.is_relative_to(directory.resolve()):
+        raise NotCommitted(f"{name} leads out of the folder")
+    return path
+
+
+class _Folder:
+    """The specs in a clone, or in a copy of a folder."""
+
+    def __init__(
+        self, clone: Path, below: Path, types: TypeCatalogue, *, may_be_empty: bool = False
+    ) -> None:
+        self._may_be_empty = may_be_empty
         self._clone, self._directory, self._types = clone.resolve(), clone / below, types
 
     def edit(self, edits: Edits) -> None:
@@ -89,7 +141,10 @@ class _Folder:
                 raise NotCommitted(f"{short(ref)} would change too; does it share a script?")
 
     def _read(self) -> SpecSet:
-        reading = SpecReader(self._directory, self._types).read()
+        if self._may_be_empty:
+            reading = read_folder(self._directory, self._types)
+        else:
+            reading = SpecReader(self._directory, self._types).read()
         if reading.specs is None:
             raise NotCommitted(f"the files are not valid: {reading.errors[0]}")
         return reading.specs

@@ -43,6 +43,15 @@ class Span:
 
 
 @dataclass(frozen=True, slots=True)
+class ResourceStart:
+    """The start of one resource on the new owner, in seconds since the first step."""
+
+    resource: str
+    begin_s: float
+    end_s: float
+
+
+@dataclass(frozen=True, slots=True)
 class Failover:
     """A group's way from one server to another. `grant` is the event of the decision."""
 
@@ -51,6 +60,7 @@ class Failover:
     source: str
     target: str
     steps: tuple[Step, ...]
+    starts: tuple[ResourceStart, ...] = ()
 
     @property
     def came_online(self) -> bool:
@@ -87,7 +97,7 @@ def failover_of(grant: EventRecord, events: Sequence[EventRecord]) -> Failover:
     """Return the story around one result of `changes_of_owner`."""
     group, source, target = (str(grant.fields[k]) for k in ("group", "previous_owner", "server"))
     owned = Ownership(group=group, epoch=1, owner=target, previous_owner=source)
-    own = _between_other_grants(grant, events)
+    own = whole = _between_other_grants(grant, events)
     # A suspicion that had passed before the decision did not lead to it.
     heard = (e for e in own if e.name == "server_heard" and e.fields.get("server") == source)
     cleared = max((e.at_wall for e in heard if e.at_wall < grant.at_wall), default=0.0)
@@ -99,7 +109,21 @@ def failover_of(grant: EventRecord, events: Sequence[EventRecord]) -> Failover:
     if len(steps) == MOST_STEPS:  # many resources or fence attempts have pushed out the beginning
         own = [e for e in own if e.name not in _DETAILS and not _is_retry(e)]
         steps = chain_of_group(group, owned, grant.at_wall, False, own, before_s)
-    return Failover(grant, group, source, target, steps or (Step.of(grant),))
+    steps = steps or (Step.of(grant),)
+    return Failover(grant, group, source, target, steps, tuple(_starts(grant, whole, steps)))
+
+
+def _starts(
+    grant: EventRecord, events: Sequence[EventRecord], steps: Sequence[Step]
+) -> Iterator[ResourceStart]:
+    first, last = steps[0].at_wall, steps[-1].at_wall
+    wanted = ("resource_started", grant.fields["server"], grant.fields["group"])
+    for event in events:
+        name, took_ms = event.fields.get("resource"), event.fields.get("duration_ms")
+        is_own = (event.name, event.server, event.fields.get("group")) == wanted
+        if is_own and isinstance(took_ms, int | float) and grant.at_wall <= event.at_wall <= last:
+            end_s = event.at_wall - first
+            yield ResourceStart(str(name), max(0.0, end_s - took_ms / 1000), end_s)
 
 
 def _is_retry(event: EventRecord) -> bool:

@@ -53,6 +53,7 @@ class Meter:
             "load": os.getloadavg()[0],
             "memory": memory["MemTotal:"] - memory["MemAvailable:"],
             "memory_total": memory["MemTotal:"],
+            "uptime_s": time.clock_gettime(time.CLOCK_BOOTTIME),
             "resources": resources,
         }
 

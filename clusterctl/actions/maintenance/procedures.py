@@ -45,6 +45,8 @@ from reconciler.decide.snapshot import Snapshot
 from reconciler.ports.store import Put
 from specs.loading.load import TypeCatalogue
 
+Amendment = Callable[[Procedure, StoredRecords], Procedure]
+
 
 @dataclass(frozen=True, slots=True)
 class Order:
@@ -102,18 +104,23 @@ async def store_procedure(
 async def amend_procedure(
     connection: Connection,
     kinds: tuple[ProcedureKind, ...],
-    amended: Callable[[Procedure, StoredRecords], Procedure],
+    amended: Amendment,
 ) -> Procedure:
     """Change the open procedure with `resumed` or `cancelled`, and return it."""
     records = await read_run(connection)
 
     def changed(old: Procedure | None) -> Procedure:
-        if old is None or not old.is_open or old.kind not in kinds:
-            text = f"no {' or '.join(kinds)} is under way"
-            raise Failure(text, ExitCode.REFUSED, "clusterctl status")
-        return amended(old, records)
+        return amended(require_open(old, kinds), records)
 
     return await change(connection, connection.keys.procedure(CLUSTER), Procedure, changed)
+
+
+def require_open(found: Procedure | None, kinds: tuple[ProcedureKind, ...]) -> Procedure:
+    """Return the procedure. Raises `Failure` (5) unless it is open and of one of these kinds."""
+    if found is None or not found.is_open or found.kind not in kinds:
+        text = f"no {' or '.join(kinds)} is under way"
+        raise Failure(text, ExitCode.REFUSED, "clusterctl status")
+    return found
 
 
 def cancelled(old: Procedure, _records: StoredRecords) -> Procedure:

@@ -3,6 +3,7 @@
 import asyncio
 import socket
 from contextlib import suppress
+from pathlib import Path
 
 import click
 
@@ -36,15 +37,31 @@ from reconciler.ports.store import Indeterminate, NoLeader, Unavailable
     help="Serve the console from this machine, on this port.",
 )
 @click.option("--stop", is_flag=True, help="Stop the console that this machine serves.")
+@click.option(
+    "--folder",
+    type=click.Path(exists=True, file_okay=False, path_type=Path),
+    metavar="DIRECTORY",
+    help="Edit the specs in this folder, without a cluster.",
+)
 @click.pass_obj
 def command(
-    cli: CliContext, print_url: bool, role: str, local: bool, port: int | None, stop: bool
+    cli: CliContext,
+    print_url: bool,
+    role: str,
+    local: bool,
+    port: int | None,
+    stop: bool,
+    folder: Path | None,
 ) -> ExitCode:
     """Print a one-time login link for the web console.
 
     If no Listener serves the console, or the store has no quorum, this machine serves it on
     127.0.0.1 in the background, until it has been idle for 30 minutes.
     """
+    if folder is not None:
+        if stop or Role(role) is not Role.ADMIN:
+            raise click.UsageError("--folder cannot be combined with --stop or --role")
+        return _edit_folder(cli, folder, port or 0, print_url=print_url)
     if stop:
         ran = local_console.ask(cli.settings(), {"stop": True}, start=False) is not None
         click.echo("the console is stopped" if ran else "no console is served from here")
@@ -66,6 +83,23 @@ def command(
         click.echo(f"this link logs in once, as {role}, within {LINK_S / 60:.0f} minutes")
         for remark in remarks:
             click.echo(remark)
+    return ExitCode.DONE
+
+
+def _edit_folder(cli: CliContext, folder: Path, port: int, *, print_url: bool) -> ExitCode:
+    from clusterctl.web.console.configure.folder import FolderEditor
+
+    def announce(url: str) -> None:
+        click.echo(url)
+        if not print_url:
+            click.echo("anyone on this machine with this link can edit the files; Ctrl-C ends it")
+
+    try:
+        with suppress(KeyboardInterrupt):
+            asyncio.run(FolderEditor(folder.resolve(), cli.types()).run(port, announce))
+    except OSError as error:
+        text = f"port {port} cannot be used: {error.strerror}"
+        raise Failure(text, ExitCode.FAILED, "choose another one with --port") from None
     return ExitCode.DONE
 
 

@@ -35,7 +35,7 @@ def command(
     TIME is an age, such as 2h, or a timestamp, such as "2026-11-22 09:00". A timestamp without an
     offset is in UTC.
     """
-    from clusterctl.report.archive import files_of, packed
+    from clusterctl.report.archive import archive_name, files_of, packed
     from clusterctl.report.collect import collect
 
     now = cli.clock.wall()
@@ -43,7 +43,7 @@ def command(
     since = _time(begin, now) if begin else until - DAY_S
     if since >= min(until, now):
         raise click.UsageError("--from must be in the past, and before --to; times are in UTC")
-    name = f"report-{cli.settings().cluster}-{datetime.fromtimestamp(now, UTC):%Y%m%d-%H%M%S}"
+    name = archive_name(cli.settings().cluster, now)
     path = file or Path(f"{name}.tar.gz")
     if path.exists() or not path.parent.is_dir():
         raise click.UsageError(f"{path}: name a new file in a directory that exists")

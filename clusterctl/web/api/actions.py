@@ -34,15 +34,16 @@ from specs.document import Model
 
 
 class Submitted(Model):
-    """The id of the operation to follow; null for pause, resume and fence-on, which are done."""
+    """The id of the operation to follow; null for an action that stores no operation."""
 
     operation: str | None
     repeated: bool
 
 
 def _right(action: Action, cluster: ClusterState) -> tuple[Role, str | None]:
-    role = Role.ADMIN if VERBS[action.verb].needs_admin else Role.OPERATOR
-    return role, group_of(cluster.specs, subject_of(cluster.records, action.target))
+    if VERBS[action.verb].needs_admin:
+        return Role.ADMIN, None
+    return Role.OPERATOR, group_of(cluster.specs, subject_of(cluster.records, action.target))
 
 
 def may_act(visit: Visit, action: Action, cluster: ClusterState) -> bool:
@@ -119,7 +120,8 @@ def _digest(call: Call, plan: ActionPlan) -> str:
     action, cluster = call.action, call.cluster
     parts: list[object] = [bool(plan.refusal), plan.is_known, _under_way(action, cluster)]
     parts += [(one.group, one.stops_on, one.starts_on) for one in plan.effects]
-    if action.verb == "resume" or action.target.startswith("resource/"):
+    binds_notes = VERBS[action.verb].binds_notes
+    if binds_notes or action.verb == "resume" or action.target.startswith("resource/"):
         parts += [note.partition(":")[0] for note in plan.notes]
     if not plan.refusal:  # such as the boot that was seen to be off
         parts += VERBS[action.verb].fields(call).values()

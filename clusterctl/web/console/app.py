@@ -26,6 +26,7 @@ _MODULES = (
     "pages.mirror",
     "pages.monitor",
     "pages.operations",
+    "pages.report",
     "pages.resource",
     "pages.server",
     "pages.simulator",

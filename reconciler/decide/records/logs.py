@@ -47,6 +47,7 @@ class ServerUsage(BaseModel, frozen=True, defer_build=True):
     load: float
     memory: int
     memory_total: int
+    uptime_s: float | None = None  # agents before 0.3.0 do not report it
     resources: dict[str, ResourceUsage]
 
 

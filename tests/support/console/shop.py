@@ -80,6 +80,8 @@ PAGES = {
     "/operations": "clear group/web",
     f"/operation/{OPERATION.id}": "Requested by",
     "/act/move?target=group/web": "web stops on n1 and starts on n2.",
+    "/act/shutdown?target=cluster": "Type demo to confirm",
+    "/report?": "Review the archive",
     "/health": "Checks that passed",
     "/simulator?kill=n1": "n1 → n2",
     "/fleet": "this cluster",

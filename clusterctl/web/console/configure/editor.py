@@ -4,45 +4,36 @@ The page carries all of its state, so any server can answer the next request: `o
 as it was when the page was opened, and `shown` the text from which the form was made.
 """
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from functools import partial
-from pathlib import PurePosixPath
 
-from pydantic import ValidationError
 from starlette.responses import Response
 
 from clusterctl.client.agent_inquiry import ask_for_metadata
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.client.objects import no_such, parse_ref, refs_of
+from clusterctl.client.objects import parse_ref
 from clusterctl.planning.changes import short
-from clusterctl.planning.edits import Content, Edit, ended
-from clusterctl.web.console.configure.checks import load_edits, problems_of
+from clusterctl.planning.edits import Content, Edit
+from clusterctl.web.console.configure.checks import problems_of
 from clusterctl.web.console.configure.choices import in_specs, kinds_for, scan_servers
 from clusterctl.web.console.configure.draft import Draft
-from clusterctl.web.console.configure.form import Field, addable, blank, filled, form_of, topic_of
+from clusterctl.web.console.configure.form import form_of, topic_of
+from clusterctl.web.console.configure.sheet import (
+    Sheet,
+    errors_by_field,
+    finished,
+    name_of,
+    opened_sheet,
+    received_sheet,
+)
 from clusterctl.web.console.configure.worker import in_worker
 from clusterctl.web.console.configure.workspace import Workspace
 from clusterctl.web.console.configure.writing import value_at
 from reconciler.agent_metadata import agent_name
-from specs.editing.text_edit import data_of
-from specs.errors import Severity, SpecProblem, nearest
-from specs.scalars import parse_name
+from specs.errors import SpecProblem
 
 _UNNAMED = "YAML"
-
-
-@dataclass(frozen=True)
-class _Sheet:
-    """What the page holds. `ref` is "" for a new object. `refused` maps fields to the reason why
-    their values are not in the text."""
-
-    ref: str
-    opened: Content | None
-    content: Content
-    shown: str
-    refused: Mapping[str, str] = field(default_factory=dict)
 
 
 class _SavedMeanwhile(Exception):
@@ -56,8 +47,10 @@ async def edit(space: Workspace) -> Response:
     given = space.request.path_params.get("ref")
     ref = str(parse_ref(given)) if given else ""
     if not space.posted:
-        return await _page(space, _opened(space, ref))
-    sheet = await in_worker(_received, space, ref)
+        return await _page(
+            space, opened_sheet(space.contents, ref, space.request.query_params, space.types)
+        )
+    sheet = await in_worker(received_sheet, space.posted, ref, space.types)
     if "save" not in space.posted or sheet.refused:
         return await _page(space, sheet)
     try:
@@ -70,64 +63,8 @@ async def edit(space: Workspace) -> Response:
     return space.go("/configure/review" if space.value("save") == "review" else space.home)
 
 
-def _opened(space: Workspace, ref: str) -> _Sheet:
-    if ref in space.contents:
-        return _Sheet(ref, space.contents[ref], space.contents[ref], space.contents[ref].text)
-    if ref:
-        raise no_such(parse_ref(ref), refs_of(space.contents))
-    topic, known = space.query("topic"), addable(space.types)
-    if topic not in known:
-        raise Failure(f"unknown topic{nearest(topic, known)}", ExitCode.USAGE)
-    given = {key: space.query(key) for key in ("group", "target")}
-    text = blank(topic, space.query("name"), **given)
-    return _Sheet("", None, Content(text=text), text)
-
-
-def _received(space: Workspace, ref: str) -> _Sheet:
-    try:
-        opened = Content.model_validate_json(said) if (said := space.value("opened")) else None
-    except ValidationError:
-        raise Failure("the form is damaged; open the page again", ExitCode.USAGE) from None
-    text, shown, refused = space.value("text"), space.value("shown"), dict[str, str]()
-    # While the YAML cannot be read, the form stays as it is, with what was typed into it.
-    if form := form_of(shown, space.types):
-        if topic_of(data_of(text)):
-            text, refused = filled(text, form, space.posted)
-        elif filled(shown, form, space.posted) != (shown, {}):
-            refused = {"": "the form cannot be written into this YAML; correct the YAML first"}
-    names = (one for one in (opened.files if opened else ()) if _is_below(one))
-    content = Content(text=text, files={name: space.value(f"file:{name}") for name in names})
-    return _Sheet(ref, opened, content, text if form_of(text, space.types) else shown, refused)
-
-
-def _is_below(path: str) -> bool:
-    return bool(path) and not path.startswith("/") and ".." not in PurePosixPath(path).parts
-
-
-def _named(sheet: _Sheet) -> str:
-    """Return the object that the text names; if it names none, the one that was opened."""
-    data = data_of(sheet.content.text)
-    try:
-        name = parse_name(str(value_at(data, ("metadata", "name")) or ""))
-    except ValueError:
-        return sheet.ref
-    return f"{data['kind']}/{name}" if topic_of(data) else sheet.ref
-
-
-def _finished(space: Workspace, sheet: _Sheet, name: str) -> Content:
-    """Return the content as it would be stored, with the line ends that it had."""
-    text, before = sheet.content.text, sheet.opened.text if sheet.opened else ""
-    if text == before.replace("\r\n", "\n"):
-        text = before
-    else:
-        text = ended(text).replace("\n", "\r\n" if "\r\n" in before else "\n")
-    content = Content(text=text, files=sheet.content.files)
-    valid, _ = load_edits({name: Edit(new=content)}, space.types)
-    return Content.of(next(iter(valid.objects.values()), None)) or content
-
-
-async def _save(space: Workspace, sheet: _Sheet) -> None:
-    name = await in_worker(_named, sheet)
+async def _save(space: Workspace, sheet: Sheet) -> None:
+    name = await in_worker(name_of, sheet)
     if not name:
         raise Failure("an object needs a kind and a valid name to be saved", ExitCode.USAGE)
     if name != sheet.ref and sheet.ref in space.stored.objects:
@@ -135,7 +72,7 @@ async def _save(space: Workspace, sheet: _Sheet) -> None:
             f"the result must be {short(sheet.ref)} and nothing else: kind and name cannot change"
         )
         raise Failure(text, ExitCode.USAGE)
-    content = await in_worker(_finished, space, sheet, name)
+    content = await in_worker(finished, sheet, name, space.types)
 
     def saved(draft: Draft) -> Draft:
         mine = Edit(old=sheet.opened, new=content if name == sheet.ref else None)
@@ -152,12 +89,12 @@ async def _save(space: Workspace, sheet: _Sheet) -> None:
 
 async def _page(
     space: Workspace,
-    sheet: _Sheet,
+    sheet: Sheet,
     status: int = 200,
     theirs: Edit | None = None,
     failure: Failure | None = None,
 ) -> Response:
-    name = await in_worker(_named, sheet) or _UNNAMED
+    name = await in_worker(name_of, sheet) or _UNNAMED
     edits = {one: edit for one, edit in space.edits.items() if one != sheet.ref}
     edits[name] = Edit(new=sheet.content)
     is_checked, problems = bool(sheet.ref or space.posted), list[SpecProblem]()
@@ -179,20 +116,10 @@ async def _page(
         typed={at: one for at, one in space.posted.items() if is_behind or at in sheet.refused},
         is_checked=is_checked,
         problems=problems,
-        errors=_by_field([one for one in problems if one.file == name], form),
+        errors=errors_by_field([one for one in problems if one.file == name], form),
         theirs=theirs,
         failure=failure,
     )
-
-
-def _by_field(problems: Sequence[SpecProblem], form: Field | None) -> dict[str, list[str]]:
-    """Put each error beside the innermost field that holds its place."""
-    names, found = {one.name for one in form.walk()} if form else set(), dict[str, list[str]]()
-    for problem in problems:
-        holders = [n for n in names if f"{problem.path}.".startswith((f"{n}.", f"{n}["))]
-        if holders and problem.severity is Severity.ERROR:
-            found.setdefault(max(holders, key=len), []).append(problem.message)
-    return found
 
 
 async def server_choices(space: Workspace) -> Response:

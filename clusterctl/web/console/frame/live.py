@@ -35,7 +35,12 @@ REST_S = 0.0005
 """After a change a stream rests this long for each open one, which bounds the work for all."""
 QUORUM_S = 1.0
 _PARAMETERS = ("q", "troubled", "about", "severe", "before", "next")
-_READERS = {"logs": Role.OPERATOR, "read-spec": Role.EDITOR, "examine": Role.VIEWER}
+_READERS = {
+    "logs": Role.OPERATOR,
+    "read-spec": Role.EDITOR,
+    "examine": Role.VIEWER,
+    "report": Role.ADMIN,
+}
 
 Query = Mapping[str, str]
 Values = dict[str, Any]

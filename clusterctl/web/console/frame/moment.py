@@ -14,6 +14,7 @@ from clusterctl.views.mirror import MirrorView
 from clusterctl.views.mirrors import mirrors_of
 from clusterctl.views.monitor import MonitorView
 from clusterctl.web.api.live import View
+from clusterctl.web.console.frame.causes import consequences_of
 from reconciler.decide.records import EventRecord, Operation
 from reconciler.decide.records.maintenance import Pause, pause_name
 from specs.errors import nearest
@@ -62,6 +63,16 @@ class Moment:
     @cached_property
     def mirrors(self) -> Mapping[str, MirrorView]:
         return {mirror.name: mirror for mirror in mirrors_of(self.state)}
+
+    @cached_property
+    def consequences(self) -> Mapping[Attention, list[Attention]]:
+        return consequences_of(self.alarms, self.health, self.mirrors.values())
+
+    @property
+    def causes(self) -> list[Attention]:
+        """Return the alarms without those that are listed below their cause."""
+        folded = {item for related in self.consequences.values() for item in related}
+        return [item for item in self.alarms if item not in folded]
 
     @cached_property
     def operations(self) -> list[Operation]:

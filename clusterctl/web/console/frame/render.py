@@ -25,7 +25,7 @@ MENU = (
     ("/groups", N_("Groups"), Role.VIEWER, ANY_GROUP, ("group", "resource", "monitor", "mirror")),
     ("/events", N_("Events"), Role.VIEWER, ANY_GROUP, ("event", "failover")),
     ("/operations", N_("Operations"), Role.VIEWER, ANY_GROUP, ("operation", "act")),
-    ("/health", N_("Health"), Role.VIEWER, None, ()),
+    ("/health", N_("Health"), Role.VIEWER, None, ("report",)),
     ("/simulator", N_("Simulator"), Role.VIEWER, None, ()),
     ("/configure", N_("Configuration"), Role.EDITOR, ANY_GROUP, ()),
     ("/wizard", N_("Wizard"), Role.ADMIN, None, ()),

@@ -9,6 +9,7 @@ from typing import Any
 from urllib.parse import quote, urlencode
 
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from markupsafe import Markup
 
 from clusterctl.language.jinja import install
 from clusterctl.render.mirrors import TONE_OF_MIRROR
@@ -30,6 +31,7 @@ _OPERATIONS = {
 }
 """The verb of each command, and the kind that a bare name has there."""
 _COMMAND = re.compile(rf"clusterctl ({'|'.join(_OPERATIONS)}) (\w[\w./-]*)$")
+_INSPECTION = re.compile(r"clusterctl (describe|why|get|mirror status) (\w[\w./-]*)")
 _SAME_TONE: Mapping[str, str] = {
     **{str(state): word for state, word in TONE_OF_MIRROR.items()},
     "info": "inactive",
@@ -57,6 +59,24 @@ def operation_of(command: str) -> tuple[str, str] | None:
     return verb, found[2] if "/" in found[2] or not kind else f"{kind}/{found[2]}"
 
 
+def subject_of(command: str) -> str:
+    """Return the object whose page shows what this next command prints, or ""."""
+    if (found := _INSPECTION.fullmatch(command)) is None:
+        return ""
+    subject = f"mirror/{found[2]}" if found[1] == "mirror status" else found[2]
+    return subject if page_of(subject) else ""
+
+
+def _prose(text: str) -> Markup:
+    """Escape a text, and show what stands between backticks as code."""
+    parts = enumerate(re.split(r"`([^`]+)`", text))
+    return Markup().join(Markup("<code>%s</code>") % one if n % 2 else one for n, one in parts)
+
+
+def _plain(value: object) -> str:
+    return ", ".join(map(str, value)) if isinstance(value, list) else str(value)
+
+
 def _tone(state: str) -> str:
     return tone_of(_SAME_TONE.get(state, state)).name.lower()
 
@@ -68,7 +88,11 @@ def _utc(wall: float) -> str:
 def _duration(seconds: float) -> str:
     if 0 < seconds < 1:
         return f"{seconds * 1000:.0f} ms"
-    return f"{round(seconds, 2):g} s" if seconds < 120 else f"{seconds / 60:.0f} min"
+    if seconds < 120:
+        return f"{round(seconds, 1 if seconds < 10 else 0):g} s"
+    if seconds < 3 * 3600:
+        return f"{seconds / 60:.0f} min"
+    return f"{seconds / 3600:.0f} h" if seconds < 2 * 86400 else f"{seconds / 86400:.0f} d"
 
 
 @cache
@@ -86,6 +110,7 @@ def environment() -> Environment:
         amount=amount, duration=_duration, iso=iso, page_of=page_of, tone=_tone, utc=_utc
     )
     made.filters.update(operation_of=operation_of, sentence=sentence_of, severity=severity)
+    made.filters.update(plain=_plain, prose=_prose, subject_of=subject_of)
     made.tests.update(told=is_told)
     made.globals.update(static=static, url=url)
     made.globals["ui"] = made.get_template("frame/macros.html").module

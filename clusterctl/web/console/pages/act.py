@@ -20,7 +20,22 @@ from clusterctl.web.console.frame.moment import Moment
 from clusterctl.web.console.frame.render import local_path, render
 from clusterctl.web.console.frame.templates import page_of, url
 
-_FIELDS = ("target", "to", "why", "seconds", "force", "preempt", "moveBack")
+_FIELDS: tuple[str, ...] = (
+    "target",
+    "to",
+    "why",
+    "seconds",
+    "force",
+    "preempt",
+    "moveBack",
+    "how",
+    "limit",
+)
+_FIELDS += ("stopGroups", "acceptDataLoss")
+_CONFIRMED_BY_NAME = (
+    *("fence", "fence-confirm", "reboot", "shutdown", "shutdown-resume"),
+    *("mirror-discard", "mirror-promote"),
+)
 
 
 def _action(request: Request, given: Mapping[str, object]) -> Action:
@@ -38,11 +53,14 @@ async def _plan_page(
         raise Failure(text, ExitCode.UNREACHABLE, "systemctl status clusterctl-etcd")
     is_group = action.target.startswith("group/") and action.name in now.specs.groups
     allowed = now.specs.eligible_servers(action.name) if is_group else ()
+    if action.verb.startswith("mirror-") and action.name in now.mirrors:
+        allowed = tuple(side.server for side in now.mirrors[action.name].sides)
     return render(
         request,
         "pages/act_form.html" if "hx-request" in request.headers else "pages/act.html",
         409 if failure else 200,
         action=action,
+        name_to_type=_name_to_type(visit, action),
         plan=await plan_action(visit, action),
         servers={name: name for name in (*allowed, action.to) if name},
         key=secrets.token_hex(16),
@@ -56,11 +74,18 @@ async def _show(request: Request) -> Response:
     return await _plan_page(request, _action(request, query), query.get("next", ""))
 
 
+def _name_to_type(visit: Visit, action: Action) -> str:
+    """Return the name of what loses its power or its data, or "" if no name must be typed."""
+    if action.verb not in _CONFIRMED_BY_NAME:
+        return ""
+    return action.to or action.name or visit.connection.settings.cluster
+
+
 def _require_consent(visit: Visit, action: Action) -> None:
     if not (visit.text("agreed") and visit.text("key")):
         raise Failure("look at the plan first; nothing was done", ExitCode.REFUSED)
-    if action.verb in ("fence", "fence-confirm") and visit.text("name").strip() != action.name:
-        raise Failure(f"type {action.name} to confirm; nothing was done", ExitCode.REFUSED)
+    if (name := _name_to_type(visit, action)) and visit.text("name").strip() != name:
+        raise Failure(f"type {name} to confirm; nothing was done", ExitCode.REFUSED)
 
 
 async def _submit(request: Request) -> Response:

@@ -5,12 +5,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import islice
 
-from clusterctl.views.failover import Failover, Span, changes_of_owner, failover_of
+from clusterctl.views.failover import Failover, ResourceStart, Span, changes_of_owner, failover_of
 from clusterctl.web.console.frame.live import Query, Values, live_page
 from clusterctl.web.console.frame.moment import Moment, missing
 
 MOST_TICKS = 4
 COMPARED = 6
+MAX_RESOURCE_LANES = 6
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,6 +21,12 @@ class Drawing:
     lanes: Sequence[str]
     ticks: Sequence[float]
     whole_s: float
+
+    @property
+    def starts(self) -> list[ResourceStart]:
+        """Return the slowest resource starts, in their order."""
+        slowest = sorted(self.failover.starts, key=lambda one: one.begin_s - one.end_s)
+        return sorted(slowest[:MAX_RESOURCE_LANES], key=lambda one: one.begin_s)
 
     def x(self, seconds: float) -> str:
         return f"{100 * seconds / self.whole_s:.2f}%"

@@ -7,6 +7,7 @@ from clusterctl.views.cordon import cordon_words
 from clusterctl.views.group import GroupView
 from clusterctl.views.liveness import HEARD
 from clusterctl.views.mirror import MirrorView
+from clusterctl.views.monitor import MonitorView
 from clusterctl.views.server import ONLINE, ServerView
 from clusterctl.web.console.frame.moment import Moment
 from specs.relations import Relations, relations_of
@@ -20,6 +21,9 @@ class Row:
     others: Sequence[str]
     unfit: frozenset[str]
     mirrors: Sequence[MirrorView]
+    addresses: Sequence[str]
+    relations: Mapping[str, Sequence[str]]
+    monitors: Sequence[MonitorView]
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,4 +71,27 @@ def _row(now: Moment, group: GroupView, relations: Relations) -> Row:
     unfit |= {
         side.server for one in mirrors if one.record for side in one.sides if not side.current
     }
-    return Row(group, [name for name in allowed if name != group.owner], frozenset(unfit), mirrors)
+    resources = now.specs.resources_of(group.name)
+    targets = (f"resource/{one.metadata.name}" for one in resources)
+    return Row(
+        group,
+        [name for name in allowed if name != group.owner],
+        frozenset(unfit),
+        mirrors,
+        [address for one in resources for address in one.spec.addresses()],
+        _relations(now, group.name),
+        now.monitors_of(f"group/{group.name}", *targets),
+    )
+
+
+def _relations(now: Moment, group: str) -> dict[str, list[str]]:
+    """Map each relation field of the group to those of its groups that the caller may see."""
+    if group not in now.specs.groups:
+        return {}
+    spec = now.specs.groups[group].spec
+    named = {
+        "with": [one.group for one in spec.with_groups],
+        "apart": [one.group for one in spec.apart],
+        "after": [one.group for one in spec.after],
+    }
+    return {field: [n for n in names if n in now.specs.groups] for field, names in named.items()}

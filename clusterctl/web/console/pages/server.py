@@ -1,9 +1,17 @@
 """One server: its groups, whom it hears, and whether it can be fenced."""
 
+from starlette.requests import Request
+from starlette.responses import Response
+from starlette.routing import Route
+
+from clusterctl.client.logs import asking
 from clusterctl.views.cordon import cordon_words
 from clusterctl.views.why import explain_server
+from clusterctl.web.api.visit import visit_of
 from clusterctl.web.console.frame.live import Query, Values, live_page
 from clusterctl.web.console.frame.moment import Moment
+from clusterctl.web.console.frame.render import render
+from reconciler.decide.records.logs import LogQuery
 
 
 def _values(now: Moment, query: Query) -> Values:
@@ -20,4 +28,18 @@ def _values(now: Moment, query: Query) -> Values:
     }
 
 
-ROUTES = [live_page("/server/{name}", "pages/server.html", _values)]
+async def _usage(request: Request) -> Response:
+    """Measure the server once, as `top --once` does. The live page does not wait for this."""
+    visit = visit_of(request)
+    ref = Moment.of(await visit.view(), visit.types).find("Server", request.path_params["name"])
+    visit.site.changes.take(f"usage for {visit.caller.name}")
+    query = LogQuery(topic="usage")
+    async with asking(visit.connection, [ref.name], query, lambda _reason: None) as answers:
+        note, answer = (await answers.first()).notes.get(ref.name, ""), answers.latest.get(ref.name)
+    return render(request, "pages/usage.html", ref=ref, usage=answer and answer.usage, note=note)
+
+
+ROUTES = [
+    live_page("/server/{name}", "pages/server.html", _values),
+    Route("/server/{name}/usage", _usage),
+]

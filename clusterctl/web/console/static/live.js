@@ -82,9 +82,14 @@ function show(parts) {
   for (const [id, html] of Object.entries(parts)) {
     Idiomorph.morph(byId(id), html, {
       morphStyle: "innerHTML",
-      // What the reader has opened or focused stays so.
-      callbacks: { beforeAttributeUpdated: (name) => name !== "open" && name !== "tabindex" },
+      callbacks: {
+        // What the reader has opened or focused stays so.
+        beforeAttributeUpdated: (name) => name !== "open" && name !== "tabindex",
+        // An element with data-own fetches its content itself.
+        beforeNodeMorphed: (node, next) => !(node.dataset && "own" in node.dataset && node.id === next.id),
+      },
     });
+    for (const own of byId(id).querySelectorAll("[data-own]")) htmx.process(own);
   }
   showAges();
 }

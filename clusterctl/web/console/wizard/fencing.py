@@ -62,6 +62,6 @@ async def act(space: Workspace) -> str:
         return ""
     if lacks_consent(space):
         if space.value("consent").lower().split() != CONSENT.lower().split():
-            raise Failure(f"to go on like this, type: {CONSENT}", ExitCode.REFUSED)
+            raise Failure(f"to continue anyway, type: {CONSENT}", ExitCode.REFUSED)
         await space.change(lambda draft: draft.but(unprotected=tuple(sorted(_gaps(space)))))
     return "/wizard/4"

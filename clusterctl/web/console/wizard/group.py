@@ -53,7 +53,7 @@ async def act(space: Workspace) -> str:
     if (existing := space.value("existing")) in space.specs.groups:
         await space.change(lambda draft: draft.but(group=existing))
         return "/wizard/5"
-    answers = {name: space.value(name) for name in space.posted}
+    answers = {name: " ".join(texts) for name, texts in space.posted.items()}
     text = await in_worker(answered, all_recipes()[_chosen(space)], answers, _facts(space))
     given = load([Source("recipe", text.encode())], space.types)
     made = {str(ref): Content.of(item) for ref, item in given.objects.items()}

@@ -47,7 +47,9 @@ async def test_an_admin_logs_in_and_manages_accounts(world: World, chromium: Chr
     await page.goto(f"{url}/settings/audit")
     await see("audit", "GET /<script>")
     await page.goto(f"{url}/settings")
-    await send("Change it", current_password=PASSWORD, password="x" * 12, repeated="x" * 12)
+    await send(
+        "Change the password", current_password=PASSWORD, password="x" * 12, repeated="x" * 12
+    )
     await send("Log in", name="ann", password="x" * 12)
     assert (page.url, found) == (f"{url}/", [])
     assert [user.name for user in await world.accounts.all("users")] == ["ann"]

@@ -65,12 +65,12 @@ async def test_nothing_typed_is_lost(chromium: Chromium, site: Site, cluster: Fa
             cluster.remove(key)
         await page.context.set_offline(False)
         await press(page, "Save and review")
-        await press(page, "Log in and go on")
+        await press(page, "Log in and continue")
         await log_in(page)
-        await sees(page, "What you had typed here is back")
+        await sees(page, "Your unsaved input was restored")
         await press(page, "Save and review")
         await page.get_by_role("button", name="Apply").dblclick()
-        await sees(page, "This revision is in force")
+        await sees(page, "This is the current revision")
         assert "typed" not in await page.evaluate("JSON.stringify(sessionStorage)")
         assert await revision(site) == 2
 
@@ -78,7 +78,7 @@ async def test_nothing_typed_is_lost(chromium: Chromium, site: Site, cluster: Fa
         for button in ("Objects", "Remove group/shop", "Review the draft", "Apply"):
             await press(page, button)
         await page.get_by_label("Your password").fill(PASSWORD)
-        await press(page, "Confirm and go on")
+        await press(page, "Confirm")
         await sees(page, "- group/shop")
     wanted = f"{before.replace('n2', 'n2, n3')}  activationRetries: 2 # {MARKUP}\n"
     assert await text_of(site) == wanted

@@ -126,7 +126,7 @@ async def test_another_source_is_taken_over_only_with_a_yes(person: Opener, site
     review = await (await page.go(WEB)).press(SAVE, RETRIES)
     assert (await review.press("Apply")).status == 409
     asked = await review.press("Apply", {"take-over": "1"})
-    done = await asked.press("Confirm and go on", {"current_password": PASSWORD})
+    done = await asked.press("Confirm", {"current_password": PASSWORD})
     assert (done.status, await revision(site)) == (200, 3)
     assert "- resource/shop-app" in done.words
 
@@ -152,11 +152,13 @@ async def test_the_wizard_is_resumed_and_asks_before_it_goes_without_fencing(
     cluster.put(KEYS.event(old.id), old)
     page = await (await person("/configure/edit/Server/n3?step=3")).press("Remove fencing")
     page = await (await page.press("Save to the draft")).press("Test now")
-    page = await page.press("Confirm and go on", {"current_password": PASSWORD})
+    page = await page.press("Confirm", {"current_password": PASSWORD})
     assert "outlet 2 is on" in page.words
     page, answers = await page.go("/wizard/4"), {"name": "shop", "address": "10.77.2.9/24"}
-    assert "exists already" in (await page.press("Make the group", answers | {"name": "web"})).words
-    assert {(await page.press("Make the group", answers)).url for _ in "12"} == {"/wizard/5"}
+    assert (
+        "exists already" in (await page.press("Create the group", answers | {"name": "web"})).words
+    )
+    assert {(await page.press("Create the group", answers)).url for _ in "12"} == {"/wizard/5"}
     assert "shop-server starts after shop-address." in (await page.go("/wizard")).words
     await (await page.go("/wizard/6")).press("Add these monitors")
     review = await page.go("/wizard/7")
@@ -175,8 +177,8 @@ async def test_the_wizard_takes_drbd_only_on_request(
         tell(cluster, server, drbd="8.4.11")
     page = await person("/wizard/4?template=postgres")
     await site.live.until(lambda view: "n2" in view.cluster.records.server_facts, 10.0)
-    answers = {"name": "db", "address": "10.77.2.9/24", "servers": "n1 n2", "engine": engine}
-    assert {(await page.press("Make the group", answers)).url for _ in "12"} == {"/wizard/5"}
+    answers = {"name": "db", "address": "10.77.2.9/24", "servers": ["n1", "n2"], "engine": engine}
+    assert {(await page.press("Create the group", answers)).url for _ in "12"} == {"/wizard/5"}
     await (await page.go(REVIEW)).press("Apply")
     text = await text_of(site, "Resource/db-disk")
     assert ("engine: drbd\n" in text) is bool(engine)

@@ -88,7 +88,7 @@ class Walk:
 
     async def fencing(self) -> None:
         await self.press("Continue", "Continue")
-        await self.look("no-fencing", "to go on like this")
+        await self.look("no-fencing", "to continue anyway")
         for node in self.lab.plan.servers:
             await self.press(f"server/{node.name}", "Add fencing", "Add an entry to levels")
             await self.input("fencing.levels[0].type").select_option("ipmi")
@@ -112,7 +112,7 @@ class Walk:
         for name, value in {"name": "web", "address": f"{taken}/24", "line": program}.items():
             await self.page.locator(f"#recipe [name={name}]").fill(value)
         await self.look("group", "found on n1, n2, n3")
-        await self.press("Make the group")
+        await self.press("Create the group")
         await sees(self.page, f"{taken} is in use")
 
     async def resources_and_monitors(self) -> None:

@@ -47,7 +47,7 @@ async def test_a_move_by_keyboard_alone(shop: FakeCluster, chromium: Chromium) -
     async with served(site) as url:
         page = await chromium.open(await login_url(site, url))
         await link_is(page, "live")
-        for key in ("Tab", "Enter", "Tab", "Tab", *["ArrowDown"] * 3, "ArrowRight"):
+        for key in ("Tab", "Enter", *["Tab"] * 4, *["ArrowDown"] * 3, "ArrowRight"):
             await page.keyboard.press(key)
         report(shop, "online", "a remark moves the row up")
         await page.locator("#attention").wait_for()
@@ -68,7 +68,7 @@ async def test_a_move_by_keyboard_alone(shop: FakeCluster, chromium: Chromium) -
         await page.keyboard.type("new kernel\n")
         await page.locator("#result").get_by_text("pending").wait_for()
         await page.goto(f"{url}/simulator")
-        for fault, text in (("n1 dies", "n1 → n2"), ("n2 dies", "Service would be lost")):
+        for fault, text in (("n1 crashes", "n1 → n2"), ("n2 crashes", "Service would be lost")):
             await page.get_by_label(fault).press("Space")
             await page.get_by_text(text).wait_for()
     assert [(o.to, o.why) for o in shop.operations() if o.is_open] == [("n2", "new kernel")]
@@ -119,7 +119,7 @@ async def test_a_page_without_its_script_turns_grey(shop: FakeCluster, chromium:
 async def says_it_is_old(page: Any, text: str) -> None:
     shown = await page.locator("main").inner_text()
     assert text in shown
-    assert not re.search("All is well|Move here|Pause", shown)
+    assert not re.search("The cluster is healthy|Move here|Pause", shown)
     assert await is_grey(page)
 
 
@@ -146,7 +146,10 @@ async def test_three_languages_and_a_chosen_theme(shop: FakeCluster, chromium: C
         page = await chromium.open(await login_url(site, url), locale="ja-JP")
         for tag, following in (("ja", "zh-Hans"), ("zh-Hans", "en"), ("en", "en")):
             await page.locator(f"html[lang={tag}] body[data-link=live]").wait_for()
-            for phase, text in (("failed", "The cluster needs you now"), ("online", "All is well")):
+            for phase, text in (
+                ("failed", "The cluster is in a critical state"),
+                ("online", "The cluster is healthy"),
+            ):
                 report(shop, phase)
                 with use_language(tag):
                     await page.get_by_role("heading", name=_(text)).wait_for()

@@ -96,11 +96,11 @@ async def test_clusters_that_break_come_first(shop: FakeCluster, chromium: Chrom
         url = await stack.enter_async_context(served(site, fleet=[failing, split, well, dead]))
         page = await chromium.open(await login_url(site, url))
         await page.goto(f"{url}/fleet")
-        await page.get_by_text("5 of 5 clusters are well").wait_for()
+        await page.get_by_text("5 of 5 clusters are healthy").wait_for()
         report(berlin, "failed", "web-server exited with status 1")
         quorum.is_lost = True
         await dying.aclose()
-        for text in ("exited with status 1", "No quorum, or no contact", "Its last answer came"):
+        for text in ("exited with status 1", "No quorum, or no contact", "Last response"):
             await page.get_by_text(text).wait_for()
         names = await page.locator("#live h2 a").all_inner_texts()
         assert names == ["shanghai", "osaka", "berlin", "austin", "demo"]

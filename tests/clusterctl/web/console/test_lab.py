@@ -60,7 +60,7 @@ async def serving(page: Any) -> str:
 
 async def operate(page: Any, path: str, button: str, plan: str) -> None:
     await go(page, path)
-    await page.get_by_role("link", name=button, exact=True).click()
+    await page.locator(".heading").get_by_role("link", name=button, exact=True).click()
     await sees(page, "plan", plan)
     if button == "Fence":
         await page.get_by_label("Type the server's name").fill(path.rpartition("/")[2])
@@ -83,7 +83,7 @@ async def the_server_of_the_console_dies(page: Any, lab: Lab) -> None:
     await page.evaluate("window.wasNotReloaded = true")
     await asyncio.to_thread(lab.lab, "bmc", "n1", "ok")
     await sees(page, "web@n2", "online")
-    await page.get_by_role("heading", name="All is well").wait_for()
+    await page.get_by_role("heading", name="The cluster is healthy").wait_for()
     assert await page.evaluate("window.wasNotReloaded")
 
 
@@ -111,7 +111,7 @@ async def each_operation_works(page: Any, lab: Lab) -> None:
     await operate(page, "/", "Pause", "nothing is recovered")
     await sees(page, "paused", "has paused the cluster")
     await operate(page, "/", "Resume", "What will happen")
-    await page.get_by_role("heading", name="All is well").wait_for()
+    await page.get_by_role("heading", name="The cluster is healthy").wait_for()
 
 
 async def the_calm_cluster_is_shown(page: Any) -> None:

@@ -46,7 +46,7 @@ async def test_each_page_shows_its_records_and_loads_nothing_from_elsewhere(
             assert not re.search(r'(src|href)="(\w+:|//)', answer.text)
         first = await client.get("/")
         files = [await client.get(url) for url in set(re.findall(r'/static/[^"]+', first.text))]
-    assert "All is well" in first.text
+    assert "The cluster is healthy" in first.text
     assert "Needs attention" not in first.text
     assert {file.status_code for file in files} == {200}
     assert sum(one.num_bytes_downloaded for one in (first, *files)) < 150 * 1024
@@ -63,7 +63,7 @@ async def test_trouble_comes_first_and_its_texts_stay_text(shop: FakeCluster) ->
         assert MARKUP in unescape(answer.text)
     first = pages["/"].text
     assert first.index('id="group:web"') < first.index('id="group:db"')
-    assert "clusterctl describe group/web" in first
+    assert 'href="/group/web">Details of group/web' in first
     assert "25 % copied" in first
 
 

@@ -55,7 +55,7 @@ async def test_a_slow_browser_holds_up_nobody_and_skips_what_is_past(
         stream_of(site, client) as slow,
         stream_of(site, client) as fast,
     ):
-        await read_until(fast, "All is well")
+        await read_until(fast, "The cluster is healthy")
         for number in range(4):
             report(shop, "failed", f"try {number}")
             await read_until(fast, f"try {number}")
@@ -70,7 +70,7 @@ async def test_streams_do_not_share_what_depends_on_rights(shop: FakeCluster) ->
     async with for_all[0] as admin, for_all[1] as viewer:
         for client in (admin, viewer):
             async with stream_of(site, client) as line:
-                (page,) = await read_until(line, "All is well")
+                (page,) = await read_until(line, "The cluster is healthy")
             assert ("Move here" in page) == (client is admin)
 
 
@@ -92,7 +92,7 @@ async def test_an_account_that_has_used_its_processor_time_holds_up_nobody(
     monkeypatch.setattr(allowance, "SHARE", 1e-9)
     site = site_of(shop.state, shop.catalogue)
     async with client_of(site) as busy, client_of(site) as other, stream_of(site, busy) as line:
-        await read_until(line, "All is well")
+        await read_until(line, "The cluster is healthy")
         report(shop, "failed", "news")
         assert [(await busy.get("/simulator")).status_code for _ in range(2)] == [200, 429]
         await site.live.until(lambda view: bool(view.health.attention), 50)

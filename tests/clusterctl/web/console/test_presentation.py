@@ -1,0 +1,98 @@
+"""What the pages put first, fold away, and link to."""
+
+import asyncio
+import re
+
+import pytest
+
+from clusterctl.access.roles import Role
+from clusterctl.views.failover import ResourceStart, failover_of
+from clusterctl.web.console.frame.moment import Moment
+from clusterctl.web.console.frame.templates import environment, subject_of
+from reconciler.decide.records import Cordon
+from reconciler.decide.records.logs import LogBatch, ServerUsage
+from reconciler.decide.records.maintenance import CLUSTER, Procedure
+from tests.support.api.given import client_of, site_of
+from tests.support.cli.fixtures import KEYS, FakeCluster
+from tests.support.configure.fixtures import apply
+from tests.support.console.shop import CRASH, GRANT, event, report
+
+
+async def page_of(shop: FakeCluster, path: str, role: Role = Role.ADMIN, *groups: str) -> str:
+    async with client_of(site_of(shop.state, shop.catalogue), role, groups) as client:
+        return (await client.get(path)).raise_for_status().text
+
+
+async def test_an_event_names_its_objects_and_folds_its_other_fields(shop: FakeCluster) -> None:
+    one = event("mirror_record_changed", 9, resource="db-data", servers=["n2", "n3"], epoch=7)
+    shop.put(KEYS.event(one.id), one)
+    row = (await page_of(shop, "/events")).partition(f'id="e{one.id}"')[2].partition("</li>")[0]
+    shown, _, folded = row.partition("<details")
+    assert 'href="/resource/db-data"' in shown
+    assert "n2, n3" in shown
+    assert "<dd>7</dd>" in folded
+
+
+def test_backticks_become_code_and_markup_stays_text() -> None:
+    assert environment().filters["prose"]("<b> `<i>` `") == "&lt;b&gt; <code>&lt;i&gt;</code> `"
+
+
+async def test_a_planned_reboot_is_one_warning_and_hides_nothing_else(
+    shop: FakeCluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    faults = "tests.support.memory_store.faults.NoFaults"
+    monkeypatch.setattr(f"{faults}.member_reachable", lambda _, server: server != "n3")
+    reboot = Procedure(id="1", kind="server reboot", servers=("n3",), server="n3", step="power")
+    shop.put(KEYS.procedure(CLUSTER), reboot)
+    shop.put(KEYS.cordon("n3"), Cordon(server="n3", who="alice", procedure="1"))
+    shop.remove(KEYS.session("n3"))
+    report(shop, "failed", "unrelated")
+    site = site_of(shop.state, shop.catalogue)
+    async with client_of(site) as client:
+        page = (await client.get("/")).text
+        now = Moment.of(await site.live.view(), site.types)
+    assert [item.subject for item in now.causes] == ["group/web", "cluster"]
+    assert {item.subject for item in now.consequences[now.causes[1]]} == {"server/n3", "store"}
+    assert "no answer from store member n3" in page.partition("Related warnings")[2]
+
+
+def test_a_command_that_only_shows_an_object_becomes_a_link() -> None:
+    assert subject_of("clusterctl describe server/n1") == "server/n1"
+    assert subject_of("clusterctl mirror status db-data") == "mirror/db-data"
+    assert subject_of("clusterctl describe notifier/mail") == ""
+    assert subject_of("on n2: clusterctl describe server/n1") == ""
+
+
+async def test_the_overview_has_addresses_monitors_and_visible_relations(shop: FakeCluster) -> None:
+    follower = "apiVersion: clusterctl/v1\nkind: Group\nmetadata: {name: cache}\n"
+    follower += "spec: {after: [{group: db}]}\n"
+    await apply(site_of(shop.state, shop.catalogue), follower)
+    page = await page_of(shop, "/")
+    for text in ("10.77.2.100", "Healthy monitors: 1/1", "after db"):
+        assert text in page
+    assert "after db" not in await page_of(shop, "/", Role.VIEWER, "cache")
+
+
+async def test_a_server_reports_its_usage(shop: FakeCluster) -> None:
+    usage = ServerUsage(
+        cpu=12.4, load=1, memory=2**30, memory_total=2**32, uptime_s=3 * 86400, resources={}
+    )
+    asked = asyncio.create_task(page_of(shop, "/server/n1/usage", Role.VIEWER))
+    while not (inquiries := shop.records(KEYS.inquiry(""))) and not asked.done():
+        await asyncio.wait([asked], timeout=0.01)
+    shop.put(KEYS.log_batch("n1", min(inquiries).rpartition("/")[2]), LogBatch(usage=usage))
+    assert re.search(r"CPU</span> 12 %.*Uptime</span> 3 d", await asked, re.DOTALL)
+
+
+@pytest.mark.parametrize(
+    ("seconds", "text"), [(0.25, "250 ms"), (2.26, "2.3 s"), (26.92, "27 s"), (14400, "4 h")]
+)
+def test_durations_have_no_false_precision(seconds: float, text: str) -> None:
+    assert environment().filters["duration"](seconds) == text
+
+
+def test_the_start_is_divided_by_resource() -> None:
+    own = event("resource_started", 0.875, "n1", group="web", resource="ip", duration_ms=250)
+    other = event("resource_started", 0.875, "n1", group="db", resource="disk", duration_ms=250)
+    events = sorted((*CRASH, own, other), key=lambda one: one.id)
+    assert failover_of(GRANT, events).starts == (ResourceStart("ip", 0.625, 0.875),)
