@@ -381,10 +381,10 @@ class Agent:
     def _read_resource(self, dumped: Mapping[str, object]) -> Resource:
         spec = dumped["spec"]
         if not isinstance(spec, dict):
-            raise TypeError("a remembered resource has no spec")
+            raise TypeError("a saved resource has no spec")
         model = self.registry.resource_model(str(spec.get("type")))
         if model is None:
-            raise ValueError(f"a remembered resource has the unknown type {spec.get('type')!r}")
+            raise ValueError(f"a saved resource has the unknown type {spec.get('type')!r}")
         return Resource.model_validate({**dumped, "spec": model.model_validate(spec)})
 
 

@@ -46,7 +46,7 @@ def read_metadata(text: str) -> AgentMetadata:
     try:
         root = ET.fromstring(found[0])  # noqa: S314 - see the import
     except ET.ParseError as error:
-        raise NoMetadata(f"its metadata are no XML: {error}") from None
+        raise NoMetadata(f"its metadata is not valid XML: {error}") from None
     return AgentMetadata(
         name=root.get("name", ""),
         summary=_text(root, "shortdesc"),

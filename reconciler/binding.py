@@ -106,7 +106,7 @@ class BoundDriver:
         except HostError as error:
             return f"; {error}"
         except TimeoutError:
-            return "; what it started could not be ended in time"
+            return "; its processes could not be stopped in time"
 
     async def migrate(self, epoch: int, to: str, tell: Callable[[str], None]) -> bool:
         try:

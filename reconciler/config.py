@@ -37,9 +37,11 @@ class AgentConfig(Model):
         "ca.crt, agent.crt and agent.key.", default=Path("/etc/clusterctl/pki")
     )
     state_directory: Path = server_field(
-        "What survives a reboot.", default=Path("/var/lib/clusterctl")
+        "Directory for state that survives a reboot.", default=Path("/var/lib/clusterctl")
     )
-    run_directory: Path = server_field("What a reboot must lose.", default=Path("/run/clusterctl"))
+    run_directory: Path = server_field(
+        "Directory for state that a reboot must clear.", default=Path("/run/clusterctl")
+    )
     cluster_key_file: Path = server_field(
         "Keys that sign heartbeats.", default=Path("/etc/clusterctl/cluster.key")
     )

@@ -124,7 +124,9 @@ class SpecRepository:
     async def _revision(self, revision: int) -> Revision:
         stored = await self._store.get(self._keys.revision(revision))
         if stored is None:
-            raise UnknownRevision(f"revision {revision} is not kept; see the history")
+            raise UnknownRevision(
+                f"revision {revision} does not exist or is no longer kept; see the history"
+            )
         return Revision.from_bytes(stored.value)
 
     async def _manifest(self, chunks: Iterable[str]) -> Manifest:
@@ -221,7 +223,7 @@ class SpecRepository:
 
         def change(state: _State) -> Manifest:
             if expected_head is not None and state.revision != expected_head.revision:
-                raise Conflict(f"somebody applied revision {state.revision} in between")
+                raise Conflict(f"revision {state.revision} was applied in the meantime")
             return manifest
 
         return await self._switch_head(record, objects, change)
@@ -261,7 +263,7 @@ class SpecRepository:
                     await self.collect()
                 return new.revision
             await _pause(attempt)
-        raise Conflict("the head moved at each try: others apply at the same time")
+        raise Conflict("the specs changed during every attempt, because of concurrent applies")
 
     async def _state(self) -> _State:
         for attempt in range(_TRIES):
@@ -327,7 +329,7 @@ class SpecRepository:
         for compare in () if result.succeeded else along.compares:
             found = result.found.get(compare.key)
             if (found.mod_revision if found else 0) != compare.mod_revision:
-                raise Conflict(f"{compare.key} was changed in between")
+                raise Conflict(f"{compare.key} was changed in the meantime")
         return result.succeeded
 
     async def collect(self) -> int:

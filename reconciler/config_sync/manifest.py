@@ -198,7 +198,7 @@ def is_within(path: str, others: Iterable[str]) -> bool:
 def skip_emptied(scan: Scan, previous: Manifest) -> Scan:
     """Skip each listed folder that has lost all its files: an unmounted disk looks like that."""
     emptied = {
-        one.path: "it has no files any more; if that is meant, put one there, such as .keep"
+        one.path: "it has no files any more; if that is intended, create one, such as .keep"
         for one in empty_folders(scan)
         if any(entry.digest and one.covers(*entry.where) for entry in previous.entries)
     }

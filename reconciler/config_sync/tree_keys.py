@@ -52,7 +52,7 @@ def write(text: str, form: Format, key: str, value: str) -> str:
 
 def _own(node: Node, name: str, key: str) -> _Member | None:
     if node.kind != "mapping" and not node.is_null:
-        raise ValueError(f"the way to {key} leads through something that is no mapping")
+        raise ValueError(f"a parent of {key} is not a mapping")
     found = [member for member in node.members if member[0].text == name]
     if len(found) > 1:
         raise UnsupportedContent(f"{key} is set more than once; remove all but one")

@@ -75,7 +75,7 @@ class StoreConsents:
         if disk and (former := await self._former_user(disk, consent)):
             raise ConsentRefused(
                 f"formatConsent {consent!r} was used for {disk} before, by resource/{former}; "
-                f"next: give another word in resource/{resource} and apply",
+                f"next: set a new formatConsent in resource/{resource} and apply",
                 retry=False,
             )
         return found
@@ -86,7 +86,7 @@ class StoreConsents:
             listing = await self._state.store.list(self._state.keys.consent(""))
             records = [FormatConsents.from_bytes(item.value) for item in listing.items]
         except (StoreError, ValueError) as error:
-            raise ConsentRefused(f"nobody knows which consents were used: {error}") from error
+            raise ConsentRefused(f"cannot read which format consents were used: {error}") from error
         return next((r.resource for r in records if r.disk == disk and consent in r.used), "")
 
     async def _read(self, resource: str, group: str, epoch: int) -> "_Found":
@@ -100,7 +100,7 @@ class StoreConsents:
                 read_record(state, key, FormatConsents),
             )
         except NotRead as error:
-            raise ConsentRefused(f"nobody knows which consents were used: {error}") from error
+            raise ConsentRefused(f"cannot read which format consents were used: {error}") from error
         (owned_at, ownership), (released_at, release), (stored_at, record) = owned, released, stored
         if not owns(state, ownership, release, epoch):
             raise ConsentRefused(f"epoch {epoch} of group {group} is over")
@@ -128,9 +128,11 @@ class StoreConsents:
         except StoreError as error:
             # The consent may still have been stored as used. The next attempt then asks for a new
             # one.
-            raise ConsentRefused(f"the store does not take the consent: {error}") from error
+            raise ConsentRefused(
+                f"cannot record the format consent in the store: {error}"
+            ) from error
         if not result.succeeded:
-            raise ConsentRefused("somebody else wrote at the same time")
+            raise ConsentRefused("another writer changed the record at the same time")
 
 
 @dataclass(frozen=True, slots=True)

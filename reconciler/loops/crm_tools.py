@@ -70,7 +70,7 @@ class CrmTools:
         if change.where != CLUSTER and change.where not in snapshot.specs.servers:
             return f"there is no server {change.where}"
         state, key = self._state, self._state.keys.attributes(change.where)
-        problem = "others change the same attributes again and again"
+        problem = "other writers keep changing the same attributes"
         for _ in range(TRIES):
             try:
                 revision, known = await read_record(state, key, Attributes)

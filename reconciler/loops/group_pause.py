@@ -38,7 +38,7 @@ class GroupPause:
         if phase is not Phase.ONLINE and not self._here.slots:
             return ["nothing of the group runs, and nothing is started during the pause"]
         return [
-            f"{name} is {slot.state.value}, and is left so during the pause"
+            f"{name} is {slot.state.value}, and is left unchanged during the pause"
             for name, slot in sorted(self._here.slots.items())
             if slot.state is not ResourceState.ACTIVE and not slot.is_left
         ]

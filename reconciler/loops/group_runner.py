@@ -33,7 +33,7 @@ from specs.resource import Resource
 PERMIT_RETRY_S = 0.2
 STOP_RETRY_S = 0.5
 
-FROZEN = "the group stands still until the store confirms that this server still owns it"
+FROZEN = "the group is frozen until the store confirms that this server still owns it"
 
 
 class GroupRunner:
@@ -206,7 +206,7 @@ class GroupRunner:
     def _why_not(self, epoch: int) -> str | None:
         want, snapshot = self._want, self._state.snapshot()
         if snapshot is None or want is None or want.want is not Want.RUN or want.epoch != epoch:
-            return "the group is not wanted here"
+            return "the group is not meant to run on this server"
         return may_activate(snapshot, self.group, epoch)
 
     async def _run_at(self, want: LocalWant) -> None:
@@ -296,7 +296,7 @@ class GroupRunner:
         specs = self._state.specs
         if specs is None or self.group not in specs.groups:
             # The grant arrived before the specs. An unknown group must not count as one that is up.
-            raise PermitExpired("the group's specs are not read here yet")
+            raise PermitExpired("this server has not read the group's specs yet")
         resources = wanted(self._specified(), want.stopped_resources)
         self._unwanted = why_unwanted(self._specified(), want.stopped_resources)
         await self._gate.require_open(resources)
@@ -601,7 +601,7 @@ class GroupRunner:
         try:
             self._state.drop_epoch(self.group, epoch)
         except OSError as error:
-            reason = f"epoch {epoch} cannot be given up durably: {error}"
+            reason = f"epoch {epoch} cannot be recorded on disk as given up: {error}"
             self._state.events.emit("group_stop_failed", group=self.group, reason=reason)
             return False
         return True

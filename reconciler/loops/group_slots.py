@@ -149,7 +149,7 @@ class GroupSlots:
             started["came_up"] = dict(came_up)
             self._state.local_state.save_started(self.group, started)
         except OSError as error:
-            raise ResourceError(f"what is started cannot be remembered: {error}") from error
+            raise ResourceError(f"cannot save the list of started resources: {error}") from error
 
     def shown(self, known: Mapping[str, Resource]) -> list[ResourceSlot]:
         """Return the slots to report, sorted by name.

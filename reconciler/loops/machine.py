@@ -72,7 +72,9 @@ class MachineActions:
             self._state.remember_actions(actions)
         except OSError as error:
             self._state.events.emit(
-                "machine_action_suppressed", action="", reason=f"it cannot be counted: {error}"
+                "machine_action_suppressed",
+                action="",
+                reason=f"cannot save the count of final actions: {error}",
             )
             return False
         self._state.wake()

@@ -17,7 +17,7 @@ from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError
 from reconciler.ports.mirrors import Mirrors
 
-REASON = "nothing is heard of its server any more"
+REASON = "its server has stopped sending heartbeats"
 
 
 class MirrorPeerLoss:

@@ -95,7 +95,7 @@ class StoreMirrorRecords:
         found = await self._found(resource, group)
         new = self._wanted(found, epoch, change)
         if _current(found.record) != new and not await self._put(resource, group, found, new):
-            raise RecordUnavailable("somebody else wrote at the same time")
+            raise RecordUnavailable("another writer changed the record at the same time")
         return new
 
     def _wanted(
@@ -108,7 +108,7 @@ class StoreMirrorRecords:
             raise RecordLost(f"epoch {epoch} is over: {owner or 'nobody'} owns the group")
         new = change(_current(seen.record))
         if new is None:
-            raise RecordLost("the mirror's record says otherwise")
+            raise RecordLost("the mirror's record does not allow this change")
         return new
 
     async def _put(self, resource: str, group: str, seen: "_Seen", new: Current) -> bool:

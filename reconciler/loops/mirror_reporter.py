@@ -348,15 +348,18 @@ def request(operation: Operation, name: str) -> Mapping[str, Any]:
 
 def result_text(operation: Operation, name: str, me: str) -> str:
     """Return a message that says what was done."""
-    how = {"full": "everything is copied again", "checksum": "what differs is copied again"}
+    how = {
+        "full": "everything is copied again",
+        "checksum": "the differing blocks are copied again",
+    }
     limit = f"limited to {format_size(operation.limit)}/s" if operation.limit else "unlimited"
     texts = {
         KIND.MIRROR_RESYNC: how.get(operation.how, "the difference is copied"),
         KIND.MIRROR_VERIFY: "both sides are compared",
         KIND.MIRROR_LIMIT: f"copying of {name} is {limit}",
-        KIND.MIRROR_ISOLATE: f"{me} stands still as a snapshot of {name}",
+        KIND.MIRROR_ISOLATE: f"{me} is isolated as a snapshot of {name}",
         KIND.MIRROR_REJOIN: f"{me} follows again",
-        KIND.MIRROR_DISCARD: f"what {me} had of {name} is given up",
+        KIND.MIRROR_DISCARD: f"the data of {name} on {me} is discarded",
         KIND.MIRROR_PROMOTE: f"{me} is ready to serve {name}",
     }
     return texts[operation.kind]

@@ -209,7 +209,7 @@ class MonitorRun:
         try:
             await asyncio.wait({probe, limit}, return_when=asyncio.FIRST_COMPLETED)
             if not probe.done():
-                return Sample(None, "the probe did not end in its time")
+                return Sample(None, "the probe did not end within its timeout")
             return probe.result()
         except (ProbeUnavailable, HostError) as error:
             return Sample(None, str(error))
@@ -331,7 +331,7 @@ class MonitorRun:
         if not await self._stored(counted):
             self._emit(
                 "recovery_waits",
-                reason="the store does not take the count of this step",
+                reason="cannot record this recovery step in the store",
             )
             self._publish(self.status.model_copy(update=_IDLE))
             return
@@ -426,7 +426,7 @@ class MonitorRun:
 _FAULTS = (MonitorState.FAULTY, MonitorState.PARKED)
 _QUIET = (MonitorState.UNKNOWN, MonitorState.OFFLINE)
 _LOCKING = (Step.SCRIPT, Step.RESTART)
-_NO_RESTART = Obstacle("a restart does not help against this result", passes=False)
+_NO_RESTART = Obstacle("a restart cannot fix this kind of failure", passes=False)
 _IDLE: dict[str, object] = {"recovering": "", "recovering_groups": ()}
 
 

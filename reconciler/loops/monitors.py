@@ -97,6 +97,9 @@ class MonitorLoop:
             self._state.events.emit("monitor_broke", monitor=name, error=repr(error)[:500])
             status = self._state.monitors.get(name)
             if status is not None:
-                update = {"state": MonitorState.UNKNOWN, "reason": "it broke; see monitor_broke"}
+                update = {
+                    "state": MonitorState.UNKNOWN,
+                    "reason": "the monitor had an internal error; see the event monitor_broke",
+                }
                 self._state.monitors[name] = status.model_copy(update=update)
             await self._state.clock.sleep(self._state.jitter(60.0))

@@ -91,7 +91,7 @@ class RightToFence:
         dead_man = state.specs.timing.dead_man if state.specs else 0.0
         if is_own and state.clock.now() - state.proof_at <= dead_man:
             return ""
-        return f"{state.me} lost its session in the store, and may fence nobody without"
+        return f"{state.me} lost its session in the store, and must not fence without one"
 
     def _not_wanted(self) -> str:
         """Return why the fence is not wanted any more, or "".

@@ -176,7 +176,7 @@ class SessionLoop:
             state.remember_store(new)
         except OSError as error:
             state.events.emit("store_not_remembered", error=str(error))
-            return f"the store cannot be remembered: {error}"
+            return f"cannot save the store's identity on disk: {error}"
         if known is not None and known.generation != new.generation:
             state.events.emit("store_accepted", generation=new.generation)
         return None

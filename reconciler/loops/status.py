@@ -147,7 +147,7 @@ class StatusLoop:
             # An earlier agent of this server wrote this version, so replace that one.
             found = result.found.get(guard.key)
             self._revisions[guard.key] = found.mod_revision if found else 0
-        raise Indeterminate("somebody else writes this server's status")
+        raise Indeterminate("another process is writing this server's status")
 
     def _left_behind(self) -> list[str]:
         """Return the keys of monitors and mirrors that an earlier agent of this server wrote.
@@ -251,7 +251,7 @@ class StatusLoop:
         if doubted is not None:
             warnings.append(doubted)
         if not view.pulse_alive:
-            warnings.append("the pulse is not running")
+            warnings.append("the heartbeat daemon is not running")
         if snapshot is not None and (reached := limit_reached(snapshot)):
             warnings.append(reached)
         server = snapshot.specs.servers.get(state.me) if snapshot else None

@@ -267,7 +267,7 @@ class StrayLoop:
                 await spec.stop_stray(place, permit)
             self._trust.note_stop(name)
             left = await _find(spec, place)
-            reason = "it still runs after its stop" if left and left.certain else ""
+            reason = "it is still running after being stopped" if left and left.certain else ""
             if reason and spec.stray_check_id and _managed_on(place):
                 self._trust.revoke(name, spec.stray_check_id)
         except PermitExpired:

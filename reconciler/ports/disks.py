@@ -192,7 +192,7 @@ class NoConsents:
         begun: bool = False,  # noqa: ARG002
         disk: str = "",  # noqa: ARG002
     ) -> None:
-        raise ConsentRefused(f"there is no store to note the consent of {resource} in")
+        raise ConsentRefused(f"the format consent of {resource} cannot be recorded without a store")
 
     async def spend(
         self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""

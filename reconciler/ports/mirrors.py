@@ -222,7 +222,7 @@ class NoRecords:
         """Do nothing: without a store no group is released."""
 
     async def read(self, resource: str) -> Current | None:
-        raise RecordUnavailable(f"there is no store to ask for {resource}")
+        raise RecordUnavailable(f"the mirror record of {resource} is unavailable without a store")
 
     async def commit(
         self,
@@ -231,4 +231,4 @@ class NoRecords:
         epoch: int,  # noqa: ARG002
         change: Callable[[Current | None], Current | None],  # noqa: ARG002
     ) -> Current:
-        raise RecordUnavailable(f"there is no store to ask for {resource}")
+        raise RecordUnavailable(f"the mirror record of {resource} is unavailable without a store")

@@ -124,7 +124,7 @@ def _end_members(folder: str) -> None:
             return
         for pid in pids:
             _kill(pid)
-    raise OSError(f"processes of {folder} keep coming back")
+    raise OSError(f"processes of {folder} keep reappearing after being killed")
 
 
 def _end_process(pid: int, start_time: int) -> None:

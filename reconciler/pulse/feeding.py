@@ -98,14 +98,14 @@ class Feeding:
                 continue
             self._promise(name, mailbox, math.ceil(timeout), now)
             if 0 < mailbox.promised_s < timeout:
-                raise ValueError("the mailbox does not promise so long a time-out yet")
+                raise ValueError("the poison-pill mailbox has not recorded the longer timeout yet")
 
     def let_go(self) -> None:
         """Disarm the watchdog on a graceful exit, but only if nothing is left running."""
         if not self._watchdog.is_held or self._dead_man.is_armed:
             return
         if not self._paths.retract(_RETRACT_S):
-            self._log("watchdog_left_armed", reason="a mailbox still promises it")
+            self._log("watchdog_left_armed", reason="a poison-pill mailbox still relies on it")
             return
         self._dead_man.take_back(tuple(self._dead_man.promises))
         self._log("watchdog_disarmed", refused=self._watchdog.disarm())

@@ -50,7 +50,9 @@ class Paths:
         problems: dict[str, str] = {}
         for name, settings in wanted.items():
             if name in self._leaving:
-                problems[name] = "its mailbox still promises what was wanted before"
+                problems[name] = (
+                    "its poison-pill mailbox has not withdrawn the previous settings yet"
+                )
                 continue
             if name not in self._open:
                 try:

@@ -39,7 +39,9 @@ _UPKEEP_EVERY_S = 1.0
 _COLLECT_EVERY = 60  # upkeeps
 _SETTLE_S = 10.0
 _MANY_PEERS = 32
-_OVERLOADED = "the pulse is flooded with datagrams, and has left real time until that ends"
+_OVERLOADED = (
+    "the heartbeat daemon is flooded with datagrams, and runs at normal priority until that ends"
+)
 
 Seal = Callable[[int], bytes]
 Told = tuple[frozenset[str], frozenset[str], str, bool, int]

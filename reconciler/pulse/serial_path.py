@@ -43,7 +43,7 @@ class SerialPath:
             _make_raw(self._descriptor, _SPEEDS[settings.speed])
         except termios.error as error:
             os.close(self._descriptor)
-            raise ValueError(f"{settings.device} is no serial line: {error}") from None
+            raise ValueError(f"{settings.device} is not a serial line: {error}") from None
 
     def fileno(self) -> int:
         return self._descriptor

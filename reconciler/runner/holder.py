@@ -273,7 +273,7 @@ class Holder:
             self._kill()
             if now - stop.killing_since > tree.KILL_LIMIT_S:
                 left = ", ".join(map(str, sorted(tree.below(os.getpid()))))
-                self._give_up(f"processes do not go even with SIGKILL: {left}")
+                self._give_up(f"processes survived SIGKILL: {left}")
         elif now >= stop.deadline:
             stop.killing_since = now
             self._kill()

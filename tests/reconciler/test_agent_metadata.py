@@ -61,8 +61,8 @@ def test_the_checks_need_no_descriptions() -> None:
     [
         ("", "it printed nothing"),
         ("usage: demo", "it printed no metadata"),
-        ("<resource-agent><a></resource-agent>", "its metadata are no XML: mismatched tag"),
-        ("<resource-agent>&undefined;</resource-agent>", "its metadata are no XML"),
+        ("<resource-agent><a></resource-agent>", "its metadata is not valid XML: mismatched tag"),
+        ("<resource-agent>&undefined;</resource-agent>", "its metadata is not valid XML"),
     ],
 )
 def test_what_is_no_metadata_is_refused(text: str, reason: str) -> None:

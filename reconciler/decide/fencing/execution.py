@@ -315,7 +315,9 @@ def not_wanted(intent: FenceIntent, peers: PeersView, latest: float = float("inf
     if intent.reason != FenceReason.SILENT or peer is None:
         return None
     if not peers.pulse_alive or peers.paused:
-        why = f"this server's pulse was interrupted, so {intent.victim} may have been heard since"
+        why = (
+            f"this server's heartbeat daemon stalled, so {intent.victim} may have been heard since"
+        )
         return f"{NOT_SENT}: {why}"
     if not peer.suspect and not peer.silent:
         return f"{NOT_SENT}: {intent.victim} is heard again"

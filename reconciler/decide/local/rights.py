@@ -96,7 +96,7 @@ def may_activate(snapshot: Snapshot, group: str, epoch: int) -> str | None:
     if snapshot.peers.paused or snapshot.proof_at <= snapshot.stood_still_at:
         return "this server was paused, so the store must confirm its session again"
     if not snapshot.peers.pulse_alive:
-        return "the pulse process is not running"
+        return "the heartbeat daemon is not running"
     if snapshot.peers.condemned:
         return "this server was fenced by a poison pill"
     if group in snapshot.peers.frozen:
@@ -185,7 +185,7 @@ def why_no_reset(snapshot: Snapshot, group: str, local: LocalGroup) -> str:
     if (pause := pause_on(snapshot, snapshot.me)) is not None:
         return pause_words(pause)
     if snapshot.ownerships[group].record.wanted is Wanted.OFFLINE:
-        return "the group is not to start anywhere else"
+        return "the group is not going to start on another server"
     if local.stuck_untried:
         return "the resources that cannot be stopped have never run"
     if resets_in_an_hour(snapshot, group, local.epoch) >= RESETS_AN_HOUR:

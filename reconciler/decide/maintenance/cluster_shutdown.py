@@ -121,4 +121,4 @@ def _power(progress: Progress) -> list[Write]:
         return progress.wait(f"the agent of {late[0]} has not confirmed yet")
     if any(map(progress.has_rebooted, procedure.boots)):
         return []  # the cold start has begun, maybe days later
-    return progress.wait("the servers still run")
+    return progress.wait("the servers are still running")

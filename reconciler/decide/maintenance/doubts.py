@@ -41,7 +41,7 @@ def about_readiness(snapshot: Snapshot, server: str) -> Iterator[str]:
     """Yield why the server could not take over a group that is wanted online."""
     said, session = snapshot.readiness.get(server), snapshot.sessions.get(server)
     if said is not None and session is not None and said.boot_id != session.record.boot_id:
-        yield f"{server} has not said yet whether it is ready"
+        yield f"{server} has not yet reported whether it is ready"
     for group in _wanted(snapshot, snapshot.specs.groups):
         if server not in snapshot.specs.servers_of(group):
             continue
@@ -76,7 +76,7 @@ def about_quorum(snapshot: Snapshot, server: str) -> Iterator[str]:
         yield f"the store would lose its quorum without {server} (others that answer: {answering})"
     online = sum(name != server and standing(snapshot, name) is Standing.ONLINE for name in servers)
     if online * 2 <= len(servers):
-        yield f"the other servers would be no majority without {server} (online: {online})"
+        yield f"the other servers would have no majority without {server} (online: {online})"
 
 
 def about_moves(snapshot: Snapshot, server: str) -> Iterator[str]:

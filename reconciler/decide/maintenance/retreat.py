@@ -26,7 +26,7 @@ def plan_retreat(progress: Progress) -> list[Write]:
     idle = {g: s for g, s in left.items() if g not in requested and not pause_of_group(snapshot, g)}
     for group, home in sorted(idle.items()):
         if _has_failed(snapshot, group) and not why_not_home(snapshot, group, home):
-            asked = {"to": home, "who": procedure.who, "why": "back after a failed update"}
+            asked = {"to": home, "who": procedure.who, "why": "move-back after a failed update"}
             return progress.guarded([request(snapshot, keys, OperationKind.START, group, **asked)])
     return progress.guarded(ways_back(snapshot, keys, idle, procedure.who))
 

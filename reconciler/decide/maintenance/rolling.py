@@ -154,7 +154,7 @@ def _drain_problems(progress: Progress) -> Iterator[str]:
     procedure, snapshot = progress.procedure, progress.snapshot
     server = procedure.server
     if progress.has_rebooted(server):
-        yield f"{server} has started again meanwhile"
+        yield f"{server} has rebooted in the meantime"
     if (pause := pause_on(snapshot, server)) is not None:
         yield pause_words(pause)
     for group in groups_on(snapshot, server):
@@ -219,9 +219,11 @@ def _command(progress: Progress) -> list[Write]:
     if result is not None:
         return progress.go(ProcedureStep.QUORUM if procedure.reboot else ProcedureStep.VERIFY)
     if progress.has_rebooted(server):
-        return progress.halt(f"{server} has started again before the command ended")
+        return progress.halt(f"{server} rebooted before the command ended")
     if server in procedure.begun:
-        return progress.wait(f"the command still runs on {server}", procedure.command_timeout_s)
+        return progress.wait(
+            f"the command is still running on {server}", procedure.command_timeout_s
+        )
     # After `update resume` it may be another boot than the one that was drained.
     return progress.drain(server, ending=True) or _wait_for_begin(progress)
 

@@ -86,7 +86,7 @@ def plan_returns(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterato
             continue
         is_current = owned is not None and owned.record.epoch == stored.record.epoch
         if owned and owned.record.epoch < stored.record.epoch:
-            yield [_give_up(keys, stored, "the move before it did not take place")]
+            yield [_give_up(keys, stored, "the preceding move did not take place")]
         elif not is_current or group not in snapshot.specs.groups:
             yield [_end(keys, stored)]
         elif group in requested or pause_of_group(snapshot, group) is not None:

@@ -119,7 +119,7 @@ def _why_not_secondary(
         serving = last
     if pairing.site_of(serving) != site:
         return None
-    return f"server group {site} serves group {pairing.partner}, so it cannot follow"
+    return f"server group {site} serves group {pairing.partner}, so it cannot be the secondary"
 
 
 def is_over(snapshot: Snapshot, record: Ownership) -> bool:

@@ -107,4 +107,4 @@ def why_undecided(snapshot: Snapshot, resource: Resource) -> str:
     for server, report in reports_of(snapshot, resource).items():
         status = mirror_status(snapshot, server, resource.metadata.name)
         sides.append(holding(server, status if status and not status.engine else report))
-    return f"it is not decided which side's data counts: {'; '.join(sides)}"
+    return f"it is not decided which side has the valid data: {'; '.join(sides)}"

@@ -131,10 +131,12 @@ def _why_not_silent(snapshot: Snapshot, victim: str) -> str | None:
     if victim not in snapshot.specs.servers:
         return None  # its heartbeats are no longer watched; its session and addresses are checked
     if not can_judge(snapshot):
-        return f"{snapshot.me} ran late itself and cannot judge who is silent; try again"
+        return (
+            f"{snapshot.me} was stalled itself and cannot tell which servers are silent; try again"
+        )
     peer = snapshot.peers.peers.get(victim)
     if peer is None:
-        return f"the pulse of {snapshot.me} does not listen to {victim} yet; try again"
+        return f"the heartbeat daemon of {snapshot.me} does not monitor {victim} yet; try again"
     if agreed_silent(snapshot, victim):
         return None
     hearing = [n for n, o in reachable_peers(snapshot).items() if victim not in o.sees_silent]

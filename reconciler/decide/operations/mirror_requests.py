@@ -158,7 +158,7 @@ def _why_not_discard(snapshot: Snapshot, resource: Resource, to: str, serves: bo
     if holders == (side_of(snapshot, resource, to),):
         return f"only {to} has all acknowledged data of {name}"
     if side_of(snapshot, resource, to) in holders and status is not None and status.connected:
-        return f"{to} follows and has no data that the other side lacks"
+        return f"{to} is the secondary and has no data that the primary lacks"
     return None
 
 

@@ -242,7 +242,7 @@ def _unready(
         return None
     if (lack := lacking(snapshot, name).get(server)) is None:
         return None
-    text = f"{server} is not ready for group {name} ({lack}); mend that, or try it all the same"
+    text = f"{server} is not ready for group {name} ({lack}); fix that, or try it anyway"
     return False, Advice(text, f"clusterctl move {name} --to {server} --force")
 
 
@@ -368,7 +368,7 @@ def _drain_step(
     if operation.kind is OperationKind.UNDRAIN:
         if in_procedure(snapshot, server):
             procedure = snapshot.procedures[CLUSTER].record
-            busy = f"the {procedure.kind.value} still works on {server}; end it first"
+            busy = f"the {procedure.kind.value} is still in progress on {server}; end it first"
             return finish(snapshot, keys, stored, False, Advice(busy, procedure.cancel_command)), []
         end, text = plan_undrain(snapshot, keys, operation)
         return finish(snapshot, keys, stored, True, text), [end] if end else []

@@ -33,9 +33,9 @@ def evacuation(case: GroupCase, record: Ownership) -> Cause | GroupPlan | None:
     if best is None or not _is_better(case, best.server):
         stays = "no healthy server can run it"
     elif case.spec.failover.mode not in ("auto", "dynamic"):
-        stays = "its failover is left to a person"
+        stays = "its failover needs an operator"
     elif rests:
-        stays = f"health does not move it again before {clock_time(record.since_wall + REST_S)}"
+        stays = f"it is not evacuated again before {clock_time(record.since_wall + REST_S)}"
     else:
         return Cause(text, CauseCode.UNHEALTHY)
     reasons = (f"{text}; the group stays, because {stays}",)

@@ -159,7 +159,7 @@ def _takeover_cause(case: GroupCase, record: Ownership, proof: Proof) -> Cause:
     if proof is Proof.FENCED:
         return Cause(f"{owner} was fenced")
     if proof is Proof.CONFIRMED:
-        return Cause(f"a person confirmed that {owner} is off")
+        return Cause(f"an operator confirmed that {owner} is off")
     if proof is Proof.NONE:
         return Cause(f"{owner} is gone but not proven stopped; the group accepts proof 'none'")
     if proof is Proof.EXPIRED:
@@ -266,7 +266,7 @@ def _left_to_operator(
         question = ask(case, record, cause, chosen.server, choice.found)
         if question is not None or not failover.needs_person:
             return question
-        unanswered = Cause(f"{cause.text}; nobody agreed to a failover in time")
+        unanswered = Cause(f"{cause.text}; no operator approved the failover in time")
         return park(case, record, unanswered, wanted=Wanted.OFFLINE)
     if not failover.needs_person:
         return None

@@ -71,7 +71,9 @@ def hand_over(snapshot: Snapshot, keys: Keys, group: str) -> Write | None:
         "previous_owner": snapshot.me,
         "since_wall": snapshot.wall,
         "decided_by": snapshot.me,
-        "candidates": (Candidate(server=to, eligible=True, reason="the group was copied there"),),
+        "candidates": (
+            Candidate(server=to, eligible=True, reason="the group was live-migrated there"),
+        ),
         "proven": proven_resources(snapshot, record),
         **granted_terms(snapshot, record.group, record.on_store_loss, session.record),
     }
@@ -82,8 +84,8 @@ def hand_over(snapshot: Snapshot, keys: Keys, group: str) -> Write | None:
         epoch=epoch,
         previous_owner=snapshot.me,
         proof=Proof.RELEASED.value,
-        reason=f"{record.cause}; it goes on running there",
-        candidates=[f"{to}: the group was copied there"],
+        reason=f"{record.cause}; it keeps running there",
+        candidates=[f"{to}: the group was live-migrated there"],
     )
     new = record.model_copy(update=changes)
     write = ownership_write(snapshot, keys, group, new, reason)

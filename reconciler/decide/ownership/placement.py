@@ -127,7 +127,7 @@ def _unavailable(snapshot: Snapshot, server: str, *, despite_drain: bool) -> str
     if not despite_drain and (cordon := cordon_of(snapshot, server)) is not None:
         return "takes no groups until its next boot" if cordon.boot_id else "drained"
     if server == snapshot.me and not snapshot.peers.pulse_alive:
-        return "pulse process not running"
+        return "heartbeat daemon not running"
     where = standing(snapshot, server)
     if where is not Standing.ONLINE:
         return where.value

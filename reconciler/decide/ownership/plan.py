@@ -345,7 +345,7 @@ def _to_its_group(case: GroupCase, record: Ownership) -> GroupPlan | None:
     best = choose(found)
     if best is not None and best.server != owner:
         return _hand_over(case, record, Cause(wrong))
-    stays = f"{wrong}; it stays on {owner} until a server that fits can run it"
+    stays = f"{wrong}; it stays on {owner} until a suitable server can run it"
     reasons = (stays, *why_withheld(record))
     wake_at = snapshot.now + due - snapshot.wall if due > snapshot.wall else None
     return GroupPlan(verdict=verdict_of(case, Phase.ONLINE, reasons, found), wake_at=wake_at)

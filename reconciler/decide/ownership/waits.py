@@ -42,13 +42,13 @@ class _Wording:
     def say(self, group: str, since_wall: float, end_wall: float, goes_on: bool) -> str:
         text = f"waits for group {group} {self.wanted}, since {clock_time(since_wall)}"
         if not end_wall:
-            return f"{text}, longer than its time-out"
+            return f"{text}, longer than its timeout"
         return f"{text}; at {clock_time(end_wall)} it {self.goes_on if goes_on else self.stays}"
 
 
-_START = _Wording("to be online", "starts all the same", "counts as blocked")
-_STOP = _Wording("to stop", "stops all the same", "keeps running, and the request fails")
-_LEAVE = _Wording("to stop", "leaves all the same", "goes on waiting")
+_START = _Wording("to be online", "starts anyway", "counts as blocked")
+_STOP = _Wording("to stop", "stops anyway", "keeps running, and the request fails")
+_LEAVE = _Wording("to stop", "leaves anyway", "keeps waiting")
 
 
 def wait_to_start(

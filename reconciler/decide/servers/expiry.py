@@ -75,10 +75,14 @@ def broken_terms(snapshot: Snapshot, record: Ownership) -> str | None:
     if wait_s(record) is None:
         return None
     if not 0 < pulse.watchdog_s <= record.watchdog_s:
-        return "the watchdog is not armed with the time-out that other servers rely on"
+        return "the watchdog is not armed with the timeout that other servers rely on"
     if not 0 < pulse.dead_man_s <= record.dead_man_s:
-        return "the pulse does not enforce the deadline that other servers rely on"
-    return None if pulse.holds else "the pulse has not yet agreed to stop the group at its deadline"
+        return "the heartbeat daemon does not enforce the deadline that other servers rely on"
+    return (
+        None
+        if pulse.holds
+        else "the heartbeat daemon has not yet agreed to stop the group at its deadline"
+    )
 
 
 def must_hold(snapshot: Snapshot) -> bool:

@@ -77,9 +77,9 @@ def broken_promise(snapshot: Snapshot) -> str | None:
         return None
     pulse, promise = snapshot.peers, promise_of(snapshot, snapshot.me, snapshot.boot_id)
     if promise is not None and not 0 < pulse.watchdog_s <= promise.watchdog_s:
-        return "the watchdog is not armed with the time-out that other servers rely on"
+        return "the watchdog is not armed with the timeout that other servers rely on"
     if not pulse.self_fencing or (promise is not None and pulse.dead_man_s > promise.dead_man_s):
-        return "the pulse does not enforce the deadline that other servers rely on"
+        return "the heartbeat daemon does not enforce the deadline that other servers rely on"
     return None
 
 

@@ -132,7 +132,7 @@ def maintenance(day: Day) -> None:
     day.type("clusterctl pause group/web --for 30m --reason 'new network driver'")
     device = day.run("clusterctl lab exec n2 -- ip -o address show to 10.77.2.100").split()[1]
     day.type(f"clusterctl lab exec n2 -- ip address del 10.77.2.100/24 dev {device}")
-    eventually(lambda: "left so" in ctl("status", code=None), "the address is missed")
+    eventually(lambda: "left unchanged" in ctl("status", code=None), "the address is missed")
     day.type("clusterctl status")
     assert "web-address is inactive" in day.type("clusterctl resume group/web", code=5)
     day.type("clusterctl resume group/web --yes")

@@ -88,7 +88,7 @@ def test_it_is_carried_over(form: str, key: str, source: str, target: str, resul
     ],
 )
 def test_a_broken_file_is_refused_without_quoting_it(form: str, text: str) -> None:
-    with pytest.raises(ValueError, match=r"not valid|no mapping|empty") as raised:
+    with pytest.raises(ValueError, match=r"not valid|not a mapping|empty") as raised:
         read_keys(text.encode(), form, ["a/b"])
     assert "secret" not in str(raised.value)
 

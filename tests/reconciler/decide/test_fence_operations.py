@@ -125,7 +125,7 @@ def late_for(seconds: float) -> Scene:
 
 def test_a_slow_coordinator_takes_no_confirmation() -> None:
     old, heard = late_for(JUDGE_WITHIN_S), late_for(1.0).hear("n3")
-    text = "n1 ran late itself and cannot judge who is silent; try again"
+    text = "n1 was stalled itself and cannot tell which servers are silent; try again"
     assert result(old.decide()) == result(heard.decide()) == (FAILED, text)
 
 

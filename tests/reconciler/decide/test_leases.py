@@ -35,7 +35,7 @@ def _dropped(scene: Scene) -> None:
 REFUSALS: dict[str, Callable[[Scene], object]] = {
     "the store has not confirmed this server's session": _expired,
     "this server was paused, so the store must confirm its session again": _paused,
-    "the pulse process is not running": _no_pulse,
+    "the heartbeat daemon is not running": _no_pulse,
     "this server is being fenced": lambda s: s.slot("n1", executor="n2"),
     # A fence also ends the session, so this one speaks first:
     "this server does not own the group": lambda s: s.own("n2", epoch=7),

@@ -161,7 +161,7 @@ def test_a_wish_that_has_begun_is_not_taken_back() -> None:
 
 def test_what_follows_with_all_data_has_nothing_to_give_up() -> None:
     made = scene("n1", "n2").side("n2", connected=True)
-    assert "n2 follows" in refusal(asked(made, KIND.MIRROR_DISCARD, "n2"))
+    assert "n2 is the secondary" in refusal(asked(made, KIND.MIRROR_DISCARD, "n2"))
     split = scene("n1").side("n2", connected=True)
     assert begun_on(asked(split, KIND.MIRROR_DISCARD, "n2")) == "n2"
 

@@ -84,7 +84,7 @@ def test_who_cannot_follow_runs_on_and_that_is_said() -> None:
     assert found is not None
     assert found.phase is Phase.ONLINE
     assert found.reasons == (
-        "must be with group db, which is on n2; it stays on n1 until a server that fits can run it",
+        "must be with group db, which is on n2; it stays on n1 until a suitable server can run it",
     )
 
 

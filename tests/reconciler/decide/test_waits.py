@@ -41,8 +41,7 @@ def test_a_group_waits_until_the_other_one_is_online() -> None:
     assert found is not None
     assert found.phase is Phase.OFFLINE
     assert found.reasons[1] == (
-        "waits for group db to be online, since 22:13:20 UTC; "
-        "at 22:43:20 UTC it starts all the same"
+        "waits for group db to be online, since 22:13:20 UTC; at 22:43:20 UTC it starts anyway"
     )
     assert found.next_command == "clusterctl why group/db"
     assert found.next_try_wall == made.wall + 1800
@@ -70,7 +69,7 @@ def test_who_waits_on_after_the_time_out_is_blocked_and_starts_when_it_can() -> 
     found = verdict(made.decide())
     assert found is not None
     assert found.phase is Phase.BLOCKED
-    assert found.reasons[1].endswith("longer than its time-out")
+    assert found.reasons[1].endswith("longer than its timeout")
     made.status("n1", 1, "db")
     assert granted(made.decide()) is not None
 
@@ -162,7 +161,7 @@ def test_a_stop_waits_for_the_group_that_must_stop_first() -> None:
     assert granted(decision, "db") is None
     assert result(decision) == (
         PENDING,
-        "waits for group web to stop, since 22:13:20 UTC; at 22:43:20 UTC it stops all the same",
+        "waits for group web to stop, since 22:13:20 UTC; at 22:43:20 UTC it stops anyway",
     )
     made.store(decision).at(10)
     assert written(made.decide(), KEYS.operation("01")) is None
@@ -181,7 +180,7 @@ def test_a_stop_goes_on_or_fails_after_the_time_out() -> None:
     found = result(decision)
     assert found is not None
     assert found[0] is FAILED
-    assert found[1].endswith("longer than its time-out: clusterctl stop group/web")
+    assert found[1].endswith("longer than its timeout: clusterctl stop group/web")
 
 
 def test_the_stop_of_a_final_action_never_waits() -> None:

@@ -72,7 +72,7 @@ async def test_a_side_that_is_not_in_the_record_cannot_put_itself_there() -> Non
     other = MirrorRecord(resource="data", servers=("n2",), generation="g1", epoch=3)
     world.put(KEYS.mirror("data"), other.to_bytes())
     records = StoreMirrorRecords(world.agent("n1"))
-    with pytest.raises(RecordLost, match="record says otherwise"):
+    with pytest.raises(RecordLost, match="does not allow this change"):
         await records.commit("data", "db", EPOCH, _alone("n1", "g2"))
 
 

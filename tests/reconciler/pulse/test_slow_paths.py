@@ -99,7 +99,7 @@ def test_a_line_that_nobody_reads_never_holds_the_pulse(
 def test_what_is_no_serial_line_is_refused(tmp_path: Path) -> None:
     file = tmp_path / "file"
     file.touch()
-    with pytest.raises(ValueError, match="no serial line"):
+    with pytest.raises(ValueError, match="not a serial line"):
         SerialPath("com1", SerialSettings(str(file), 115200, "n2", 0.05))
 
 

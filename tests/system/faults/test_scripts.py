@@ -183,7 +183,7 @@ def test_a_wish_waits_for_a_recovery_unless_it_preempts_it(scripted: ClusterUnde
     scripted.ctl("move", "ill", "--preempt")
     scripted.wait_group(name="ill", not_on=owner)
     failed = scripted.wait_event("recovery_script_failed", began, monitor="sick", by=owner)
-    assert "it made room for" in failed["reason"] or "left this server" in failed["reason"]
+    assert "it was preempted by" in failed["reason"] or "left this server" in failed["reason"]
     scripted.eventually(
         lambda: scripted.on(owner, "sh", "-c", "ps -eo args | grep -c '[4]343.7'").strip() == "0",
         "the script's processes are gone",

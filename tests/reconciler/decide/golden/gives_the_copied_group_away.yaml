@@ -6,5 +6,5 @@ scene:
 - dropped: {web: 1}
 decides: |
   group web: given to n3 at epoch 2, proof released, where it was copied to: 
-    may n3: the group was copied there
+    may n3: the group was live-migrated there
   here: release group web at epoch 1 (released)
