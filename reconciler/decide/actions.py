@@ -49,7 +49,7 @@ class Write:
 
 @dataclass(frozen=True, slots=True)
 class ExecuteFence:
-    """Power off the intent's victim, judge the answer, probe the addresses.
+    """Power off the intent's victim, verify the device's report, and probe the victim's addresses.
 
     `known` tells whether a device belongs to the victim.
     """
@@ -116,7 +116,7 @@ class StretchDeadline:
 class ResetSelf:
     """Reset this machine, because a stop failed.
 
-    `tell_first` means that it is safe to store the reason first, for a limited time.
+    `tell_first` means that it is safe to wait briefly until the reason is stored.
     """
 
     reason: str

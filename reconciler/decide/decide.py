@@ -243,7 +243,7 @@ def _plan_groups(
     writes: list[Write],
     wake: list[float],
 ) -> Generator[Decision, None, int]:
-    """Add what the groups need to `writes` and `wake`, until the transaction is full.
+    """Add the groups' writes to `writes` and `wake` times, until the transaction is full.
 
     Return how many writes it may have.
     """
@@ -440,7 +440,7 @@ def _verdict_write(
 
 
 def _loss_warning(verdict: Verdict, stored: Stored[Verdict] | None) -> Reason | None:
-    """Warn once for each further lost owner. A verdict with reasons keeps its own event."""
+    """Warn once for each additional lost owner. A verdict with reasons keeps its own event."""
     last = verdict.failures[-1] if verdict.failures else None
     if last is None or verdict.reasons or (stored is not None and last in stored.record.failures):
         return None

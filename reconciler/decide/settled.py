@@ -1,4 +1,4 @@
-"""Remembers which groups needed nothing, so that a large cluster plans only what has changed.
+"""Remembers which groups needed no action, so that a large cluster plans only what changed.
 
 A group is settled if it runs on a healthy server, no other group or server can make it move, and
 its last plan was empty. It is planned again when one of its inputs changes, and after `TRUST_S` in
@@ -92,7 +92,7 @@ _NOTHING = GroupPlan()
 
 
 def _stands_alone(case: GroupCase) -> bool:
-    """Return whether nothing but its own records and its owner can make the group move."""
+    """Return whether only the group's own records and its owner can make it move."""
     specs, name = case.snapshot.specs, case.name
     if name in specs.pairings or name in specs.relations.leader or name in specs.relations.apart:
         return False

@@ -71,9 +71,9 @@ class Stored(Generic[R]):
 
 @dataclass(frozen=True)
 class Specs:
-    """The objects of the head revision, by name.
+    """The spec objects of the head revision, by name.
 
-    It has no slots, because each decision caches results in it.
+    The class has no slots, because each decision caches results in it.
     """
 
     revision: int
@@ -110,7 +110,7 @@ class Specs:
 
     @cached_property
     def promises_needed(self) -> frozenset[tuple[str, Expiry]]:
-        """Each server that may run a group whose expiry rests on a promise, with that expiry."""
+        """The servers that may run a group which relies on self-fencing, each with its expiry."""
         return frozenset(
             (server, expiry)
             for name, expiry in self.expiries.items()
@@ -247,7 +247,7 @@ class LocalGroup:
 
 @dataclass(frozen=True, slots=True)
 class LocalFence:
-    """This server's findings as the executor of the intent with this nonce."""
+    """The result of the fence that this server executed for the intent with this nonce."""
 
     outcome: FenceOutcome
     detail: str
@@ -265,7 +265,7 @@ class LocalProbe:
 
 @dataclass(frozen=True, slots=True)
 class OwnSession:
-    """This agent's session. `valid_until` follows from the send time of the last renewal."""
+    """This agent's session. `valid_until` is computed from the send time of the last renewal."""
 
     incarnation: str
     lease: int

@@ -133,7 +133,7 @@ class LocalLoop:
             await until_next_look(self._state, self._wake, POLL_INTERVAL_S / 4)
 
     def _begin(self, effect: ActOnMachine | ForgetMachineActions) -> None:
-        """Start an action on the machine, at most one at a time.
+        """Start a final action on this machine, at most one at a time.
 
         It runs beside this loop, because moving the groups away needs this loop.
         """
@@ -373,7 +373,7 @@ def _depends(write: Write) -> tuple[Unchanged, ...]:
 
 
 def _guard(operations: Sequence[Put | Delete]) -> str | None:
-    """Return the key whose nonce proves that the transaction was stored.
+    """Return the key whose nonce shows whether the transaction was committed.
 
     Every put carries a nonce. A transaction without any put is tried only once.
     """

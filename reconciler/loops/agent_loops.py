@@ -135,7 +135,7 @@ class AgentLoops:
                 await runner.close()
 
     def _adopt(self) -> None:
-        """Take over the groups that an earlier agent of this boot started: they may still run."""
+        """Adopt the groups that an earlier agent of this boot started, since they may still run."""
         for group, started in sorted(self.state.local_state.started_groups().items()):
             resources = {}
             self.state.store_loss[group] = str(started.get("on_store_loss", "stop"))

@@ -19,7 +19,7 @@ Describe = Callable[[str], Awaitable[AgentMetadata]]
 
 
 class AgentMetadataLoop:
-    """Answers each inquiry about agents once."""
+    """Answers each inquiry for resource agent metadata once."""
 
     def __init__(self, state: AgentState, describe: Describe) -> None:
         self._state, self._describe = state, describe

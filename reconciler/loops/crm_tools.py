@@ -34,7 +34,7 @@ class CrmTools:
         self._state, self._path = state, path
 
     async def run(self) -> None:
-        """Run forever."""
+        """Listen on the socket and answer calls. Never returns."""
         self._path.unlink(missing_ok=True)
         server = await asyncio.start_unix_server(self._serve, self._path)
         self._path.chmod(0o600)
@@ -89,7 +89,7 @@ class CrmTools:
 
 
 def view_of(snapshot: Snapshot) -> ClusterView:
-    """Return what the tools may know of the cluster."""
+    """Return the view of the cluster that the crm tools get."""
     servers = tuple(sorted(snapshot.specs.servers))
     return ClusterView(
         me=snapshot.me,
@@ -109,7 +109,7 @@ def view_of(snapshot: Snapshot) -> ClusterView:
 
 
 def changed(record: Attributes, change: Change, boot_id: str) -> Attributes:
-    """Return the record with the change, and without what an earlier boot of the server left."""
+    """Apply the change to the record, and drop attributes left by an earlier boot."""
     passing = dict(record.passing) if record.boot_id == boot_id else {}
     kept = dict(record.kept)
     (kept if change.kept else passing).pop(change.name, None)

@@ -17,7 +17,7 @@ EXPIRY_WARNING_DAYS = 30
 
 
 class FactsLoop:
-    """Measures and publishes at intervals.
+    """Measures this server and publishes the results at intervals.
 
     The second round follows soon, because the clocks of the other servers are compared only by
     then, and because this server may be missing in the first specs.

@@ -144,7 +144,7 @@ class FenceLoop:
     def _device(self, server: str, level: int, guid: str | None = None) -> FenceDevice:
         """Return a fence device.
 
-        With a GUID, it only works for the machine with this GUID, if it can tell.
+        With a GUID, it refuses to act on any other machine, if it can tell.
         """
         levels, key = self._levels(server), (server, level, guid)
         if level >= len(levels):

@@ -32,7 +32,7 @@ class GroupFreeze:
             await self._state.clock.sleep(POLL_S)
 
     async def look_at(self, slot: ResourceSlot) -> Observation:
-        """Observe a resource, but never during a freeze.
+        """Observe a resource, waiting until the group is not frozen.
 
         A frozen program is neither healthy nor faulty: it is observed once it was thawed.
         """

@@ -174,7 +174,7 @@ class GroupRunner:
                 await wait_for(self._state, self._kick, self._state.jitter(pause))
 
     def _is_over(self, want: LocalWant) -> bool:
-        """Return whether a request to stop has nothing left to do."""
+        """Return whether the requested stop is already complete."""
         dropped = self._state.dropped.get(self.group, 0) >= want.epoch
         given_up = want.want is not Want.RELEASE or dropped
         return given_up and self.phase is Phase.OFFLINE
@@ -274,7 +274,8 @@ class GroupRunner:
     async def _begin_epoch(self, want: LocalWant) -> None:
         """Stop everything that an older epoch left here, before the new epoch starts anything.
 
-        If that fails, the new epoch fails: the old one is over, and nobody waits for its result.
+        If that fails, the failure is reported for the new epoch, because nothing waits for the
+        result of the old one.
         """
         if self.slots:
             try:
@@ -377,7 +378,7 @@ class GroupRunner:
             self._beside = None
 
     def _is_alarmed(self) -> bool:
-        """Return whether the start of new resources is done, or a retry is due.
+        """Return whether the background start of new resources has ended, or a retry is due.
 
         Raises the error of that start.
         """
@@ -457,9 +458,9 @@ class GroupRunner:
         return True
 
     async def _stop_users(self, storage: str) -> None:
-        """Stop what runs on storage that is about to be repaired.
+        """Stop the resources that use storage which is about to be repaired.
 
-        It would write to the empty mount point, and keep those files open below the new mount.
+        They would write to the empty mount point, and keep those files open below the new mount.
         """
         slots = self.slots
         users = [
@@ -594,7 +595,7 @@ class GroupRunner:
         return bool(known) and not self._start.proven(known, want)
 
     def _drop_epoch(self, epoch: int) -> bool:
-        """Give the epoch up durably. Return False if that fails, for example on a full disk.
+        """Record durably that the epoch is given up. Return False if that fails, as on a full disk.
 
         Then it is tried again, and nothing of this epoch is released meanwhile.
         """

@@ -48,7 +48,10 @@ class GroupSlots:
                 self.rested.pop(name, None)
 
     async def look_at(self, waiting: Mapping[str, Resource]) -> None:
-        """Observe resources that wait for others to start. Usually they do not run here yet."""
+        """Observe resources that are waiting for their dependencies.
+
+        Usually they are not running.
+        """
         for name, resource in waiting.items():
             slot = self.slots.get(name) or self.rested.get(name) or self._slot(resource)
             if slot.state is ResourceState.UNKNOWN:
@@ -135,7 +138,7 @@ class GroupSlots:
     def remember(
         self, resources: Mapping[str, Resource], epoch: int, came_up: Mapping[str, str]
     ) -> None:
-        """Save what is started, durably, for the next agent on this server.
+        """Save the list of started resources durably, for the next agent on this server.
 
         Raises `ResourceError`.
         """
@@ -154,7 +157,7 @@ class GroupSlots:
     def shown(self, known: Mapping[str, Resource]) -> list[ResourceSlot]:
         """Return the slots to report, sorted by name.
 
-        These are the ones that may run, and the resting ones that the specs still name.
+        These are the ones that may be running, and the stopped ones that the specs still name.
         """
         rested = {name: slot for name, slot in self.rested.items() if name in known}
         return [slot for _, slot in sorted({**rested, **self.slots}.items())]

@@ -48,7 +48,7 @@ class History:
             self.contact, self.due, self.losses = Contact.LOST, float("inf"), self.losses + 1
 
     def is_unknown(self) -> None:
-        """Stop counting: the whole peer is silent, which says nothing about this network."""
+        """Stop counting: a peer that is silent on all paths says nothing about this one."""
         if self.contact is not Contact.LOST:
             self.contact, self.out_since, self.due = Contact.MISSING, None, float("inf")
 

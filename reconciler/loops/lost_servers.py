@@ -11,7 +11,7 @@ from reconciler.loops.state import AgentState
 async def losses(
     state: AgentState,
 ) -> AsyncIterator[tuple[Snapshot, frozenset[str], frozenset[str]]]:
-    """Yield a snapshot, all lost servers, and the new ones among them, once for each loss."""
+    """Yield once per server loss: a snapshot, all lost servers, and the newly lost ones."""
     wake, before, due = state.new_wake(), frozenset[str](), None
     while True:
         if due is None:

@@ -64,7 +64,7 @@ class StoreMirrorRecords:
             await clock.sleep(SOURCE_POLL_S)
 
     def _described(self, name: str, record: MirrorRecord | None) -> dict[str, Any]:
-        """Return which disks the record is about. An engine may outlive the spec that it serves."""
+        """Return the record's fields that identify the disks. An engine may outlive its spec."""
         specs, side = self._state.specs, self._state.mirror_sides.get(name)
         if specs is not None and (resource := specs.resources.get(name)) is not None:
             fields = described(resource, specs.servers_of(resource.spec.group))
@@ -180,7 +180,7 @@ def _current(record: MirrorRecord | None) -> Current | None:
 
 
 def _forced(record: MirrorRecord | None, new: Current) -> dict[str, Any]:
-    """Keep the note that an operator gave data up, until both sides are current again."""
+    """Keep the mark that an operator discarded data, until both sides are current again."""
     if record is None or len(new.servers) > 1:
         return {}
     names = ("forced_by", "forced_why", "forced_wall", "given_up")

@@ -91,10 +91,7 @@ class MirrorReporter:
                 return
 
     def _mirrored(self, snapshot: Snapshot) -> tuple[str, ...]:
-        """Return the mirrors that this server has a side of.
-
-        They are searched once for each revision.
-        """
+        """Return the mirrors that this server has a side of, cached per spec revision."""
         if self._names[0] != snapshot.specs.revision:
             me = snapshot.me
             found = (

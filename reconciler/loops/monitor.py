@@ -31,7 +31,7 @@ from specs.scalars import format_duration
 
 POLL_INTERVAL_S = 1.0
 GRACE_S = 15.0
-"""Extra time beyond the probe's own timeout, which is enforced where the probe runs."""
+"""Extra time beyond the probe's own timeout, which the probe process enforces."""
 
 STORE_WAIT_S = 5.0
 REPUBLISH_S = 60.0
@@ -118,9 +118,9 @@ class MonitorRun:
     # -- when --------------------------------------------------------------------------------
 
     async def _until_due(self) -> float:
-        """Wait until the start delay is over and the companion of an active monitor is online here.
+        """Wait for the start delay, and for an active monitor's companion to be online here.
 
-        Return since when it is.
+        Return the time at which it came online.
         """
         clock = self._state.clock
         while True:
@@ -399,7 +399,7 @@ class MonitorRun:
         return True
 
     def _is_awaited(self) -> bool:
-        """Return whether an update may be waiting for a fresh result."""
+        """Return whether a rolling update may be waiting for a fresh probe result."""
         stored = self._state.cache.maps["procedures"].get(CLUSTER)
         if stored is None or stored.record.state is not ProcedureState.RUNNING:
             return False

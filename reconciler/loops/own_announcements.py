@@ -21,7 +21,7 @@ EVERY_S = 0.1
 
 
 async def announce_during_silences(state: AgentState, network: Network) -> None:
-    """Run forever."""
+    """Send announcements during each tolerated silence of another server. Never returns."""
     wake, before = state.new_wake(), set[str]()
     while True:
         await wake.wait()

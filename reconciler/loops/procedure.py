@@ -48,7 +48,7 @@ class ProcedureLoop:
         self._is_ending = False
 
     async def run(self) -> None:
-        """Run forever."""
+        """Take each step of a procedure that is due on this server. Never returns."""
         state = self._state
         while True:
             self._wake.clear()

@@ -66,7 +66,7 @@ class PulseSetup:
         self._deadline = 0.0
 
     async def run(self) -> None:
-        """Run forever."""
+        """Keep the heartbeat daemon's configuration up to date. Never returns."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.keep_kill_list())
             tasks.create_task(self.keep_cluster_keys())
@@ -139,16 +139,16 @@ class PulseSetup:
         )
 
     def _promise(self) -> Session | None:
-        """Return the session of this boot. It tells the other servers this server's deadlines."""
+        """Return this boot's session, which publishes this server's deadlines to the others."""
         stored = self._state.cache.maps["sessions"].get(self._state.me)
         mine = stored is not None and stored.record.boot_id == self._state.boot_id
         return stored.record if stored is not None and mine else None
 
     def _dead_man(self, wanted: float) -> float:
-        """Return the dead-man time that may be in force now.
+        """Return the dead-man timeout that may be applied now.
 
-        A longer one must wait until the others can read it, and until the servers that granted
-        groups under the old one have recorded it.
+        A longer one must wait until it is published, and until it is recorded in the grants that
+        were made under the old one.
         """
         promise, bound = self._promise(), self._bound()
         promised = promise.dead_man_s if promise and promise.dead_man_s else wanted
@@ -224,7 +224,7 @@ class PulseSetup:
         return min(timeout, promised or timeout, bound[1] if bound else timeout)
 
     def _terms_of(self, resource: str) -> dict[str, Any]:
-        """Return what the heartbeat daemon must know of a resource that runs here."""
+        """Return what the heartbeat daemon must know about a resource that runs here."""
         group = self._group_of(resource)
         specs = self._state.specs
         freeze = specs is None or may_freeze(specs, self._state.me, group)

@@ -27,7 +27,7 @@ CHECKS_PER_WAIT = 6
 """While healthy, change listeners are kept for this many checks; they cost more than a check."""
 UNKNOWN_PAUSE_S = 0.5
 HOLDS_S = 1.0
-"""A repair that lasts this long has worked. A later deviation counts as a new one."""
+"""A repair that lasts this long counts as successful, and a later deviation as a new one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -181,7 +181,7 @@ class ResourceSlot:
         self.up_at = other.up_at
 
     def is_mere_drift(self, found: ResourceState) -> bool:
-        """Return whether the resource was changed by hand, so that a repair is no failure.
+        """Return whether the resource was changed by hand, so that a repair is not a failure.
 
         A resource that ended by itself, or that deviates again right after a repair, counts as a
         failure.
@@ -215,7 +215,7 @@ class ResourceSlot:
 
     @property
     def left(self) -> str:
-        """A message about drift that is not repaired, or ""."""
+        """A message about drift that is not being repaired, or ""."""
         if self._drift is None or not self.is_left:
             return ""
         reason = f": {self.reason}" if self.reason else ""
@@ -280,7 +280,7 @@ class ResourceSlot:
             self._last_known = state
 
     def _named(self, error: ResourceError) -> str:
-        """Return the error as a message about this resource."""
+        """Return the error with a message that names this resource."""
         text = str(error)
         return text if text.startswith(f"{self.name} ") else f"{self.name}: {text}"
 

@@ -165,7 +165,7 @@ class SelfTests:
         return False
 
     async def _remember(self, server: str, level: int, finding: Finding) -> None:
-        """Store what was learnt about the device, unless its server has a new session by now."""
+        """Store the findings about the device, unless its server has a new session by now."""
         state, keys = self._state, self._state.keys
         for _ in range(WRITES):
             stored, session = self._identity(server), self._session(server)

@@ -51,7 +51,7 @@ class SessionLoop:
         self._remember_at = float("-inf")
 
     async def run(self) -> None:
-        """Run forever, and keep a session whenever the store allows it."""
+        """Create the session and keep renewing it, whenever the store allows. Never returns."""
         state = self._state
         while True:
             snapshot = state.snapshot()
@@ -223,7 +223,7 @@ class SessionLoop:
     async def _rest(self, duration_s: float) -> None:
         """Wait until the next renewal.
 
-        Renew at once after a pause of this server, and if the store has ended the session.
+        Return at once after a stall of this server, or if the store has ended the session.
         """
         state = self._state
         waits = [
@@ -303,7 +303,7 @@ def waits_for_watchdog(snapshot: Snapshot, age_s: float) -> bool:
 
 
 class RereadLoop:
-    """Reads the records again after the store was unreachable. Nothing starts before that.
+    """Rereads all records after the store was unreachable. Nothing starts until that is done.
 
     The watch may be far behind at that time, because it may follow a member that is itself behind.
     """
@@ -312,7 +312,7 @@ class RereadLoop:
         self._state = state
 
     async def run(self) -> None:
-        """Run forever."""
+        """Reread the records after each outage of the store. Never returns."""
         state = self._state
         while True:
             await state.regained.wait()

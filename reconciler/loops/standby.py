@@ -24,7 +24,7 @@ POLL_INTERVAL_S = 1.0
 
 
 class StandbyLoop:
-    """Remembers the last (action, epoch) of each resource, and the task that runs its script."""
+    """Runs standby scripts, and remembers the last (action, epoch) and task of each resource."""
 
     def __init__(self, state: AgentState, run: RunScript) -> None:
         self._state, self._run = state, run

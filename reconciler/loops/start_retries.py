@@ -44,7 +44,7 @@ class StartRetries:
         return pause
 
     def keep(self, resources: Mapping[str, Resource]) -> None:
-        """Forget resources that are no longer wanted, and those with a new spec."""
+        """Drop the retries of resources that are no longer wanted or have a new spec."""
         for name, waiting in list(self._waiting.items()):
             if name not in resources or resources[name].spec != waiting.resource.spec:
                 del self._waiting[name]

@@ -1,4 +1,4 @@
-"""Everything that an agent knows, in one place. `snapshot` freezes it for `decide`.
+"""Holds the complete state of an agent. `snapshot` freezes it for `decide`.
 
 The loops write their own part and call `wake`. Nothing here decides.
 """
@@ -210,7 +210,7 @@ class AgentState:
         self.known_store = known
 
     def drop_epoch(self, group: str, epoch: int) -> None:
-        """Give an epoch up for good.
+        """Give up an epoch permanently.
 
         This is saved durably first. If that raises `OSError`, nothing is given up.
         """

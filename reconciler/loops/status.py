@@ -217,7 +217,7 @@ class StatusLoop:
         return known if known is not None and known[0] is record else (record, record.to_bytes())
 
     def _reset_is_uncounted(self, group: str) -> bool:
-        """Return whether the stored status may be the only trace of a reset for a failed stop.
+        """Return whether the stored status may be the only record of a reset for a failed stop.
 
         The coordinator counts that reset when it ends the epoch, which can be after the next boot.
         """

@@ -12,9 +12,9 @@ from reconciler.ports.driver import PermitExpired, ResourceState
 CHECK_TIMEOUT_S = 60.0
 """How long a start waits for the first check of an agent that has just started."""
 OVERRIDE_S = 60.0
-"""How long a `clear` applies, so that it also covers the retries of the start."""
+"""How long a `clear` overrides the gate, so that it also covers retries of the start."""
 GRACE_S = 10.0
-"""A shorter wait is normal. A longer one needs an operator, and is polled less often."""
+"""A wait longer than this needs an operator, and is polled less often."""
 SLOW_POLL_S = 1.0
 
 
@@ -32,7 +32,7 @@ class StrayGate:
         self.reason = self.hold = ""
 
     def reset(self, *, paused: bool = False, cleared: bool = False) -> None:
-        """Start over. A `clear` counts only for a hold that the operator could have seen."""
+        """Reset the gate. A `clear` overrides only a block that the operator could have seen."""
         if cleared and self.hold:
             self._overridden_until = self._state.clock.now() + OVERRIDE_S
         self._is_paused = paused

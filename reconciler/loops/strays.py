@@ -30,7 +30,7 @@ CHECK_TIMEOUT_S = 45.0
 MAX_PARALLEL = 4
 SETTLE_S = 0.1
 RETRY_AFTER_PAUSE_S = 30.0
-"""For this long after a pause, the owner's report may not show a manual stop yet."""
+"""How long after a pause the owner's report may still miss a manual stop."""
 
 
 @dataclass(slots=True)
@@ -180,7 +180,7 @@ class StrayLoop:
         self._wake.set()
 
     def _stays_unverified(self, snapshot: Snapshot, name: str, group: _Group) -> bool:
-        """Return whether a failed check still leaves open what was done here in a pause.
+        """Return whether, after a failed check, a manual start during a pause is still possible.
 
         That ends once the owner runs the resource, or a broken check would delay every failover.
         """

@@ -130,14 +130,14 @@ class ConsentRefused(Exception):
 
 
 class Consents(Protocol):
-    """The records `run/consents/<resource>`. Each consent allows one file system, once.
+    """Access to the records `run/consents/<resource>`. Each consent allows one `mkfs`.
 
     Every call compares in its transaction that this server owns the group at `epoch`, and raises
     `ConsentRefused`.
     """
 
     async def begin(self, resource: str, group: str, epoch: int) -> None:
-        """Record that no consent was used for a new disk yet, unless there is a record already."""
+        """Create the record for a new disk, with no consent used yet, unless it exists."""
         ...
 
     async def check(

@@ -122,7 +122,7 @@ class Network(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Workload:
-    """One program to run.
+    """One program for a runner to execute.
 
     `environment` may contain secrets: it is passed to the runner over a pipe, and never written or
     logged. `user` and `group` are names or numbers; None means the same as the agent. With
@@ -227,7 +227,7 @@ class Runners(Protocol):
         ...
 
     async def kill(self, name: str, epoch: int) -> None:
-        """Kill every process of what was started at `epoch` or earlier.
+        """Kill every process of the workload started at `epoch` or earlier.
 
         Its record, with how it ended, stays until `stop`. Return when nothing is left, else raise
         `HostError`.

@@ -65,5 +65,5 @@ class Inventory(Protocol):
         ...
 
     async def stamps(self, paths: Iterable[str]) -> Mapping[str, str]:
-        """Return a text for each path that changes when the file or device does."""
+        """Return a fingerprint for each path, which changes when the file or device does."""
         ...

@@ -14,7 +14,7 @@ class LocalState(Protocol):
         ...
 
     def drop_epoch(self, group: str, epoch: int) -> None:
-        """Save that this epoch is never activated here again, at least until the next boot."""
+        """Record that this epoch must not be activated here again, at least in this boot."""
         ...
 
     def known_store(self) -> KnownStore | None:

@@ -160,7 +160,10 @@ class DiskBindings(Protocol):
     """Implemented by `Mirrors` that bind metadata to disks."""
 
     async def retire_unbound(self, in_use: frozenset[str]) -> None:
-        """Retire metadata whose disk is unknown, except at these paths. Raises `HostError`."""
+        """Retire mirror metadata whose disk is unknown, except at these paths.
+
+        Raises `HostError`.
+        """
         ...
 
     def problem(self, name: str) -> str:

@@ -48,7 +48,7 @@ class Names(Protocol):
         ...
 
     async def difference(self, servers: NameServers, wanted: HostName) -> str:
-        """Say how the addresses and PTR records differ from the wanted ones; "" if they do not."""
+        """Describe how the addresses and PTR records differ from the desired ones; "" if equal."""
         ...
 
     async def publish(self, servers: NameServers, wanted: HostName, permit: Permit) -> None:

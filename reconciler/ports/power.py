@@ -43,10 +43,7 @@ class PowerOffReport:
 
 
 Wanted = Callable[[], None]
-"""Raises `FenceError` if there is no longer a reason for the power-off.
-
-Devices call this from threads.
-"""
+"""A check that raises `FenceError` if the power-off is no longer needed. Called from threads."""
 
 
 def always() -> None:

@@ -28,7 +28,7 @@ class FoundProcess:
 class Footprint:
     """The names under which a workload runs outside its runner.
 
-    `containers` are (program, name), and `domains` are those of libvirt.
+    `containers` are (program, name) pairs, and `domains` are libvirt domains.
     """
 
     units: tuple[str, ...] = ()

@@ -59,5 +59,5 @@ class RemoteMounts(Protocol):
         ...
 
     async def writable_mount(self, source: str) -> str:
-        """Say where in any namespace this share, or a part of it, is mounted writable, or ""."""
+        """Describe where in any namespace this share or a part of it is writable, or ""."""
         ...

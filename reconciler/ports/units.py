@@ -22,7 +22,7 @@ class UnitState(StrEnum):
 
 
 class Upgrade(StrEnum):
-    """The state of the package upgrade that stopped a unit. NONE means that none did."""
+    """The state of the package upgrade that stopped a unit. NONE means that no upgrade did."""
 
     NONE = "none"
     RUNNING = "running"
@@ -86,7 +86,7 @@ class UnitView:
 
     @property
     def has_failed(self) -> bool:
-        """Whether the unit is down although nobody asked for that."""
+        """Whether the unit is down although no stop was requested."""
         is_meant = self.by_hand or self.upgrade is not Upgrade.NONE
         return self.state is UnitState.INACTIVE and not is_meant
 

@@ -84,7 +84,7 @@ class VirtualMachines(Protocol):
         ...
 
     def is_discarded(self, name: str, epoch: int | None) -> bool:
-        """Return whether this agent has discarded the QEMU of this epoch."""
+        """Return whether this agent has killed the QEMU of this epoch with `discard`."""
         ...
 
     async def ping(self, name: str) -> None:

@@ -198,5 +198,5 @@ class Volumes(Protocol):
         ...
 
     async def tear_off(self, directory: str) -> None:
-        """Detach a mount although it is in use. This is for a disk that is gone already."""
+        """Lazily detach a mount that is still in use. This is for a disk that is already gone."""
         ...

@@ -52,7 +52,7 @@ def slot_offset(number: int) -> int:
 
 
 def pack(datagrams: Sequence[bytes]) -> bytes:
-    """Return a complete slot. Raises `ValueError` if the datagrams do not fit."""
+    """Encode datagrams as a complete slot. Raises `ValueError` if they do not fit."""
     parts = [_COUNT.pack(len(datagrams))]
     for datagram in datagrams:
         parts += [_COUNT.pack(len(datagram)), datagram]
@@ -89,7 +89,7 @@ def pill_offset(number: int) -> int:
 
 
 def write_note(content: Mapping[str, Any]) -> bytes:
-    """Return a complete block. Raises `ValueError` if the note does not fit."""
+    """Encode a mailbox note as a complete block. Raises `ValueError` if it does not fit."""
     text = json.dumps(content, separators=(",", ":"), sort_keys=True).encode()
     block = hashlib.sha256(text).digest() + _COUNT.pack(len(text)) + text
     if len(block) > BLOCK:

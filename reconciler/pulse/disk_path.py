@@ -118,7 +118,10 @@ class DiskPath:
         return "" if found == self._cluster else f"{device} is a heartbeat disk of cluster {found}"
 
     def _beat(self, descriptor: int) -> None:
-        """Write and read in turns until closed. Raises `OSError` if the device fails."""
+        """Write this server's slot and read the others until closed.
+
+        Raises `OSError` on failure.
+        """
         buffer, known = mmap.mmap(-1, SLOT), dict[int, bytes]()
         block = mmap.mmap(-1, BLOCK)
         # More often than the interval, so that a heartbeat that just missed a round is not two

@@ -1,6 +1,7 @@
 """Decides whether the watchdog may be fed, and when it may be armed or disarmed.
 
-The watchdog guarantees the kill list and the promises of the mailboxes. `process` calls this.
+The watchdog is the backstop for the kill list and for the poison-pill mailboxes. `process` calls
+this.
 """
 
 import math
@@ -87,10 +88,10 @@ class Feeding:
         return {"op": "watchdog-armed", "timeout": armed, "asked": seconds, "settled": settled}
 
     def _refuse_unpromised(self, timeout: float, now: float) -> None:
-        """Refuse a longer timeout until the disk promises it. The agent asks again.
+        """Refuse a longer watchdog timeout until the mailbox on the disk records it.
 
-        Before the first timeout the disk promises nothing, because the device may change the value.
-        Raises `ValueError`.
+        The agent then asks again. Before the first timeout is set, the mailbox records none,
+        because the device may change the value. Raises `ValueError`.
         """
         for name, mailbox in self._paths.mailboxes():
             self._inherit(name, mailbox)

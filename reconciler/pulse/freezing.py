@@ -116,7 +116,7 @@ class Freezing:
         return {"asks": self.asks, "frozen": sorted(self._groups), "thawed": self._thawed}
 
     def is_at_rest(self, entries: Sequence[Entry], *, storeless: bool) -> bool:
-        """Return whether `watch` would change nothing while a majority is linked."""
+        """Return whether `watch` would change nothing while there is contact with a majority."""
         is_same = self._contact.since is not None and self._contact.storeless == storeless
         is_busy = self._groups or self._over or self.asks
         return is_same and not is_busy and (self._has_looked or not entries)

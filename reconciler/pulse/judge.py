@@ -101,7 +101,7 @@ class Peer:
 
 @dataclass(frozen=True, slots=True)
 class Heard:
-    """The outcome of one heartbeat.
+    """The result of processing one heartbeat.
 
     `refused` is the reason why it does not count, or None. With `answer` the sender should get a
     heartbeat at once: it needs our echo to prove its new start.

@@ -46,7 +46,7 @@ class Mailbox:
             self.promised_s, self.read_at = promised_s, read_at
 
     def visit(self, descriptor: int) -> None:
-        """Do one round: renew the promise, and look for a pill. Raises `OSError`."""
+        """Renew the promise on the disk, and check for a poison pill. Raises `OSError`."""
         boot_id, wanted = self.boot_id, 0 if self.retracting else self.wanted_s
         if not boot_id:
             return

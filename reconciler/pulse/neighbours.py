@@ -76,7 +76,7 @@ class Neighbours:
 
 
 def _doubtful(judge: Judge) -> set[str]:
-    """Return the peers that we or others miss.
+    """Return the peers from which we or other servers are missing heartbeats.
 
     An older heartbeat daemon raises no alarm, and we may have been paused during one.
     """

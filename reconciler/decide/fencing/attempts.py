@@ -20,10 +20,9 @@ MAX_DOUBLINGS = 16
 
 
 def executors(snapshot: Snapshot, victim: str) -> list[str]:
-    """Return the servers that can fence the victim.
+    """Return the servers that can fence the victim, which is never the victim itself.
 
-    This server comes first, because its session to the device is already open. Nobody fences
-    itself.
+    This server comes first, because its session to the device is already open.
     """
     others = [
         name

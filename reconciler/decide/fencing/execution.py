@@ -137,7 +137,7 @@ def _is_asked(snapshot: Snapshot, victim: str) -> bool:
 
 
 def victim_addresses(snapshot: Snapshot, victim: str) -> tuple[str, ...]:
-    """Return the addresses of the victim's groups. Nothing may answer for them after the fence."""
+    """Return the addresses of the victim's groups, which must be silent after the fence."""
     found: list[str] = []
     for name, stored in sorted(snapshot.ownerships.items()):
         if stored.record.owner != victim:

@@ -96,7 +96,7 @@ def learnt(identity: Identity, finding: Finding, by: str, wall: float) -> Identi
 
 
 def _device(identity: Identity, finding: Finding, before: KnownDevice | None) -> KnownDevice | None:
-    """Return what to remember of the device; None when it reported nothing.
+    """Return the record to keep about the device; None if it reported nothing.
 
     A device that reported the right GUID once and now reports another one stays bound to the right
     one: its address was given to another machine, which must not be switched off by mistake.

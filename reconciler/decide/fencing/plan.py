@@ -135,7 +135,7 @@ def suspicion(snapshot: Snapshot, server: str) -> Suspicion:
 
 
 def _silence_deadline(snapshot: Snapshot, server: str) -> float:
-    """Return when silence alone has lasted long enough for a fence."""
+    """Return the time from which silence alone justifies fencing the server."""
     since = silent_since(snapshot, server)
     return tolerated_until(snapshot, server, since, idle=not _may_run(snapshot, server))
 
@@ -206,9 +206,9 @@ def challenge_writes(snapshot: Snapshot, keys: Keys, suspects: Sequence[str]) ->
 
 
 def _is_backing_off(snapshot: Snapshot, server: str) -> bool:
-    """Return whether the next fence attempt is not due yet.
+    """Return whether the next fence attempt is still in its backoff.
 
-    Its challenge is renewed shortly before.
+    Its challenge is renewed shortly before the backoff ends.
     """
     ahead = snapshot.now + snapshot.specs.timing.challenge_timeout + CHALLENGE_LEAD_S
     return server in snapshot.specs.servers and retry_at(snapshot, server) > ahead

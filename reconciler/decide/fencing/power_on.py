@@ -29,7 +29,7 @@ FIRST_BACKOFF_S = 10.0
 
 @dataclass(frozen=True, slots=True)
 class PowerOnPlan:
-    """Effects that may follow only once `writes` are stored, because those count the tries."""
+    """The power-on part of a decision. Its effects run only after `writes` count the attempt."""
 
     writes: tuple[Write, ...] = ()
     effects: tuple[Effect, ...] = ()
@@ -37,7 +37,7 @@ class PowerOnPlan:
 
 
 def plan_power_on(snapshot: Snapshot, keys: Keys, asked_off: list[str], room: int) -> PowerOnPlan:
-    """Plan the coordinator's part.
+    """Plan which fenced servers the coordinator powers on.
 
     `asked_off` are servers that an operator wants off. `room` is how many writes fit now; the rest
     follows later.

@@ -47,9 +47,9 @@ class Circumstances:
 
 
 def circumstances(snapshot: Snapshot | None, group: str, resource: str = "") -> Circumstances:
-    """Return the circumstances of the group now.
+    """Return why the group is starting or stopping now.
 
-    Without specs or a record they are those of a first start.
+    Without specs or a record, the result is that for a first start.
     """
     if snapshot is None:
         return Circumstances()

@@ -68,7 +68,7 @@ def _has_device(levels: Iterable[Mapping[str, object]]) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Claim:
-    """Groups that belong to this server if none of `depends`, (key, mod_revision), has changed."""
+    """Groups that this server owns while no (key, mod_revision) in `depends` has changed."""
 
     groups: tuple[str, ...]
     depends: tuple[tuple[str, int], ...]

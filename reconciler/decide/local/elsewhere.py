@@ -35,7 +35,7 @@ class Elsewhere:
 
 
 def elsewhere(snapshot: Snapshot | None, resource: str, spec: object = None) -> Elsewhere:
-    """Return what the other servers of the group have found, as far as they are in session.
+    """Return what the group's other servers that have a session found about the resource.
 
     `spec` is the one that the caller acts on, which may be older than the current one.
     """

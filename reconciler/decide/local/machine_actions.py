@@ -110,9 +110,10 @@ def _cleared_wall(snapshot: Snapshot) -> float:
 
 
 def _final_action(snapshot: Snapshot, name: str, group: Group) -> ActOnMachine | None:
-    """Return the group's final action, once for each epoch.
+    """Return the group's final action, at most once per epoch.
 
-    After a reboot it is another boot, and a restarted agent finds the action in its list.
+    It is not repeated: after a reboot the boot id differs, and a restarted agent finds the action
+    in its saved list.
     """
     action = OF_GROUPS.get(group.spec.final_action)
     if action is None:

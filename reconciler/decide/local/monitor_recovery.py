@@ -215,9 +215,9 @@ def _stays_on(snapshot: Snapshot, final_wall: float | None) -> str:
 
 
 def _stays(snapshot: Snapshot, group: str) -> str:
-    """Explain why a failover would only take the group down.
+    """Explain why a failover would leave the group running nowhere.
 
-    Unless the final action says otherwise, a badly running group is better than none.
+    Unless the final action says otherwise, a degraded group is better than a stopped one.
     """
     spec = snapshot.specs.groups[group].spec if group in snapshot.specs.groups else None
     if spec is None:

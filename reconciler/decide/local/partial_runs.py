@@ -13,10 +13,10 @@ from reconciler.decide.local.ordering import Ordered, dependencies
 
 @dataclass(frozen=True, slots=True)
 class Rest:
-    """A group without some of its resources.
+    """The remainder of a group when some of its resources cannot start.
 
-    `waits` cannot start now, including the missing ones. `serves` is useful by itself, not only for
-    something that is missing.
+    `waits` cannot start now, including the missing ones. `serves` is useful by itself, not only as
+    a dependency of something that is missing.
     """
 
     waits: frozenset[str]

@@ -9,7 +9,10 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def confirm_pauses(snapshot: Snapshot, keys: Keys) -> list[Write]:
-    """Add this server to each pause that it has not confirmed yet. `pause` waits for that."""
+    """Add this server to each pause that it has not acknowledged.
+
+    The command `pause` waits for it.
+    """
     writes = []
     for name, stored in sorted(snapshot.pauses.items()):
         pause = stored.record
@@ -21,7 +24,7 @@ def confirm_pauses(snapshot: Snapshot, keys: Keys) -> list[Write]:
 
 
 def _is_busy(snapshot: Snapshot, pause: Pause) -> bool:
-    """Return whether this server still fences, starts, stops or recovers what is paused."""
+    """Return whether a fence, start, stop or recovery of a paused target is still running here."""
     slot = snapshot.fence_slot
     if slot is not None and slot_open(snapshot) and slot.record.executor == snapshot.me:
         return True

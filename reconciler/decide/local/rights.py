@@ -246,7 +246,7 @@ def _want(snapshot: Snapshot, group: str, local: LocalGroup | None) -> LocalWant
 def _want_owned(
     snapshot: Snapshot, group: str, record: Ownership, local: LocalGroup | None
 ) -> LocalWant:
-    """Return what to do with an owned group, with what the runner must know of earlier epochs."""
+    """Return the desired state of an owned group, with the runner's data from earlier epochs."""
     proven = None if record.proven is None else frozenset(record.proven.values())
     want = _do_owned(snapshot, group, record, local)
     cleared = _cleared(snapshot).get(f"group/{group}", "")

@@ -57,10 +57,10 @@ def is_being_adopted(snapshot: Snapshot, group: str) -> bool:
 
 
 def _is_kept(snapshot: Snapshot, group: str, epoch: int) -> bool:
-    """Return whether the group runs on without the store, as `onStoreLoss: keep` promises.
+    """Return whether the group keeps running without the store, under `onStoreLoss: keep`.
 
-    An outage of the store must not become one of the service. A majority must hear this server,
-    because its heartbeats then contradict every claim that it is off.
+    An outage of the store must not become an outage of the service. A majority must hear this
+    server, because its heartbeats then contradict every claim that it is off.
     """
     stored, peers, me = snapshot.ownerships.get(group), snapshot.peers, snapshot.me
     if stored is None or Proof.NONE.value in snapshot.specs.groups[group].spec.proofs:
@@ -81,7 +81,7 @@ def _is_kept(snapshot: Snapshot, group: str, epoch: int) -> bool:
 
 
 def _may_have_missed_a_fence(snapshot: Snapshot) -> bool:
-    """Return whether this server is fenced, or was paused while others could decide so."""
+    """Return whether this server is fenced, or stalled long enough for others to fence it."""
     if named_in_slot(snapshot, snapshot.me) or proven_off(snapshot, snapshot.me, snapshot.boot_id):
         return True
     if snapshot.proof_at > snapshot.stood_still_at:

@@ -54,7 +54,7 @@ def doubts_before_shutdown(snapshot: Snapshot) -> Iterator[str]:
 
 
 def next_to_stop(snapshot: Snapshot, running: set[str]) -> list[str]:
-    """Return the running groups that need not wait for another one.
+    """Return the running groups that can stop now, without waiting for another group.
 
     `stopAfter` counts first, then the reverse of `after`.
     """

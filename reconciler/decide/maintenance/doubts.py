@@ -38,7 +38,7 @@ def about_servers(snapshot: Snapshot, servers: Iterable[str]) -> Iterator[str]:
 
 
 def about_readiness(snapshot: Snapshot, server: str) -> Iterator[str]:
-    """Yield why the server could not take over a group that is wanted online."""
+    """Yield why the server could not take over a group that should be online."""
     said, session = snapshot.readiness.get(server), snapshot.sessions.get(server)
     if said is not None and session is not None and said.boot_id != session.record.boot_id:
         yield f"{server} has not yet reported whether it is ready"

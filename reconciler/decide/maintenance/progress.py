@@ -59,7 +59,7 @@ class Progress:
         return self._write(event, step=step, passed_wall=0.0, retreat={}, **fresh, **changes)
 
     def note(self, **changes: Any) -> list[Write]:
-        """Change fields within the current step."""
+        """Update fields of the procedure without leaving the current step."""
         return self._write(**changes)
 
     def wait(self, reason: str, limit_s: float | None = None) -> list[Write]:
@@ -124,7 +124,7 @@ class Progress:
         return self._put_cordon(server, cordon)
 
     def undrain(self, server: str) -> list[Write]:
-        """Take back what `drain` did."""
+        """Undo `drain` for a server."""
         stored = self.snapshot.cordons.get(server)
         if stored is None or stored.record.procedure == self.procedure.id:
             return self._put_cordon(server, None)

@@ -60,7 +60,7 @@ def _waits_for_itself(snapshot: Snapshot, ways: Mapping[str, WayBack], group: st
 
 
 def _rivals(snapshot: Snapshot, group: str) -> set[str]:
-    """Return the leaders of the groups that cannot share a server with this one or a follower."""
+    """Return the leaders of groups that have anti-affinity with this group or its followers."""
     relations = snapshot.specs.relations
     bundle = (group, *relations.followers.get(group, ()))
     return {relations.bundle_of(rival) for name in bundle for rival in incompatible(snapshot, name)}

@@ -116,7 +116,7 @@ def _check(progress: Progress) -> list[Write]:
 
 
 def _drain(progress: Progress) -> list[Write]:
-    """Wait until the groups run elsewhere. Only then stop those that have nowhere to go."""
+    """Wait until the groups run elsewhere, then stop those that no other server can take."""
     procedure, snapshot = progress.procedure, progress.snapshot
     server = procedure.server
     if problem := next(_drain_problems(progress), ""):
@@ -174,7 +174,7 @@ def _failures(progress: Progress) -> Iterator[str]:
 
 
 def _on_probation(progress: Progress) -> set[str]:
-    """Return the groups that an update has just moved, and those on servers that it has changed."""
+    """Return the groups that an update has just moved, and those on already updated servers."""
     procedure, snapshot = progress.procedure, progress.snapshot
     if procedure.kind is not ProcedureKind.UPDATE:
         return set()

@@ -55,7 +55,7 @@ def ways_back(snapshot: Snapshot, keys: Keys, homes: Mapping[str, str], who: str
 
 
 def _is_up(snapshot: Snapshot, group: str) -> bool:
-    """Return whether the group runs, or is between two servers because of a drain or its leader."""
+    """Return whether the group runs, or is moving because of a drain or to follow its leader."""
     if in_transit(snapshot, group):
         return not snapshot.ownerships[group].record.operation
     return runs(snapshot, group)
@@ -100,7 +100,7 @@ def plan_returns(snapshot: Snapshot, keys: Keys, barrier: str | None) -> Iterato
 
 
 def _due_moves(snapshot: Snapshot) -> dict[str, WayBack]:
-    """Return the move-backs that are neither void, expired nor paused."""
+    """Return the move-backs that are not cancelled, expired or paused."""
     ways = (stored.record for _, stored in sorted(snapshot.returns.items()))
     return {
         way.group: way

@@ -1,7 +1,7 @@
-"""Decides which servers have the data of a group's mirrored disks. The others cannot run the group.
+"""Decides which servers have the data of a group's mirrored disks, and so may run the group.
 
-The record `run/mirrors/<resource>` decides; a server's own report can only speak against it. The
-driver compares the record again in the transaction that makes this side the only current one.
+The record `run/mirrors/<resource>` is authoritative; a server's own report can only disqualify it.
+The driver compares the record again in the transaction that makes this side the only current one.
 """
 
 from collections.abc import Iterable
@@ -24,7 +24,7 @@ from specs.resource import Resource
 
 
 class Missing(NamedTuple):
-    """A mirrored disk that a server cannot serve, and why."""
+    """A mirrored disk for which a server cannot become primary, and why."""
 
     resource: str
     reason: str
@@ -67,7 +67,7 @@ def side_of(snapshot: Snapshot, resource: Resource, server: str) -> str | None:
 
 
 def why_no_copy(snapshot: Snapshot, resource: Resource, server: str) -> str | None:
-    """Explain why this server cannot serve the resource's data now; None if it can."""
+    """Explain why this server cannot become primary for the resource; None if it can."""
     side = side_of(snapshot, resource, server)
     if side is None:
         return None
@@ -123,7 +123,7 @@ def _stale(record: MirrorRecord) -> str:
 
 
 def claims_on(snapshot: Snapshot, resource: Resource) -> list[MirrorRecord]:
-    """Return the records, under any name, that are or may be about one of this mirror's disks."""
+    """Return all mirror records, under any name, that may refer to one of this mirror's disks."""
     disks = disks_of(resource, snapshot.specs.servers_of(resource.spec.group))
     return [
         stored.record

@@ -159,8 +159,8 @@ def followed(snapshot: Snapshot, group: str) -> str:
 def next_epoch(snapshot: Snapshot, group: str, last: int) -> int:
     """Return the epoch of the next grant, above `last`.
 
-    In a pair the serving group has the even epochs and the derived one the odd ones, above those of
-    both.
+    For a hybrid disk, the primary group has even epochs and the derived group odd ones, each above
+    all earlier epochs of both.
     """
     last = max(last, highest_epoch(snapshot, group))  # a mirror's engine refuses lower ones
     pairing = snapshot.specs.pairings.get(group)

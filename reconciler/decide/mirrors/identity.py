@@ -64,7 +64,7 @@ def reports_of(snapshot: Snapshot, resource: Resource) -> Reports:
 
 
 def lacks(status: MirrorStatus | None, record: MirrorRecord) -> bool:
-    """Return whether a side has compared its disk with this record, and holds other data."""
+    """Return whether a side has compared its disk with this record, and found different data."""
     return status is not None and status.lacks_generation == record.generation
 
 
@@ -82,7 +82,7 @@ def lacks_source(record: MirrorRecord | None, reports: Reports) -> bool:
 
 
 def is_undecided(snapshot: Snapshot, resource: Resource) -> bool:
-    """Return whether no side may be served before a source has been found or chosen."""
+    """Return whether the mirror has no source yet, so that no side may become primary."""
     if not snapshot.awaits_disks:
         return False
     stored = snapshot.mirrors.get(resource.metadata.name)

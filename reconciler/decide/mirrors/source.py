@@ -83,9 +83,9 @@ def _decide(snapshot: Snapshot, keys: Keys, resource: Resource) -> list[Write]:
 
 
 def _heirs(record: MirrorRecord, reports: Reports) -> tuple[str, ...]:
-    """Return the sides that hold the data of another name's record.
+    """Return the sides that hold the data of a record stored under another resource name.
 
-    Every disk in the record must be accounted for. Otherwise it may still be served elsewhere.
+    Every disk in the record must be accounted for. Otherwise it may still be in use elsewhere.
     """
     found = []
     for side in record.servers:

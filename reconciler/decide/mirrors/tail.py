@@ -1,8 +1,8 @@
-"""Keeps the last writes of an asynchronous mirror when its group is released.
+"""Protects the last writes of an asynchronous mirror when its group is released.
 
-Invariant: a group is released only if, for each such mirror that was served at this epoch, the
-agent saw the other side get everything, or the record names this side alone. An agent that was
-restarted has seen nothing.
+Invariant: a group is released only if, for each such mirror that had a primary at this epoch, the
+agent saw the secondary receive everything, or the record names this side alone. A restarted agent
+has seen nothing.
 """
 
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ FEATURE = "mirror-tail"
 
 
 def _served(snapshot: Snapshot, owned: Ownership) -> Iterator[tuple[str, Stored[MirrorRecord]]]:
-    """Yield the owner's side and the record of each asynchronous mirror that it has served.
+    """Yield the side and record of each asynchronous mirror for which the owner was primary.
 
     Every promotion writes its epoch into the record first.
     """

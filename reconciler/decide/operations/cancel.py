@@ -1,4 +1,4 @@
-"""Cancels an operation, as long as nothing has been done for it.
+"""Cancels an operation that has not taken effect yet.
 
 Only the coordinator ends an operation, in the decision that would otherwise act on it. So
 *cancelled* can be relied on.

@@ -166,7 +166,7 @@ def _switching_off(case: _Case, drill: Stored[Drill]) -> tuple[Write | None, lis
 
 
 def _switch_on(case: _Case, drill: Stored[Drill], fence: Stored[FenceRecord]) -> list[Write]:
-    """Switch the server on, also after a fence that failed: its command may have worked later."""
+    """Power the server on, even after a failed fence, whose command may have taken effect late."""
     record, identity = fence.record, case.snapshot.identities.get(case.server)
     changes: dict[str, object] = {"step": DrillStep.ON, "nonce": ""}
     if record.proves_off:

@@ -22,7 +22,7 @@ from reconciler.decide.servers.membership import (
 from reconciler.decide.snapshot import LocalProbe, Snapshot, Stored
 
 JUDGE_WITHIN_S = 10.0
-"""How long a confirmation waits for a coordinator that ran late. That usually passes at once."""
+"""How long a confirmation waits for a coordinator that is running late, which is usually brief."""
 
 
 def fence_step(snapshot: Snapshot, keys: Keys, stored: Stored[Operation]) -> Write | None:

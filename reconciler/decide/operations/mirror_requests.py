@@ -52,10 +52,10 @@ MAX_ISOLATION_S = 7 * 86400.0
 
 @dataclass(frozen=True, slots=True)
 class MirrorStep:
-    """One step of a request.
+    """One step of a mirror request.
 
-    `result` (ok, message) ends it, `to` begins it on that server, and without both it goes on.
-    `record` is stored together with a good result.
+    `result` (ok, message) ends it, `to` begins it on that server, and without either it continues.
+    `record` is stored together with a successful result.
     """
 
     result: tuple[bool, str | Advice] | None = None
@@ -64,10 +64,7 @@ class MirrorStep:
 
 
 def mirror_step(snapshot: Snapshot, keys: Keys, operation: Operation) -> MirrorStep:
-    """Return the next step of a request.
-
-    A pending one is refused or begun; for a running one check for its result.
-    """
+    """Return a mirror request's next step: refuse or begin it if pending, else check its result."""
     name = operation.target.removeprefix("resource/")
     resource = snapshot.specs.resources.get(name)
     if resource is None:
@@ -247,7 +244,7 @@ def _promoted(snapshot: Snapshot, resource: Resource, to: str) -> str:
 def _forced(
     snapshot: Snapshot, keys: Keys, operation: Operation, resource: Resource, told: MirrorResult
 ) -> Write:
-    """Write the record that the operator asks for, unless somebody got the group meanwhile."""
+    """Write the mirror record that the operator forces, unless the group got an owner meanwhile."""
     name, group = resource.metadata.name, resource.spec.group
     stored, side = snapshot.mirrors.get(name), side_of(snapshot, resource, operation.to or "") or ""
     given_up = stored.record.servers if stored else ()

@@ -51,7 +51,7 @@ KEEP_FINISHED_S = 3600.0
 class OperationsPlan:
     """The next steps of all operations.
 
-    `ended` are the ids that this plan finishes or refuses: they change nothing any more.
+    `ended` are the ids that this plan finishes or refuses; they have no further effect.
     """
 
     writes: tuple[Write, ...] = ()
@@ -233,9 +233,9 @@ def _refusal(
 def _unready(
     snapshot: Snapshot, operation: Operation, name: str, server: str
 ) -> tuple[bool, Advice] | None:
-    """Refuse to stop a group for a server that reports that it could not start it.
+    """Refuse a move to a server that reports that it could not start the group.
 
-    The report may be wrong, so the operator can insist.
+    The report may be wrong, so the operator can override this.
     """
     is_move = operation.kind is OperationKind.MOVE and operation.requester is Requester.PERSON
     if not is_move or operation.even_unready or not runs(snapshot, name):
@@ -357,10 +357,7 @@ def stopped_resources(snapshot: Snapshot, group: str, record: Ownership) -> tupl
 def _drain_step(
     snapshot: Snapshot, keys: Keys, stored: Stored[Operation]
 ) -> tuple[Write | None, list[Write]]:
-    """Store the cordon first, together with the start of the operation.
-
-    The groups then leave because of it.
-    """
+    """Advance a drain. The cordon is stored as it starts, and makes the groups leave."""
     operation = stored.record
     server = operation.target.removeprefix("server/")
     if server not in snapshot.specs.servers:

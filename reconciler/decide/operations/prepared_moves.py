@@ -47,7 +47,7 @@ def waits_end(snapshot: Snapshot) -> list[float]:
 
 
 def own_preparations(snapshot: Snapshot, keys: Keys) -> tuple[Write, ...]:
-    """Report the waiting moves that this server is ready for."""
+    """Report the waiting moves for which this server has finished preparing."""
     key, stored = keys.preparation(snapshot.me), snapshot.preparations.get(snapshot.me)
     if not snapshot.local_prepared or unreadable(snapshot, key):
         return ()

@@ -265,7 +265,7 @@ def waiting(
 
 
 def quiet(case: GroupCase) -> Verdict | None:
-    """Return a verdict only if failures still count or a resource has to wait; otherwise None."""
+    """Return a verdict only if there are recent failures or a waiting resource; otherwise None."""
     waits = why_withheld(case.record) if case.record is not None else ()
     if lost := repeated_losses(case.failures, case.snapshot.wall):
         waits = (*waits, f"its server was lost {lost} times within a minute of starting the group")

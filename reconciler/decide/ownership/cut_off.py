@@ -36,7 +36,7 @@ def escape(case: GroupCase) -> Cause | None:
 
 
 def _is_out_of_touch(case: GroupCase) -> bool:
-    """Return whether the owner is heard on no network, and could not report a loss itself.
+    """Return whether the owner is heard on no network, so that it could not report a lost link.
 
     It would read the request for a release only when its networks are back, and stop for nothing.
     """

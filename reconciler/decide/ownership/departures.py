@@ -47,7 +47,7 @@ def splits(snapshot: Snapshot, group: str, target: str) -> str | None:
 
 
 def drain_targets(snapshot: Snapshot, group: str, server: str) -> list[str]:
-    """Return the other servers that could take the group together with its followers."""
+    """Return the other servers that could take the group together with its colocated groups."""
     verdict = snapshot.verdicts.get(group)
     placing = Placing(previous=server, failures=verdict.record.failures if verdict else ())
     fit = (one.server for one in candidates(snapshot, group, placing) if one.eligible)
@@ -115,7 +115,7 @@ def needed_elsewhere(snapshot: Snapshot, group: str, server: str) -> list[AfterS
 
 
 def _went_ahead(snapshot: Snapshot, group: str, server: str) -> bool:
-    """Return whether the group has just left this server as planned."""
+    """Return whether the group has just left this server in a planned move."""
     if in_transit(snapshot, group):
         return _owner(snapshot, group) == server
     if not runs(snapshot, group):

@@ -119,7 +119,7 @@ def start_unowned(case: GroupCase, record: Ownership) -> GroupPlan:
 
 
 def _is_given_up(case: GroupCase) -> bool:
-    """Whether the group's own failures have reached `maxFailures`."""
+    """Return whether the group's own failures have reached `maxFailures`."""
     failover = case.spec.failover
     recent = recent_failures(case.failures, failover.window, case.snapshot.wall)
     return len(recent) >= failover.max_failures
@@ -184,7 +184,7 @@ class _Choice:
 def grant(
     case: GroupCase, record: Ownership, proof: Proof, cause: Cause, leaving: str | None = None
 ) -> GroupPlan:
-    """Give the group to the best candidate, or say why there is none, or when it is tried again."""
+    """Grant the group to the best candidate, or report why there is none or when it is retried."""
     snapshot, operation = case.snapshot, case.operation
     previous = record.owner or record.previous_owner
     choice = _staying(case, record, proof, _choose(case, record, leaving, previous))
@@ -278,7 +278,7 @@ def _left_to_operator(
 
 
 def _not_yet(case: GroupCase, cause: Cause, choice: _Choice) -> GroupPlan | None:
-    """Wait for the next attempt of a group that failed, or for groups that start before it."""
+    """Wait for a failed group's next attempt, or for groups that must start before it."""
     if choice.due_wall > case.snapshot.wall:
         return _wait_for_next_try(case, cause, choice)
     if case.operation is not None and case.operation.preempt:
@@ -292,7 +292,7 @@ def _not_yet(case: GroupCase, cause: Cause, choice: _Choice) -> GroupPlan | None
 
 
 def _no_server(case: GroupCase, cause: Cause, found: tuple[Candidate, ...]) -> GroupPlan:
-    """Report that nobody can run the group, and which other groups keep it off a healthy server."""
+    """Report that no server can run the group, and which groups keep it off a healthy one."""
     command, is_hint = _next_command(case)
     reasons: tuple[str, ...] = (cause.text, "no server can run the group now")
     if (drained := drained_copy(case.snapshot, case.name)) is not None:

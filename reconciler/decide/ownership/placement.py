@@ -1,4 +1,4 @@
-"""Where a group may run, and the reason for each server.
+"""Ranks the servers on which a group may run, and gives the reason for each.
 
 Hard rules first: listed in the group, in session, not suspected, not being fenced, with all data of
 its mirrored disks, not ruled out by a group that this one must be with or apart from, not shared
@@ -39,10 +39,10 @@ EXCLUSIVE = ("prefer", "require")
 
 
 class Owners:
-    """The owner of each group, first as stored, then as a decision changes it.
+    """The owner of each group: as stored, then updated as a decision proceeds.
 
-    A group that is being released still counts as there. Nothing is computed until a group has to
-    be placed.
+    A group that is being released still counts for its owner. Nothing is computed until a group has
+    to be placed.
     """
 
     def __init__(self, snapshot: Snapshot) -> None:
@@ -74,7 +74,7 @@ class Owners:
         return self._load[server] - (self.of.get(group) == server)
 
     def exclusive_beside(self, group: str, server: str) -> Iterator[str]:
-        """Yield the server's other groups that have an exclusion, by name."""
+        """Yield the server's other groups that have an `exclusion` setting, sorted by name."""
         return (name for name in self._exclusive if name != group and self.of.get(name) == server)
 
 
@@ -310,9 +310,9 @@ def _exclusion(snapshot: Snapshot, group: str) -> str:
 
 
 def rivals(snapshot: Snapshot, group: str) -> tuple[str, ...]:
-    """Return groups that must not share a server with this one.
+    """Return the groups that must not share a server with this one.
 
-    The grant depends on where they are.
+    The grant is conditional on where they run.
     """
     if _exclusion(snapshot, group) != "require":
         return ()

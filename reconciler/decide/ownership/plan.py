@@ -1,4 +1,4 @@
-"""Who may run each group: the coordinator's decision, one group at a time.
+"""The coordinator's decision about who may run each group, made one group at a time.
 
 Invariant: an owned group gets a new owner only with a proof that its group allows; the proof, the
 target's session and the old record are compared in the transaction.

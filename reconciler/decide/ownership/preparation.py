@@ -10,7 +10,7 @@ from reconciler.decide.servers.membership import named_in_slot, owned_by
 from reconciler.decide.snapshot import Snapshot, Stored
 
 MAX_CANDIDATES = 600
-"""Bounds the work of one prediction. Groups are granted by name, so the later ones have time."""
+"""Limits the work of one prediction. Groups are granted in name order, so later ones can wait."""
 
 
 def groups_to_prepare(snapshot: Snapshot) -> dict[str, str]:
@@ -87,7 +87,7 @@ def _stage(snapshot: Snapshot, group: str, record: Ownership, move: Operation | 
 def likely_taker(
     snapshot: Snapshot, group: str, record: Ownership, operation: Operation | None = None
 ) -> str | None:
-    """Return the server that `plan` will choose, as far as that can be known before the proof."""
+    """Predict the server that `plan` will choose once the current owner is proven stopped."""
     if group not in snapshot.specs.groups:
         return None
     # Unless the group is leaving, its record names the operation that brought it there.

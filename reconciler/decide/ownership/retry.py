@@ -23,7 +23,7 @@ STEADY_S = 60.0
 
 HOUR_S = 3600.0
 FATAL_STARTS_FOR_BACKOFF = 2
-"""One server that is lost during a start may be a coincidence."""
+"""The number of servers lost during starts before backoff applies. One may be a coincidence."""
 
 LOSSES_FOR_WARNING = 3
 

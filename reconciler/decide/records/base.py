@@ -15,7 +15,7 @@ They write none newer than the oldest agent in session can read.
 class Record(BaseModel):
     """The base of all records.
 
-    A record of a newer schema is refused, because its meaning is unknown here.
+    A record with a newer schema is refused, as its meaning is unknown.
     """
 
     model_config = ConfigDict(frozen=True, extra="ignore", defer_build=True)

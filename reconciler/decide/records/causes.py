@@ -137,7 +137,7 @@ def is_hint(command: Any) -> bool:
 
 
 def _with(data: Any, field: str, value: Callable[[Mapping[str, Any]], Any]) -> Any:
-    """Add a field that an older agent did not write."""
+    """Fill in a field that is missing because an older agent wrote the record."""
     if not isinstance(data, Mapping) or field in data:
         return data
     return {**data, field: value(data)}

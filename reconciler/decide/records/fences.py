@@ -93,12 +93,12 @@ class FenceRecord(Record):
 
 
 class KnownDevice(BaseModel):
-    """The findings about a fence device while its machine ran. Without `guid` it must not be used.
+    """What was learned about a fence device while its machine was running.
 
-    `outlets` is what its settings switch (`FenceType.outlets`). `drilled` means that its GUID is
-    not the machine's, but the server went off and on with it. `read_off` means that it reported
-    *off* while the machine ran, so it is not believed. `belongs_to` is the server whose GUID it
-    reported instead.
+    Without `guid` it must not be used. `outlets` is what its settings switch (`FenceType.outlets`).
+    `drilled` means that its GUID is not the machine's, but it power-cycled the server in a drill.
+    `read_off` means that it reported *off* while the machine ran, so it is not trusted.
+    `belongs_to` is the server whose GUID it reported instead.
     """
 
     model_config = ConfigDict(frozen=True, extra="ignore")

@@ -139,10 +139,10 @@ class MirrorRecord(Record):
 
 
 class Phase(StrEnum):
-    """The state of a group as shown to people.
+    """The state of a group as shown to users.
 
-    RECOVERING is never stored: it means that the owner is in doubt, and the cluster is about to
-    find out or to fence it.
+    RECOVERING is never stored: it means that the owner is suspected, and the cluster is about to
+    verify or fence it.
     """
 
     ONLINE = "online"
@@ -179,7 +179,7 @@ class Verdict(Record):
     @model_validator(mode="before")
     @classmethod
     def _understand_texts(cls, data: Any) -> Any:
-        """Add what an older coordinator did not write."""
+        """Fill in the fields that an older coordinator did not write, from its texts."""
         if not isinstance(data, Mapping):
             return data
         stranded, hint = is_drained(data.get("reasons")), is_hint(data.get("next_command"))

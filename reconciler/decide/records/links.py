@@ -8,7 +8,7 @@ from reconciler.decide.records.base import Record
 
 
 class Contact(StrEnum):
-    """The recent history of a link, or of the heartbeats from one peer on one network."""
+    """The recent state of a link, or of the heartbeats from one peer on one network."""
 
     STEADY = "steady"
     MISSING = "missing"  # out, for less than the stall tolerance so far

@@ -62,10 +62,11 @@ def drain_end_words(cordon: Cordon) -> str:
 
 
 class WayBack(Record):
-    """run/returns/<group>: the group goes back to `server` as soon as that can run it.
+    """run/returns/<group>: the group moves back to `server` as soon as that can run it.
 
-    It is void once the group has another epoch than `epoch`. `stopped_by` is the operation that
-    stopped the group for a shutdown of the cluster: then it is started, if need be elsewhere.
+    The record is void once the group has another epoch than `epoch`. `stopped_by` is the operation
+    that stopped the group for a cluster shutdown; the group is then started, if necessary on
+    another server.
     """
 
     group: str
@@ -98,7 +99,7 @@ class ProcedureState(StrEnum):
 
 
 class ProcedureStep(StrEnum):
-    """The steps, in their order. The servers concerned take COMMAND and POWER themselves."""
+    """The steps of a procedure, in order. The affected server runs COMMAND and POWER itself."""
 
     CHECK = "check"
     STOP = "stop"

@@ -22,10 +22,10 @@ class PortState(StrEnum):
 
 
 class PortTest(BaseModel, frozen=True, defer_build=True):
-    """Asks `sources` to connect to a port of a server. No other machine can be named.
+    """Asks the servers in `sources` to connect to a port of another server of the cluster.
 
-    The test is left out while the group `unless_moving` moves: a virtual machine that waits for its
-    memory would take the connection for that of its sender.
+    The test is skipped while the group `unless_moving` moves: a virtual machine that waits for a
+    live migration would mistake the connection for that of its source.
     """
 
     server: str

@@ -9,7 +9,7 @@ FEATURE = "preparations"
 class Prepared(Record):
     """run/preparations/<server>: the ids of the moves that this server last prepared for.
 
-    It proves nothing and permits nothing: it only ends the wait of these moves.
+    The record only ends the wait of these moves. It is neither a proof nor a permit.
     """
 
     server: str

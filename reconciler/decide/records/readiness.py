@@ -98,10 +98,10 @@ class ServerReadiness(Record):
     """status/<server>/readiness: the results of a server's checks, made without starting anything.
 
     `checked` maps each resource that was checked to its group, in the specs of `revision`. `lacks`
-    and `facts` are by resource. Facts, such as the version of a program, should be equal on all
-    servers. `running` are resources that run there although nobody of the cluster started them.
-    `answers` has the lacks by resource for each open `Inquiry`, and `findings` the rest.
-    `disk_problems` name the system disks that are full or read-only.
+    (missing prerequisites) and `facts` are by resource. Facts, such as the version of a program,
+    should be equal on all servers. `running` are resources that run there although the cluster did
+    not start them. `answers` has the missing prerequisites by resource for each open `Inquiry`, and
+    `findings` the rest. `disk_problems` name the system disks that are full or read-only.
     """
 
     server: str
@@ -117,7 +117,7 @@ class ServerReadiness(Record):
     findings: dict[str, dict[str, Findings]] = Field(default_factory=dict)
 
     def lacks_of(self, group: str) -> Iterator[tuple[str, Lack]]:
-        """Yield (resource, lack) for everything that keeps the group from starting."""
+        """Yield (resource, missing prerequisite) for all that keeps the group from starting."""
         for resource, lacks in self.lacks.items():
             if self.checked.get(resource) == group:
                 yield from ((resource, lack) for lack in lacks)

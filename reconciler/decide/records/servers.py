@@ -5,7 +5,7 @@ from reconciler.decide.records.causes import RequestedRecord
 
 
 class Session(Record):
-    """run/sessions/<server>: proves that this agent is alive. Bound to its lease.
+    """run/sessions/<server>: proves that this agent is alive. It expires with the agent's lease.
 
     `incarnation` changes with every session, `boot_id` with every power-on. `watchdog_s` is the
     timeout W of the hardware watchdog, which stays armed until the end of this boot (0: none).

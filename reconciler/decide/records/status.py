@@ -1,7 +1,4 @@
-"""Records what servers report about themselves, and events.
-
-They are shown to people, and never prove anything.
-"""
+"""Defines the status records that servers publish, and events. They are never used as proof."""
 
 from enum import StrEnum
 from typing import Any
@@ -76,7 +73,7 @@ class GroupStatus(Record):
 
 
 class FencingTest(Record):
-    """A self-test of one server's fence device, made by the server that reports it."""
+    """The result of testing a server's fence device, from the server that reports it."""
 
     server: str
     level: int

@@ -6,11 +6,11 @@ from reconciler.decide.records.base import Record
 
 
 class FoundStray(Record):
-    """One stray instance.
+    """One stray instance of a resource.
 
-    Unless it is `certain`, it is not stopped, but one that is `likely` holds up a start. One that
-    is `named` surely runs on that server, as a unit, container, domain or DRBD device of the
-    resource. `error` tells why it could not be stopped.
+    It is stopped only if it is `certain`, but one that is `likely` blocks a start. One that is
+    `named` surely runs on that server, as a unit, container, domain or DRBD device of the resource.
+    `error` tells why it could not be stopped.
     """
 
     group: str

@@ -1,4 +1,7 @@
-"""Records which kinds, types and fields an agent reads. Only admission asks for this record."""
+"""Defines the record of the kinds, types and fields that an agent understands.
+
+Only the admission of new specs reads it.
+"""
 
 import base64
 import zlib

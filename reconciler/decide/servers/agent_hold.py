@@ -49,7 +49,7 @@ def _other_boot(snapshot: Snapshot, hold: Hold) -> bool:
 def hold_step(
     snapshot: Snapshot, keys: Keys, operation: Operation
 ) -> tuple[tuple[bool, str | Advice] | None, Write | None]:
-    """Return ((ok, message) once the operation has ended, the record to write now)."""
+    """Advance a hold. Return (ok, message) once it has ended, and the record to write."""
     server = operation.target.removeprefix("server/")
     if server not in snapshot.specs.servers:
         return (False, f"there is no server {server}"), None

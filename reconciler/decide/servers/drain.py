@@ -19,7 +19,7 @@ from reconciler.decide.snapshot import Snapshot
 
 
 def cordon_of(snapshot: Snapshot, server: str) -> Cordon | None:
-    """Return the cordon that holds for this server now."""
+    """Return the cordon that currently applies to this server."""
     stored = snapshot.cordons.get(server)
     if stored is None or _is_over(snapshot, stored.record):
         return None
@@ -51,11 +51,11 @@ def is_leaving(snapshot: Snapshot, server: str) -> bool:
 
 
 def takes_back(snapshot: Snapshot, server: str, group: str) -> bool:
-    """Return whether a drained server gets a group again that it has just released.
+    """Return whether a drained server gets back a group that it has just released.
 
-    That is so if no other available server has all data of a mirror. Only a side that serves can
-    send what is missing, so the group would stay down. It leaves again when the data has arrived.
-    A group that must be with a stranded one returns, too.
+    It does if no other available server has all data of a mirror. Only a primary can send the
+    missing data, so the group would otherwise stay down. It leaves again when the data has arrived.
+    A group that is colocated with such a group returns, too.
     """
     stored, release = snapshot.ownerships.get(group), snapshot.releases.get(group)
     if stored is None or release is None or group not in snapshot.specs.groups:
@@ -87,7 +87,7 @@ def _has_last_copy(snapshot: Snapshot, server: str, name: str) -> bool:
 
 
 def _is_stranded(snapshot: Snapshot, server: str, group: str) -> bool:
-    """Return whether the group stays on this drained server, because it has nowhere to go."""
+    """Return whether the group stays on this drained server because no other can take it."""
     stored, verdict = snapshot.ownerships.get(group), snapshot.verdicts.get(group)
     if stored is None or verdict is None:
         return False
@@ -106,7 +106,7 @@ def groups_on(snapshot: Snapshot, server: str) -> list[str]:
 
 
 def plan_cordon(snapshot: Snapshot, keys: Keys, operation: Operation) -> Write | None:
-    """Return the record that a drain needs and that is not stored yet."""
+    """Return the cordon that a drain still has to store, if any."""
     server = operation.target.removeprefix("server/")
     stored = snapshot.cordons.get(server)
     wanted = operation.boot_id or ""

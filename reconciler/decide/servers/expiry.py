@@ -47,7 +47,7 @@ def granted_terms(
 ) -> dict[str, float]:
     """Return the `terms` of a new grant, or zeros if the group does not list the proof `expired`.
 
-    Deadlines make the owner's watchdog reset it for a slow stop, which only that proof needs.
+    With deadlines, the watchdog resets an owner that stops too slowly. Only that proof needs this.
     """
     is_listed = snapshot.specs.expiries.get(group) is Expiry.ANY_WATCHDOG
     return terms(policy if is_listed else "", session)
@@ -151,9 +151,9 @@ def expires_at(snapshot: Snapshot, record: Ownership) -> float | None:
 
 
 def is_expired(snapshot: Snapshot, record: Ownership) -> bool:
-    """Return whether the proof holds now.
+    """Return whether the proof `expired` holds now.
 
-    Our view of the store must be younger than half a session's life, or a session could have come
+    Our view of the store must be younger than half the session TTL, or a session could have come
     and gone unseen.
     """
     if record.owner in snapshot.sessions:
@@ -165,7 +165,7 @@ def is_expired(snapshot: Snapshot, record: Ownership) -> bool:
 
 
 def _deadlines(snapshot: Snapshot, record: Ownership) -> Iterator[tuple[float, float]]:
-    """Yield each time at which the ownership ends, and until when its conditions are known."""
+    """Yield each time at which the ownership expires, and until when its conditions are known."""
     owner, specs = record.owner, snapshot.specs
     expiry = specs.expiries.get(record.group)
     if owner is None or (expiry is None and record.group in specs.groups):
@@ -198,7 +198,7 @@ def _may_resume(snapshot: Snapshot, record: Ownership) -> bool:
 
 
 def _is_unreported(snapshot: Snapshot, record: Ownership) -> bool:
-    """Return whether the owner has not said what its watchdog is. Older agents never do."""
+    """Return whether the owner has not reported its kind of watchdog. Older agents never do."""
     identity = snapshot.identities.get(record.owner or "")
     promise = promise_of(snapshot, record.owner or "", record.boot_id)
     is_hardware = promise is not None and promise.hardware
@@ -219,7 +219,7 @@ def _sessionless_since(snapshot: Snapshot, server: str) -> float | None:
 
 
 def valid_promise(snapshot: Snapshot, record: Ownership) -> Promise | None:
-    """Return the owner's promise if this group may rely on it now."""
+    """Return the owner's self-fencing promise if this group may rely on it now."""
     owner, expiry = record.owner or "", snapshot.specs.expiries.get(record.group)
     promise = promise_of(snapshot, owner, record.boot_id)
     if promise is None or expiry is None or promise.servers != servers_digest(snapshot):
@@ -244,7 +244,7 @@ def degraded_mirror(snapshot: Snapshot, group: str) -> str | None:
 
 
 def why_no_expiry(snapshot: Snapshot, record: Ownership) -> tuple[str, ...]:
-    """Explain why a group that counts on its owner's watchdog cannot do so now."""
+    """Explain why the owner's watchdog cannot currently serve as the proof for this group."""
     owner, expiry = record.owner or "", snapshot.specs.expiries.get(record.group)
     promise = promise_of(snapshot, owner, record.boot_id)
     if expiry is None or (promise is None and wait_s(record) is None):

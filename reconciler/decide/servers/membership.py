@@ -27,7 +27,7 @@ CLAIM_WITHIN_S = 10.0
 
 
 class Standing(StrEnum):
-    """How this server sees another one."""
+    """The liveness of another server, as this server sees it."""
 
     ONLINE = "online"
     SUSPECT = "suspect"
@@ -182,7 +182,7 @@ def _new_boot(peer: PeerView | None, fence: FenceRecord) -> bool:
 
 
 def session_proven(snapshot: Snapshot) -> bool:
-    """Return whether this agent's lease is proven now, and is the session that the store shows."""
+    """Return whether this agent's lease is confirmed now, and matches the stored session."""
     own = snapshot.own_session
     if own is None or snapshot.now >= own.valid_until:
         return False
@@ -234,8 +234,9 @@ def named_in_slot(snapshot: Snapshot, server: str) -> bool:
 def role(snapshot: Snapshot) -> Role:
     """Return this server's role.
 
-    COORDINATOR decides. VACANT may take the empty place with its first decision. DEPUTY stands in
-    for a coordinator that it suspects: it may challenge it, and depose it if it does not answer.
+    A COORDINATOR decides. With VACANT there is none, and this server may become it with its first
+    decision. A DEPUTY suspects the coordinator: it may challenge it, and depose it if it does not
+    answer.
     """
     own = snapshot.own_session
     if own is None or not session_proven(snapshot) or named_in_slot(snapshot, snapshot.me):

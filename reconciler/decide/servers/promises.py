@@ -58,9 +58,9 @@ def _is_bound(snapshot: Snapshot) -> bool:
 
 
 def needs_self_fencing(snapshot: Snapshot) -> bool:
-    """Return whether something runs here, or may start, that the promise covers.
+    """Return whether anything that the self-fencing promise covers runs here or may start.
 
-    A server that has stopped everything in time is spared the reset.
+    A server that has stopped everything in time is not reset.
     """
     if not _is_bound(snapshot):
         return False

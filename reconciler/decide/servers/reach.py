@@ -15,7 +15,7 @@ from reconciler.decide.snapshot import Snapshot
 from specs.cluster import Timing
 
 _REPORT_S = 0.5
-"""Lets the reports of one fault arrive before any of them counts, also without a tolerance."""
+"""A short delay, even without a tolerance, so that all reports of one fault can arrive."""
 _WORST_FIRST = (Contact.LOST, Contact.MISSING, Contact.BACK, Contact.USABLE, Contact.STEADY)
 _WORKING = {Contact.USABLE, Contact.STEADY}
 
@@ -85,7 +85,7 @@ def _carrier(snapshot: Snapshot, server: str, link: str) -> Contact | None:
 
 @memoized
 def _contacts(snapshot: Snapshot, link: str, network: str) -> Mapping[str, Mapping[str, Contact]]:
-    """Return, for each pair of servers in session, the worse of what the two say about each other.
+    """Return, for each pair of servers in session, the worse of their reports about each other.
 
     A server whose own link is down is left out, because losing it says nothing about the others.
     """
