@@ -50,7 +50,7 @@ class GroupFreeze:
     async def end(self) -> None:
         """Kill the frozen programs before a stop.
 
-        A frozen program cannot stop in order, and must not be thawed to do so.
+        A frozen program cannot stop gracefully, and must not be thawed to do so.
         """
         until = self._state.clock.now() + END_S
         while self.is_on and self._state.clock.now() < until:

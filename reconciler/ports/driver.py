@@ -58,7 +58,7 @@ class Observation:
 
 
 class ResourceError(Exception):
-    """Activation or deactivation failed. The message is a message for the administrator.
+    """Activation or deactivation failed. The message is written for the administrator.
 
     `retry` is False if another try on this server cannot help, for example with a duplicate
     address. `everywhere` is True if no other server can help either. `output` is everything that a

@@ -169,7 +169,7 @@ class Holder:
                     self.clients.append(Client(connection))
 
     def _on_signals(self, numbers: bytes) -> None:
-        """End the workload in order on SIGTERM, which means that the machine shuts down."""
+        """Stop the workload gracefully on SIGTERM, which means that the machine shuts down."""
         if signal.SIGTERM in numbers and self.stop is None:
             self._begin_stop({})
 

@@ -23,7 +23,7 @@ from specs.scalars import format_duration
 class MachineAction(StrEnum):
     """What a server can do to itself.
 
-    STOP_AGENT, SHUTDOWN and REBOOT first give the groups away, for a limited time; the others do
+    STOP_AGENT, SHUTDOWN and REBOOT first evacuate the groups, for a limited time; the others do
     not wait.
     """
 
