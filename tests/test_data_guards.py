@@ -287,7 +287,7 @@ def test_no_pill_is_written_to_another_disk(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("primary", "confirm"), [(None, "other"), (Mock(), "data")])
 def test_a_mirror_gives_up_data_only_by_name(command: str, primary: Any, confirm: str) -> None:
     engine = Mock(primary=primary, settings=Mock(resource="data"))
-    with pytest.raises(Exception, match=r"must be repeated|this side serves"):
+    with pytest.raises(Exception, match=r"must be repeated|this side is (already )?the primary"):
         commands._COMMANDS[command](Mock(engine=engine, request={"confirm": confirm}))
     engine.disk.metadata.save.assert_not_called()
 

@@ -94,7 +94,7 @@ class Device:
             status = fcntl.ioctl(descriptor, IOCTL_IO_CMD, command, True)
         except OSError as error:
             if error.errno in (errno.ENOTTY, errno.EINVAL, errno.EOPNOTSUPP):
-                raise NvmeError(f"{self._node} takes no NVMe commands") from error
+                raise NvmeError(f"{self._node} does not accept NVMe commands") from error
             raise
         finally:
             os.close(descriptor)
@@ -150,7 +150,9 @@ def take(unit: Namespace, key: int) -> None:
         _become_holder(unit, key)
         for other in sorted(set(report(unit).keys) - {key}):
             refuse_others((other,), key)
-            _acquire(unit, PREEMPT_AND_ABORT, key, other, "an old key does not go")
+            _acquire(
+                unit, PREEMPT_AND_ABORT, key, other, "an old reservation key cannot be removed"
+            )
         _verify(unit, key)
     except (Refused, NvmeError):
         drop(unit, key)
@@ -181,7 +183,9 @@ def hold(unit: Namespace, key: int) -> str:
     reason = why_not_held(unit, key)
     if not reason:
         for other in older(report(unit).keys, key):
-            _acquire(unit, PREEMPT_AND_ABORT, key, other, "an old key does not go")
+            _acquire(
+                unit, PREEMPT_AND_ABORT, key, other, "an old reservation key cannot be removed"
+            )
     return reason
 
 
@@ -199,7 +203,7 @@ def _register(unit: Namespace, key: int) -> None:
                 break
         if answer.status != INVALID_FIELD:
             break
-    raise NvmeError(f"it takes no reservations: {_said(answer)}")
+    raise NvmeError(f"it does not support reservations: {_said(answer)}")
 
 
 def _become_holder(unit: Namespace, key: int) -> None:
@@ -208,7 +212,7 @@ def _become_holder(unit: Namespace, key: int) -> None:
         _acquire(unit, TAKE, key, 0, "it cannot be reserved")
     elif holder[0] != key:
         refuse_others((holder[0],), key)
-        _acquire(unit, PREEMPT_AND_ABORT, key, holder[0], "its old owner cannot be shut out")
+        _acquire(unit, PREEMPT_AND_ABORT, key, holder[0], "its previous owner cannot be preempted")
     elif holder[1] != WRITE_EXCLUSIVE_REGISTRANTS:
         raise Refused(f"it is reserved in another way (type {holder[1]})")
 
@@ -218,7 +222,7 @@ def _verify(unit: Namespace, key: int) -> None:
     if set(found.keys) != {key}:
         refuse_others(sorted(set(found.keys) - {key}), key)
         gone = key not in found.keys
-        raise Refused("its reservation is gone" if gone else "old keys are still there")
+        raise Refused("its reservation is gone" if gone else "old keys are still registered")
     if found.holder != (key, WRITE_EXCLUSIVE_REGISTRANTS):
         raise Refused("its reservation is gone")
 

@@ -62,7 +62,13 @@ def take(paths: Sequence[Path], key: int) -> None:
         _become_holder(paths[0], key)
         for other in sorted(set(scsi.read_keys(paths[0])) - {key}):
             refuse_others((other,), key)
-            _out(paths[0], scsi.PREEMPT_AND_ABORT, key, other, "an old key does not go")
+            _out(
+                paths[0],
+                scsi.PREEMPT_AND_ABORT,
+                key,
+                other,
+                "an old reservation key cannot be removed",
+            )
         _verify(paths[0], key)
     except (Refused, scsi.ScsiError):
         drop(paths, key)
@@ -102,7 +108,13 @@ def hold(paths: Sequence[Path], key: int) -> str:
     reason = why_not_held(paths, key)
     if not reason:
         for other in older(scsi.read_keys(paths[0]), key):
-            _out(paths[0], scsi.PREEMPT_AND_ABORT, key, other, "an old key does not go")
+            _out(
+                paths[0],
+                scsi.PREEMPT_AND_ABORT,
+                key,
+                other,
+                "an old reservation key cannot be removed",
+            )
     return reason
 
 
@@ -143,7 +155,7 @@ def _register(path: Path, key: int) -> None:
             return
         if answer.key != scsi.ILLEGAL_REQUEST:
             break
-    raise scsi.ScsiError("it takes no persistent reservations", answer)
+    raise scsi.ScsiError("it does not support persistent reservations", answer)
 
 
 def _become_holder(path: Path, key: int) -> None:
@@ -156,7 +168,7 @@ def _become_holder(path: Path, key: int) -> None:
         _out(path, scsi.RESERVE, key, 0, "it cannot be reserved")
     elif holder[0] != key:
         refuse_others((holder[0],), key)
-        _out(path, scsi.PREEMPT_AND_ABORT, key, holder[0], "its old owner cannot be shut out")
+        _out(path, scsi.PREEMPT_AND_ABORT, key, holder[0], "its previous owner cannot be preempted")
     elif holder[1] != scsi.WRITE_EXCLUSIVE_REGISTRANTS:
         raise Refused(f"it is reserved in another way (type {holder[1]})")
 
@@ -165,7 +177,9 @@ def _verify(path: Path, key: int) -> None:
     keys = set(scsi.read_keys(path))
     if keys != {key}:
         refuse_others(sorted(keys - {key}), key)
-        raise Refused("its reservation is gone" if key not in keys else "old keys are still there")
+        raise Refused(
+            "its reservation is gone" if key not in keys else "old keys are still registered"
+        )
     if scsi.read_holder(path) != (key, scsi.WRITE_EXCLUSIVE_REGISTRANTS):
         raise Refused("its reservation is gone")
 

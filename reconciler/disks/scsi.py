@@ -32,7 +32,7 @@ _ALLOCATED = 8192
 GOOD, CHECK_CONDITION, BUSY, CONFLICT = 0x00, 0x02, 0x08, 0x18
 NOT_READY, ILLEGAL_REQUEST, UNIT_ATTENTION = 0x02, 0x05, 0x06
 PORT_UNAVAILABLE = (NOT_READY, 0x04, 0x0C)
-"""Sense key, asc and ascq."""
+"""The sense data (key, ASC, ASCQ) with which an unavailable ALUA port responds."""
 _KEY_NAMES = {
     0x02: "not ready",
     0x03: "medium error",
@@ -99,7 +99,7 @@ class Device:
             return _send(descriptor, command, out, size)
         except OSError as error:
             if error.errno in (errno.ENOTTY, errno.EINVAL, errno.EOPNOTSUPP, errno.EPERM):
-                raise NoScsi(f"{self._node} takes no SCSI commands") from error
+                raise NoScsi(f"{self._node} does not accept SCSI commands") from error
             raise
         finally:
             os.close(descriptor)

@@ -51,10 +51,10 @@ def under_way(state: State) -> bool:
 def why_not(state: State) -> str:
     """Return why a comparison cannot start, or "" if it can."""
     if not state.serves:
-        return "this side does not serve: ask the other one"
+        return "this side is not the primary: send the request to the other side"
     if not state.both_current:
         return "the other side is not in sync"
-    return "both sides are compared already" if under_way(state) else ""
+    return "a comparison is already running" if under_way(state) else ""
 
 
 def looked_at(
@@ -68,7 +68,7 @@ def looked_at(
     if known.ended:
         return known
     if not state.serves:
-        return replace(known, ended="this side does not serve any more")
+        return replace(known, ended="this side is no longer the primary")
     if not state.both_current or ids.current != known.generation:
         return replace(known, ended="the other side is not in sync")
     if under_way(state):

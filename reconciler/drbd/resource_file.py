@@ -85,7 +85,7 @@ def _options(wanted: Wanted) -> str:
 
 def _net(wanted: Wanted) -> str:
     tenths = max(1, min(600, round(wanted.timeout_s * 10)))
-    longer = max(3, math.ceil(wanted.timeout_s) + 1)  # DRBD wants both above the time-out
+    longer = max(3, math.ceil(wanted.timeout_s) + 1)  # DRBD wants both above the timeout
     lines = [
         # DRBD refuses protocol A together with the fencing policy that freezes writes.
         f"protocol {'B' if wanted.asynchronous else 'C'}",

@@ -152,10 +152,10 @@ def details(
     if split:
         said["verdict"] = "split-brain"
         said["verdict_reason"] = (
-            "both sides have data that the other one lacks; an operator must give one of them up"
+            "both sides have data that the other one lacks; an operator must discard one of them"
         )
     elif state.connection == "StandAlone":
-        said["problem"] = "it stands alone: DRBD does not look for the other side"
+        said["problem"] = "it stands alone: DRBD does not try to connect to the other side"
     return said
 
 

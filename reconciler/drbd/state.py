@@ -78,7 +78,7 @@ def parse_version(text: str) -> tuple[int, int]:
     """Return the version in /proc/drbd, such as (8, 4). Raises `Unreadable`."""
     found = _VERSION.search(text)
     if found is None:
-        raise Unreadable("/proc/drbd tells no version")
+        raise Unreadable("/proc/drbd reports no version")
     return int(found[1]), int(found[2])
 
 
@@ -97,7 +97,7 @@ def parse_events(text: str, name: str) -> State | None:
     resource, device = objects["resource"], objects.get("device", {})
     connection, peer = objects.get("connection", {}), objects.get("peer-device", {})
     if "role" not in resource:
-        raise Unreadable(f"DRBD tells no role of {name}")
+        raise Unreadable(f"DRBD reports no role for {name}")
     held = resource.get("suspended", "no")
     return State(
         role=resource["role"],
@@ -129,7 +129,9 @@ def parse_generations(text: str) -> Generations:
     """Parse the first line of `drbdadm get-gi`, which prints one per peer. Raises `Unreadable`."""
     found = _GI.search(text)
     if found is None:
-        raise Unreadable(f"DRBD tells no generations: {text.strip()[-200:] or 'it said nothing'}")
+        raise Unreadable(
+            f"DRBD reports no generation IDs: {text.strip()[-200:] or 'it said nothing'}"
+        )
     ids = [_plain(one) for one in found[1].split(":") if one]
     flags = found[2].split(":")
     return Generations(

@@ -45,7 +45,7 @@ class Attempt:
     def check(self) -> None:
         """Raise `FenceError` if the operation has timed out or was abandoned."""
         if self.is_over():
-            raise FenceError("the time for this operation is over")
+            raise FenceError("the operation timed out")
 
     def remaining(self) -> float:
         return self.deadline - time.monotonic()
@@ -74,7 +74,7 @@ async def in_thread(
     """Run `work(attempt, deliver)` in a daemon thread, and return what it delivers.
 
     After that the thread may continue, for example to close its session, without delaying the
-    caller. Raises `FenceError` at the time-out. The thread is left behind then, and cannot send
+    caller. Raises `FenceError` at the timeout. The thread is left behind then, and cannot send
     commands any more.
     """
     loop = asyncio.get_running_loop()
@@ -105,7 +105,7 @@ async def in_thread(
 
     threading.Thread(target=body, name=name, daemon=True).start()
     try:
-        # The thread has a better error than this time-out, so give it a little more time.
+        # The thread has a better error than this timeout, so give it a little more time.
         return await asyncio.wait_for(future, timeout_s + _LAST_WORDS_S)
     except TimeoutError:
         raise FenceError(f"{name} did not finish within {timeout_s:g} s") from None

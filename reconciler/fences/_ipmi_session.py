@@ -227,9 +227,9 @@ def _login_error(target: Target, error: Exception, activated: bool) -> FenceErro
     """
     if isinstance(error, MessageStatusCodeError):
         if error.msc in _NO_SESSION_FREE:
-            return TryAgainError(f"{target} has no session free")
+            return TryAgainError(f"{target} has no free session")
         if error.msc in _SESSION_FORGOTTEN:
-            return TryAgainError(f"{target} forgot the login")
+            return TryAgainError(f"{target} dropped the session during the login")
         return FenceError(f"{target} refused the session for user {target.user!r}: {error}")
     if isinstance(error, CompletionCodeError) and error.cc in _FOR_NOW:
         return TryAgainError(f"{target} is busy (code 0x{error.cc:02x})")

@@ -115,7 +115,7 @@ class RedfishSession:
         if state is None:
             raise TryAgainError(f"{self._target} reports no power state")
         if state != "Off" and state not in _ON:
-            raise FenceError(f"{self._target} tells the unknown power state {str(state)[:40]!r}")
+            raise FenceError(f"{self._target} reports the unknown power state {str(state)[:40]!r}")
         action = _object(_object(found.get("Actions")).get(_RESET))
         usual = f"{self._system.rstrip('/')}/Actions/ComputerSystem.Reset"
         self._reset = _path(str(action.get("target") or usual))
@@ -194,7 +194,7 @@ class RedfishSession:
             return
         token = headers.get("X-Auth-Token")
         if not token:
-            raise FenceError(f"{self._target} gave no session")
+            raise FenceError(f"{self._target} did not create a session")
         self._headers["X-Auth-Token"] = token
         self._location = _path(headers.get("Location") or str(answer.get("@odata.id", "")))
 
@@ -259,7 +259,7 @@ class RedfishSession:
             path = _moved(self._target, path, headers.get("Location") or "")
             if status == _SEE_OTHER:
                 method, body = "GET", None
-        raise FenceError(f"{self._target} redirects without end")
+        raise FenceError(f"{self._target} redirects too often")
 
     def _exchange(
         self,
@@ -360,7 +360,7 @@ def _decoded(target: Target, data: bytes) -> dict[str, Any]:
     except ValueError:
         raise FenceError(f"{target} answered with something that is not JSON") from None
     if not isinstance(found, dict):
-        raise FenceError(f"{target} answered with something that is no object")
+        raise FenceError(f"{target} answered with something that is not a JSON object")
     return found
 
 
@@ -388,9 +388,7 @@ def _moved(target: Target, path: str, location: str) -> str:
     except ValueError:
         same = False
     if not same:
-        text = (
-            f"{target} redirects to {location[:60]!r}, which is not followed: only the BMC itself"
-        )
+        text = f"{target} redirects to {location[:60]!r}, which is not the BMC itself"
         raise FenceError(f"{text} is trusted")
     return _path(there.path)
 
@@ -402,7 +400,7 @@ def _path(location: str) -> str:
     """
     path = urllib3.util.parse_url(location).path or ""
     if not path.startswith("/redfish/"):
-        raise FenceError(f"a BMC named the place {location[:60]!r}, which is outside /redfish/")
+        raise FenceError(f"the BMC returned the path {location[:60]!r}, which is outside /redfish/")
     return path
 
 

@@ -218,12 +218,14 @@ class _Disk:
             if note is not None and note.get("server") == self._settings.server:
                 self._number = number
                 return note
-        raise FenceError(f"{self._settings.server} has promised nothing on {self._settings.disk}")
+        raise FenceError(
+            f"{self._settings.server} has written no watchdog promise to {self._settings.disk}"
+        )
 
     def write_pill(self, boot_id: str) -> None:
         """Write a pill. Raises `FenceError` if it does not read back as written."""
         if self._number is None:
-            raise FenceError("a pill follows a promise")
+            raise FenceError("the promise must be read before a pill is written")
         block = write_note({"boot_id": boot_id, "nonce": token_hex(8)})
         self._buffer[:] = block
         try:

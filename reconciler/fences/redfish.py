@@ -127,7 +127,9 @@ class RedfishDevice(BmcDevice[Redfish, "RedfishSession"]):
         system = session.system(attempt)
         found = system.uuid
         if found is not None and not re.fullmatch(r"[0-9a-f]{32}", digits(found)):
-            raise FenceError(f"{self._name()} reports the UUID {found[:60]!r}, which is none")
+            raise FenceError(
+                f"{self._name()} reports the UUID {found[:60]!r}, which is not a valid UUID"
+            )
         return found, system.power
 
     def _power(self, session: "RedfishSession", attempt: Attempt) -> PowerState:

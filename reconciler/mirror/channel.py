@@ -241,7 +241,7 @@ class Channel:
         if self._failure:
             self.gone(self._failure)
         elif now - self.heard_at > self._timeout:
-            self.gone(f"the other side is silent for {now - self.heard_at:.1f} s")
+            self.gone(f"the other side has not responded for {now - self.heard_at:.1f} s")
         elif now - self._pinged_at > self._ping_s:
             self._pinged_at = now
             self.send(Op.PING, self.ping())

@@ -190,7 +190,7 @@ def _limit(asked: Asked) -> dict[str, Any]:
 def _resync(asked: Asked) -> dict[str, Any]:
     engine = asked.engine
     if engine.primary is None or engine.primary.over:
-        raise EngineError("this side does not serve: ask the other one")
+        raise EngineError("this side is not the primary: send the request to the other side")
     if engine.primary.suspended:
         raise EngineError("this side waits for the store")
     how = str(asked.request.get("how", "full"))
@@ -210,7 +210,7 @@ def _resync(asked: Asked) -> dict[str, Any]:
 def _verify(asked: Asked) -> dict[str, Any]:
     engine = asked.engine
     if engine.primary is None or engine.primary.over:
-        raise EngineError("this side does not serve: ask the other one")
+        raise EngineError("this side is not the primary: send the request to the other side")
     repair = asked.request.get("do") == "resync"
     number = str(asked.request.get("id", ""))
     engine.checking = Checking(engine.primary, number, repair, engine.now())
@@ -220,7 +220,7 @@ def _verify(asked: Asked) -> dict[str, Any]:
 
 def _discard(asked: Asked) -> dict[str, Any]:
     if asked.engine.primary is not None:
-        raise EngineError("this side serves: its data cannot be given up")
+        raise EngineError("this side is the primary: its data cannot be discarded")
     if asked.request.get("confirm") != asked.engine.settings.resource:
         raise EngineError("the resource's name must be repeated in 'confirm'")
     asked.engine.disk.metadata.save(discard=True)
@@ -237,12 +237,12 @@ def _accept(asked: Asked) -> dict[str, Any]:
     """
     engine, header = asked.engine, asked.engine.disk.metadata.header
     if engine.primary is not None:
-        raise EngineError("this side serves already")
+        raise EngineError("this side is already the primary")
     if asked.request.get("confirm") != engine.settings.resource:
         raise EngineError("the resource's name must be repeated in 'confirm'")
     if not header.consistent or (header.fresh and not asked.request.get("first")):
         raise EngineError("this side is an incomplete copy; wait until the copy has finished")
-    engine.listening.dismiss("an operator wants this side to serve")
+    engine.listening.dismiss("an operator is promoting this side")
     engine.disk.metadata.save(order_kept=False, isolated=False, discard=False)
     engine.tell("mirror_accepted", who=str(asked.request.get("who", "")))
     return {"generation": header.current}
@@ -250,7 +250,7 @@ def _accept(asked: Asked) -> dict[str, Any]:
 
 def _isolate(asked: Asked) -> dict[str, Any]:
     if asked.engine.primary is not None:
-        raise EngineError("this side serves: isolate the other one")
+        raise EngineError("this side is the primary: isolate the secondary")
     asked.engine.isolate(float(asked.request["seconds"]))
     return {}
 
@@ -270,7 +270,7 @@ def _grow(asked: Asked) -> dict[str, Any]:
 
 def _quit(asked: Asked) -> dict[str, Any]:
     if asked.engine.primary is not None and not asked.engine.primary.over:
-        raise EngineError("this side serves")
+        raise EngineError("this side is the primary")
     asked.engine.quit = True
     return {}
 

@@ -168,7 +168,7 @@ class Dialing:
         dirty = zlib.decompress(message.payload[4 + length :])
         channel = self.channel
         if channel is None or not self._primary.may_connect:
-            self._drop("this side serves no more")
+            self._drop("this side is no longer the primary")
             return
         header = Header.from_json(found["header"])
         if header.fresh and not (found["blank"] or header.discard or found.get("guards_data")):

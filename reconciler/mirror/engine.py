@@ -279,7 +279,7 @@ class Engine:
 
     def _why_not_follow(self) -> Refused | None:
         if self.primary is not None:
-            return Refused("it serves itself", self.disk.metadata.header.floor)
+            return Refused("it is a primary itself", self.disk.metadata.header.floor)
         if self.failure:
             return Refused(self.failure, 0)
         try:
@@ -298,10 +298,10 @@ class Engine:
         Raises `OSError` and `EngineError`.
         """
         if self.primary is not None:
-            raise EngineError("it serves already")
+            raise EngineError("it is already the primary")
         if self.failure:
             raise EngineError(self.failure)
-        self.listening.dismiss("this side is about to serve")
+        self.listening.dismiss("this side is being promoted")
         before = self.disk.metadata.header.current
         self._check_seal()
         if self.disk.metadata.header.current != before:
@@ -320,14 +320,14 @@ class Engine:
         if self.primary is not None:
             if self.primary.epoch == epoch and not self.primary.over:
                 return
-            raise EngineError(f"it serves at epoch {self.primary.epoch} already")
+            raise EngineError(f"it is primary at epoch {self.primary.epoch} already")
         if epoch < header.floor:
-            raise EngineError(f"epoch {epoch} is over: this side follows {header.floor}")
+            raise EngineError(f"epoch {epoch} is outdated: this side has seen epoch {header.floor}")
         if generation not in header.pending:
             raise EngineError("this generation was not prepared here")
         if header.isolated or not header.consistent:
-            raise EngineError("a copy to this side began since, or it was isolated")
-        self.listening.dismiss("this side serves")
+            raise EngineError("this side has since become the target of a copy, or was isolated")
+        self.listening.dismiss("this side is the primary")
         primary = Primary(
             self.disk,
             epoch,

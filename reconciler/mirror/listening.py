@@ -237,11 +237,13 @@ class Listening:
         except Scanning as scan:
             return Refused(f"{self.settings.server} must grow: {scan}", 0)
         except OSError as error:
-            reason = f"this side cannot have {size} bytes as the serving one has: {error}"
+            reason = f"this side cannot have {size} bytes like the primary: {error}"
             return Refused(reason, self.disk.metadata.header.floor)
         if self.current is not None:
             if self.current.session is not None and epoch < self.current.session.epoch:
-                return Refused("a younger epoch is connected", self.current.session.epoch)
+                return Refused(
+                    "a primary with a newer epoch is connected", self.current.session.epoch
+                )
             self.dismiss("replaced by a newer connection")
         self.current = peer
         return session

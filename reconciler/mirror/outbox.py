@@ -46,7 +46,7 @@ class Outbox:
     def _refill(self) -> None:
         data = os.pread(self._fd, min(_PIECE, self._end - self._begin), self._begin)
         if not data:
-            raise OSError("the history has become shorter")
+            raise OSError("the history file was truncated")
         self._begin += len(data)
         if self._begin == self._end:
             os.ftruncate(self._fd, 0)

@@ -449,7 +449,7 @@ class Primary:
         """Handle a refusal by the peer, which may have seen a newer epoch."""
         self.verdict = Verdict(Meeting.REFUSED, reason)
         if floor > self.epoch:
-            self._depose(f"the other side follows epoch {floor}")
+            self._depose(f"the other side has seen the newer epoch {floor}")
 
     def fail(self, reason: str) -> None:
         """End the primary because its disk failed. Every request fails from now on."""

@@ -93,11 +93,11 @@ class Secondary:
         """Apply a WRITE or a COPY."""
         header = self.disk.metadata.header
         if not self.begun or header.clean:
-            raise ProtocolError("a write before its beginning")
+            raise ProtocolError("a write arrived before the session began")
         if message.op is Op.COPY and header.consistent:
             raise ProtocolError("a copy onto a side that counts as consistent")
         if message.offset + len(message.payload) > header.size:
-            raise ProtocolError("a write behind the end")
+            raise ProtocolError("a write beyond the end of the disk")
         self.disk.last_writes.append(message.offset)
         self.disk.data.write(message.offset, message.payload)
 

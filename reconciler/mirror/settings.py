@@ -59,7 +59,7 @@ class Settings:
     def ping_s(self) -> float:
         """Seconds between keepalives. The primary waits up to `timeout_s` for one.
 
-        The other engine may have been started earlier, with the default time-out.
+        The other engine may have been started earlier, with the default timeout.
         """
         return min(self.timeout_s, _USUAL_TIMEOUT_S) / 4
 

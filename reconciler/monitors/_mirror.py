@@ -34,7 +34,7 @@ class MirrorMonitor(MonitorType):
         """
         found, types = site.resources.get(self.resource), self.resource_types()
         if found is None or found.spec.type not in types:
-            raise ProbeUnavailable(f"resource {self.resource} is no {' or '.join(types)}")
+            raise ProbeUnavailable(f"resource {self.resource} is not a {' or '.join(types)}")
         return await site.host.mirrors.view(self.resource)
 
     def bad(self, reason: str) -> Sample:
@@ -87,7 +87,7 @@ def state_of(monitor: MirrorMonitor, view: EngineView) -> Sample:
     if view.over:
         return Sample(False, view.over)
     if view.suspended:
-        return Sample(False, "writes wait until the store says who is current")
+        return Sample(False, "writes wait until the store records which side is current")
     connected, problem = bool(details.get("connected")), str(details.get("problem", ""))
     missing = int(details.get("bytes_to_copy", 0) or 0)
     if not view.serves:
@@ -97,20 +97,24 @@ def state_of(monitor: MirrorMonitor, view: EngineView) -> Sample:
         return monitor.bad(f"{verdict}: {details.get('verdict_reason', '')}")
     if not connected:
         more = f", {problem}" if problem else ""
-        return monitor.bad(f"the other side is away{more}; {_size(missing)} differ")
+        return monitor.bad(f"the other side is unreachable{more}; {_size(missing)} differ")
     if details.get("stage") != "both":
-        return Sample(True, f"the other side is copied to; {_size(missing)} are left", warning=True)
-    return Sample(True, "both sides have everything")
+        return Sample(
+            True, f"the secondary is resynchronising; {_size(missing)} are left", warning=True
+        )
+    return Sample(True, "both sides are in sync")
 
 
 def _follows(monitor: MirrorMonitor, view: EngineView, connected: bool, missing: int) -> Sample:
     if view.header.isolated:
         return monitor.bad("this side is isolated as a snapshot")
     if not connected:
-        return monitor.bad("no serving side is connected to this one")
+        return monitor.bad("no primary is connected to this side")
     if not view.header.consistent:
-        return Sample(True, f"this side is copied to; {_size(missing)} are left", warning=True)
-    return Sample(True, "this side follows")
+        return Sample(
+            True, f"this side is resynchronising; {_size(missing)} are left", warning=True
+        )
+    return Sample(True, "this side is the secondary")
 
 
 def _size(size: int) -> str:

@@ -46,7 +46,7 @@ Places = Annotated[
     tuple[Annotated[str, AfterValidator(_place)], ...], Field(min_length=1, max_length=16)
 ]
 ADDRESSES = (
-    "Where the service is asked, all at the same time: addresses, host names, or group/NAME and "
+    "Where the service is probed, all in parallel: IP addresses, host names, or group/NAME and "
     "resource/NAME for their floating addresses."
 )
 
@@ -181,7 +181,7 @@ class Login(NetworkMonitor):
         remote = [place for place in self.places() if not _is_local(place)]
         if self.password and remote and getattr(self, "tls", "none") is None:
             raise ValueError(
-                f"the login would travel to {remote[0]} without TLS: set tls, or allow it with "
+                f"the login would be sent to {remote[0]} without TLS: set tls, or allow it with "
                 "tls: none"
             )
         return self

@@ -66,9 +66,9 @@ class ResultMonitor(MonitorType):
     model_config = ConfigDict(defer_build=True)
 
     on_result: dict[Annotated[str, AfterValidator(_result)], Reaction] = monitor_field(
-        "Other reactions to results. recover: the probe has failed; failover: the same, without "
-        "restarts in place; wait: it has failed only after `gracePeriod`; warn; ignore. Unless "
-        f"the type says otherwise, they are: {_defaults()}.",
+        "Overrides the reaction to a result. recover: the probe counts as failed; failover: the "
+        "same, but without local restarts; wait: it counts as failed only after `gracePeriod`; "
+        f"warn; ignore. Unless the type says otherwise, the defaults are: {_defaults()}.",
         default_factory=dict,
         example={"timeout": "failover"},
     )

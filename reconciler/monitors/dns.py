@@ -60,7 +60,7 @@ class Dns(NetworkMonitor):
                 rdata.from_text("IN", self.record, text)
             except exception.DNSException:
                 raise ValueError(
-                    f"expect: {text[:60]!r} is no value of a record {self.record}"
+                    f"expect: {text[:60]!r} is not a valid value for record type {self.record}"
                 ) from None
         return self
 

@@ -60,7 +60,7 @@ class Http(Login):
 
     Redirects count as answers, and are not followed. The result `tls` is a failure here.
 
-    If the URL has a name instead of an address, a slow name server counts against the time-out. To
+    If the URL has a name instead of an address, a slow name server counts against the timeout. To
     check one of several HTTPS sites behind a floating address, write the address into `url` and the
     site's name into `host`.
 

@@ -10,7 +10,7 @@ from reconciler.ports.probes import Sample
 class Mirror(PairMonitor):
     """Checks the state of a `mirror-disk`, as the engine on this server knows it.
 
-    Healthy: both sides have everything. Warning: the other side is being copied to, or is not
+    Healthy: both sides are in sync. Warning: the other side is resynchronising, or is not
     connected (with `broken: fault` the latter is a fault). Always a fault: this side failed, or
     writes wait for the store.
 

@@ -45,13 +45,15 @@ class MirrorConnect(MirrorMonitor):
             return Sample(True, "this is not the current server of its server group")
         addresses = [str(one) for one in view.details.get("peers", ())] if view else []
         if not addresses:
-            raise ProbeUnavailable(f"no engine here tells the ways of {self.resource}")
+            raise ProbeUnavailable(
+                f"no engine on this server reports the network paths of {self.resource}"
+            )
         found = await asyncio.gather(*(self._echo(site, address) for address in addresses))
         if any(sample.healthy is None for sample in found):
             return next(sample for sample in found if sample.healthy is None)
         silent = [a for a, sample in zip(addresses, found, strict=True) if not sample.healthy]
         if not silent:
-            return Sample(True, f"{len(addresses)} of {len(addresses)} ways answer")
+            return Sample(True, f"{len(addresses)} of {len(addresses)} paths answer")
         text = f"no answer from {', '.join(silent)}"
         if len(silent) < len(addresses):
             return Sample(True, text, warning=True)

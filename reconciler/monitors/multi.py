@@ -69,7 +69,7 @@ class Multi(MonitorType):
         unknown = [name for name, state in states.items() if state not in (*_FAULTY, *_WORKING)]
         limit = self.fail_at or len(states)
         if len(faulty) < limit <= len(faulty) + len(unknown):
-            raise ProbeUnavailable(f"nothing is known here of {', '.join(unknown)}")
+            raise ProbeUnavailable(f"this server has no result for {', '.join(unknown)}")
         reason = f"{len(faulty)} of {len(states)} monitors are faulty"
         reason += f": {', '.join(faulty)}" if faulty else ""
         output = "\n".join(f"{name}: {here[name].reason}" for name in faulty)[:2000]

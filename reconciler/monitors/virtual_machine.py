@@ -60,7 +60,7 @@ class VirtualMachine(MonitorType):
     async def sample(self, site: Site) -> Sample:
         found = site.resources.get(self.resource)
         if found is None or found.spec.type != "virtual-machine":
-            raise ProbeUnavailable(f"resource {self.resource} is no virtual-machine")
+            raise ProbeUnavailable(f"resource {self.resource} is not a virtual-machine")
         machines = site.host.virtual_machines
         claim = machines.domains.claims().get(self.resource)
         if claim is None:
@@ -89,7 +89,7 @@ class VirtualMachine(MonitorType):
                 await machines.heartbeat(self.resource)
         except TimeoutError:
             silent = "the guest agent" if self.sign == "guest-agent" else "the guest's heartbeat"
-            return Sample(False, f"no sign of {silent} within {self.timeout:g} s")
+            return Sample(False, f"no response from {silent} within {self.timeout:g} s")
         except HostError as error:
             return Sample(False, str(error))
-        return Sample(True, "the guest's heartbeat is there")
+        return Sample(True, "the guest's heartbeat is received")

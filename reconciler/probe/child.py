@@ -51,7 +51,7 @@ async def answer_of(what: Hashable, work: Callable[[], Answer], timeout_s: float
         if not await _reaped(pid):
             _stuck[what] = (pid, began)
     if not said:
-        return unknown("the process that was to look was killed")
+        return unknown("the probe's child process was killed")
     answer: Answer = json.loads(said)
     return answer
 

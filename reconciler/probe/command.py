@@ -68,13 +68,13 @@ def _judge(said: bytes, settings: Mapping[str, Any], timeout_s: float) -> Answer
             return bad(f"ended by signal {-code}", output)
         return bad(f"exit code {code}", output, code)
     if word == "timeout":
-        reason = f"no end within {timeout_s:g} s; all its processes were killed"
+        reason = f"did not finish within {timeout_s:g} s; all its processes were killed"
         return found(Result.TIMEOUT, reason, output)
     if word == "flood":
         return bad(f"it wrote more than {FLOOD_LIMIT} bytes and was killed", output)
     if word == "refused":
         return unknown(number)
-    return unknown("the command's holder was killed")
+    return unknown("the command's supervisor was killed")
 
 
 def _read(result: int, said: bytearray, ended: "asyncio.Future[None]") -> None:

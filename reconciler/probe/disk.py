@@ -29,7 +29,7 @@ async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
     except NoAnswer as error:
         if error.hangs_s is not None:
             return bad(f"I/O has been hanging for {error.hangs_s:.0f} s")
-        return bad(f"no answer of the disk within {timeout_s:g} s")
+        return bad(f"the disk did not answer within {timeout_s:g} s")
 
 
 def _act(settings: Mapping[str, Any]) -> Answer:
@@ -107,7 +107,7 @@ def read(settings: Mapping[str, Any]) -> Answer:
         size = os.lseek(descriptor, 0, os.SEEK_END)
         count = min(wanted, size // BLOCK * BLOCK)
         if not count:
-            return bad(f"{path} has no {BLOCK} bytes")
+            return bad(f"{path} is smaller than {BLOCK} bytes")
         first = random.randrange((size - count) // BLOCK + 1) * BLOCK  # noqa: S311 - any place
         buffer = _buffer(min(count, _CHUNK))
         step = len(buffer)

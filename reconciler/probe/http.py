@@ -179,9 +179,9 @@ def _judge(settings: Settings, reply: Reply) -> Answer:
 def _flaw(settings: Settings, reply: Reply) -> str:
     for name, text in settings.get("expect_headers", {}).items():
         if text not in reply.headers.get(name.lower(), ""):
-            return f"header {name} does not hold {text[:80]!r}"
+            return f"header {name} does not contain {text[:80]!r}"
     if (wanted := settings.get("body")) and wanted not in reply.body:
-        return f"the answer does not hold {wanted[:80]!r}"
+        return f"the response does not contain {wanted[:80]!r}"
     if (unwanted := settings.get("reject_body")) and unwanted in reply.body:
-        return f"the answer holds {unwanted[:80]!r}"
+        return f"the response contains {unwanted[:80]!r}"
     return ""

@@ -16,7 +16,7 @@ async def probe(settings: Settings, timeout_s: float) -> Answer:
         # These files ask the card's driver, which can hang in the kernel.
         return await answer_of(("link", name), lambda: examine(settings), timeout_s * 0.9)
     except NoAnswer:
-        return found(Result.TIMEOUT, f"the kernel does not answer about {name}")
+        return found(Result.TIMEOUT, f"the kernel does not answer queries about {name}")
 
 
 def examine(settings: Settings) -> Answer:
@@ -32,7 +32,7 @@ def examine(settings: Settings) -> Answer:
     count = f"{working} of {len(members)} members of {name} work"
     count += f"; down: {', '.join(lost)}" if lost else ""
     if settings["members"] and not members:
-        return found(Result.MISCONFIGURED, f"{name} is no bond: leave minMembers out")
+        return found(Result.MISCONFIGURED, f"{name} is not a bond: remove minMembers")
     if working < (settings["members"] or 0):
         return found(Result.DOWN, count)
     if lost:

@@ -2,7 +2,7 @@
 
 Request: {"id", "probe", "settings", "timeout"}; answer: {"id", "healthy", "reason", "output"};
 {"cancel": id} ends a probe without an answer.
-Probes run side by side; each is given up at its time-out. Ends when the agent closes its side.
+Probes run side by side; each is given up at its timeout. Ends when the agent closes its side.
 """
 
 import asyncio

@@ -48,7 +48,7 @@ async def check_consent(
 def _given(place: Place, consent: str | None, what: str) -> str:
     if consent is None:
         raise ResourceError(
-            f"{what} is blank, and nobody consented to make a file system; next: add "
+            f"{what} is blank, and formatConsent is not set to create a file system; next: add "
             f"formatConsent: WORD to resource/{place.name} and apply",
             retry=False,
         )

@@ -37,7 +37,7 @@ def _mount_point(text: str) -> str:
     parts = PurePosixPath(text).parts[1:]
     whole = text in _SYSTEM or (len(parts) == 1 and parts[0] in _SYSTEM_FOLDERS)
     if not parts or whole or parts[0] in _NO_FILES:
-        raise ValueError(f"{text} is the system's own: choose another directory")
+        raise ValueError(f"{text} is a system directory: choose another directory")
     return text
 
 

@@ -19,7 +19,7 @@ async def see_it_nowhere_else(place: Place, *, also_later: bool = False) -> None
             break
         await place.clock.sleep(POLL_INTERVAL_S)
     if found.unknown:
-        text = f"{' and '.join(found.unknown)} could not tell in time whether it runs there"
+        text = f"{' and '.join(found.unknown)} did not report in time whether it runs there"
         raise ResourceError(text)
     runs = found.runs
     if also_later and found.strays:

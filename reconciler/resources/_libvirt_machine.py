@@ -47,7 +47,7 @@ _STATES = {
     DomainState.BUSY: (ResourceState.ACTIVE, ""),
     DomainState.OFF: (ResourceState.PARTIAL, "it was shut down from inside or by hand"),
     DomainState.PAUSED: (ResourceState.PARTIAL, "the machine is paused"),
-    DomainState.ASLEEP: (ResourceState.PARTIAL, "its guest has gone to sleep"),
+    DomainState.ASLEEP: (ResourceState.PARTIAL, "its guest is suspended"),
     DomainState.IO_ERROR: (ResourceState.PARTIAL, "it is paused: an image could not be written"),
     DomainState.CRASHED: (ResourceState.FAILED, "its QEMU or its guest has crashed"),
 }
@@ -79,13 +79,13 @@ class LibvirtMachine:
 
     async def _judge(self, claim: DomainClaim) -> tuple[ResourceState, str]:
         if claim.domain != self.domain or not claim.started:
-            return ResourceState.PARTIAL, "its start has not ended"
+            return ResourceState.PARTIAL, "its start is still in progress"
         try:
             state = (await self._domains.look(self.domain)).state
         except HostError as error:
             if self._domains.pid(self.domain) is None:
                 return ResourceState.FAILED, f"its QEMU has ended; {error}"
-            return ResourceState.UNKNOWN, f"its QEMU runs on; {error}"
+            return ResourceState.UNKNOWN, f"its QEMU is still running; {error}"
         if state in _LEFT:
             # Any other state would trigger a repair, which would start a second guest on the same
             # disks.

@@ -121,7 +121,9 @@ class ServingSide:
         if view is None or not view.serves:
             if not mounted:
                 return Observation(ResourceState.INACTIVE)
-            return Observation(ResourceState.FAILED, "its engine died under the file system")
+            return Observation(
+                ResourceState.FAILED, "its mirror engine died while the file system was mounted"
+            )
         if view.over:
             return Observation(ResourceState.FAILED, view.over, view.epoch)
         if missing := self.systems.missing(mounted):
@@ -147,7 +149,9 @@ class ServingSide:
             await place.clock.sleep(RETRY_S)
             view = await place.host.mirrors.view(place.name)
         if view is not None and view.serves and view.epoch > permit.epoch:
-            raise ResourceError(f"it serves at the newer epoch {view.epoch} already", retry=False)
+            raise ResourceError(
+                f"it is primary at the newer epoch {view.epoch} already", retry=False
+            )
         if view is None or not view.serves or view.over or view.epoch != permit.epoch:
             await self.deactivate(place, permit.epoch)
             await self.systems.refuse_strangers(place)
@@ -186,8 +190,8 @@ class ServingSide:
             raise ResourceError(refusal, retry=False)
         if (seen := max(view.header.floor, current.epoch if current else 0)) > permit.epoch:
             raise ResourceError(
-                f"it was served at the newer epoch {seen}; if it came from another group, stop and "
-                f"start group/{place.group}",
+                f"it had a primary at the newer epoch {seen}; "
+                f"if it came from another group, stop and start group/{place.group}",
                 retry=False,
             )
         if view.header.fresh:
@@ -244,7 +248,7 @@ class ServingSide:
             except RecordUnavailable as error:
                 reason = str(error)
                 await place.clock.sleep(RETRY_S)
-        raise HostError(f"the store does not say who is current: {reason}")
+        raise HostError(f"cannot read from the store which side is current: {reason}")
 
     async def _commit(self, place: Place, epoch: int, change: promotion.Change) -> None:
         for _ in range(RECORD_TRIES):
@@ -257,7 +261,7 @@ class ServingSide:
                 await place.clock.sleep(RETRY_S)
             else:
                 return
-        raise HostError(f"the store does not take who is current: {reason}")
+        raise HostError(f"cannot record in the store which side is current: {reason}")
 
     async def _mount(self, place: Place, permit: Permit) -> None:
         view = await Growing(place, permit, self.plan, self.systems).begin()

@@ -110,7 +110,7 @@ class QemuMachine:
     async def _until(self, *wanted: str) -> None:
         """Wait until QEMU reports one of these states. Raises `ResourceError` if it has ended."""
         while True:
-            with suppress(HostError):  # a busy server makes it slow, and the start has its time-out
+            with suppress(HostError):  # a busy server makes it slow, and the start has its timeout
                 if await self._machines.status(self._name) in wanted:
                     return
             view = await self._runners.observe(self._name)
@@ -267,7 +267,10 @@ def _judge(view: RunnerView) -> tuple[ResourceState, str]:
         case RunnerState.EXITED:
             return ResourceState.FAILED, f"QEMU {ended(view.exit_code)}"
         case _ if view.left is None:
-            return ResourceState.UNKNOWN, "its runner died, and what is left can't be seen"
+            return (
+                ResourceState.UNKNOWN,
+                "its runner died, and its remaining processes cannot be listed",
+            )
         case _ if view.left:
             return ResourceState.PARTIAL, f"its runner died, {view.left} processes are left"
         case _:

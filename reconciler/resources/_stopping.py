@@ -14,7 +14,7 @@ KILL_S = 10.0
 
 
 def report_kill(place: Place) -> None:
-    reason = "its processes outlasted its stop; see stopTimeout"
+    reason = "its processes were still running after its stop; see stopTimeout"
     place.events.emit("resource_killed", group=place.group, resource=place.name, reason=reason)
 
 

@@ -67,7 +67,7 @@ async def hidden_mount(place: Place, device: str, directory: str) -> Stray | Non
     if not (found := await volumes.hidden_mounts(disk)):
         return None
     own = [one for one in found if one.directory == directory]
-    detail = f"process {(own or found)[0].pid} still has the file system of {disk}"
+    detail = f"process {(own or found)[0].pid} still has access to the file system of {disk}"
     likely = is_stable(disk) and any(one.writable for one in found)
     return Stray(detail, certain=bool(own), likely=likely)
 
@@ -81,7 +81,7 @@ async def find_container(place: Place, footprint: Footprint) -> Stray | None:
 
 
 def stray_of(found: Sequence[FoundProcess], *, certain: bool = True) -> Stray | None:
-    return Stray(f"process {found[0].pid} has its command line", certain) if found else None
+    return Stray(f"process {found[0].pid} has the same command line", certain) if found else None
 
 
 def undetected(why: str, alternative: str) -> StartCheck:

@@ -133,7 +133,7 @@ class Application(Program):
         "Program and arguments that stop it, run as the same user.",
         default=None,
         example=["/usr/sbin/apachectl", "graceful-stop"],
-        default_text="only the signal",
+        default_text="only the stop signal is sent",
     )
     stop_signal: Annotated[str, AfterValidator(_signal_name)] = live_field(
         "Signal that stops the program. It is sent to the program first, then to its remaining "
@@ -196,7 +196,7 @@ class Application(Program):
         found += await self._launch.check(place, gaps(" ".join(self.command)))
         is_undone = self.mode == "one-shot" and self.stop_command
         if is_undone and await self._footprint(place) == Footprint():
-            found += undetected("it is a one-shot", "use type: script with a status script")
+            found += undetected("it is a one-shot program", "use type: script with a status script")
         try:
             await self._runners(place).prepare()
         except HostError as error:
@@ -314,7 +314,7 @@ class Application(Program):
                 return ResourceState.INACTIVE, ""
             case RunnerState.RUNNING:
                 return (
-                    (ResourceState.PARTIAL, "the program has not ended yet")
+                    (ResourceState.PARTIAL, "the program is still running")
                     if once
                     else (ResourceState.ACTIVE, "")
                 )
@@ -326,7 +326,10 @@ class Application(Program):
                 hint = _BACKGROUND if view.exit_code == 0 and not once else ""
                 return ResourceState.FAILED, f"the program {ended(view.exit_code)}{hint}"
             case RunnerState.LOST if view.left is None:
-                return ResourceState.UNKNOWN, "its runner died, and what is left can't be seen"
+                return (
+                    ResourceState.UNKNOWN,
+                    "its runner died, and its remaining processes cannot be listed",
+                )
             case RunnerState.LOST if view.left:
                 return ResourceState.PARTIAL, f"its runner died, {view.left} processes are left"
             case _:

@@ -80,7 +80,7 @@ class SyncedPath(Model):
     def _may_be_shared(cls, path: str) -> str:
         for own in _EACH_SERVERS_OWN:
             if is_within(path, (own,)) or is_within(own, (path,)):
-                raise ValueError(f"{own} must stay each server's own")
+                raise ValueError(f"{own} is specific to each server and cannot be synchronised")
         return path
 
     @field_validator("exclude")

@@ -231,7 +231,7 @@ class HybridDisk(MirroredDisk):
                 return Observation(ResourceState.PARTIAL, "it holds its disk", claim.epoch)
         elif self._is_served_here(place):
             # The primary role already includes everything that the secondary role does.
-            return Observation(ACTIVE, "this server serves the disk", claim.epoch)
+            return Observation(ACTIVE, "this server is the primary", claim.epoch)
         else:
             found = await self._observe_following(place, claim)
         lost = await self._access(place).lost(place, claim) if found.state is ACTIVE else ""
@@ -245,7 +245,7 @@ class HybridDisk(MirroredDisk):
             return Observation(state, "its engine does not run", claim.epoch)
         if view.over:
             return Observation(ResourceState.FAILED, view.over, claim.epoch)
-        reason = "" if claim.reserved else "only fencing keeps a second writer out"
+        reason = "" if claim.reserved else "only fencing prevents a second writer"
         return Observation(ACTIVE, reason, claim.epoch)
 
     async def _holds(self, place: Place, claim: Claim) -> bool:

@@ -232,7 +232,7 @@ class _Scheduler:
         if code in self._job.success_exit_codes:
             outcome, reason = RunOutcome.SUCCEEDED, ""
         elif code is None and not self._problem:
-            outcome, reason = RunOutcome.INTERRUPTED, f"its end on {run.server} was not seen"
+            outcome, reason = RunOutcome.INTERRUPTED, f"its end on {run.server} was not observed"
         log = self._log() if run.epoch == self._permit.epoch else ""
         is_rotated = len(log) < run.log_from
         output = (log if is_rotated else log[run.log_from :])[-OUTPUT_LIMIT:]

@@ -42,7 +42,7 @@ _SOURCES = {
 _REFUSED_OPTIONS = {
     **dict.fromkeys(
         ("pass", "pass2", "passwd", "password", "password2"),
-        "everybody could read it: use `password`",
+        "it would be readable in the spec: use `password`",
     ),
     "bg": "the mount could appear after the group has left",
     **dict.fromkeys(("remount", "bind", "rbind", "move"), "it mounts nothing new"),
@@ -125,7 +125,9 @@ class NasMount(Claimed):
     @classmethod
     def _no_password(cls, text: str) -> str:
         if re.search(r"//[^/:@]*:[^/]*@", text):
-            raise ValueError("everybody could read a password here: use `password` or `secretEnv`")
+            raise ValueError(
+                "a password here would be readable in the spec: use `password` or `secretEnv`"
+            )
         return text
 
     @field_validator("options")

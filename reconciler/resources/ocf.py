@@ -409,7 +409,7 @@ class Ocf(ResourceType):
             raise HostError(f"its monitor: {said.reason}")
         # Many agents answer with an error on a standby, which lacks the disk with their files.
         if is_running(said):
-            return Stray("its agent's monitor says so")
+            return Stray("its agent's monitor reports it as running")
         return await self._other_mount(place)
 
     async def _other_mount(self, place: Place) -> Stray | None:
@@ -682,7 +682,7 @@ def _judge(view: RunnerView) -> tuple[ResourceState, str]:
         case RunnerState.ABSENT:
             return ResourceState.INACTIVE, ""
         case RunnerState.RUNNING:
-            return ResourceState.PARTIAL, "its start has not ended yet"
+            return ResourceState.PARTIAL, "its start is still in progress"
         case RunnerState.STOPPING:
             return ResourceState.PARTIAL, "it is being stopped"
         case RunnerState.EXITED if view.exit_code == SUCCESS:
@@ -690,6 +690,9 @@ def _judge(view: RunnerView) -> tuple[ResourceState, str]:
         case RunnerState.EXITED:
             return ResourceState.FAILED, f"its start: {explained(view.exit_code, '')}"
         case _ if view.left is None:
-            return ResourceState.UNKNOWN, "its runner died, and what is left can't be seen"
+            return (
+                ResourceState.UNKNOWN,
+                "its runner died, and its remaining processes cannot be listed",
+            )
         case _:
             return ResourceState.FAILED, "its runner died before the start ended"

@@ -132,7 +132,7 @@ class Script(Program):
         "Script that reports whether the workload runs. It must not change anything.",
         default=None,
         example={"file": "status.sh"},
-        default_text="the start's end tells",
+        default_text="it counts as running from its start to its stop",
     )
     mode: Literal["sync", "resident"] = resource_field(
         "Whether the start script exits (sync) or keeps running as the service (resident).",
@@ -172,7 +172,7 @@ class Script(Program):
     @model_validator(mode="after")
     def _codes_differ(self) -> "Script":
         if 0 in self.stopped_exit_codes:
-            raise ValueError("stoppedExitCodes cannot hold 0: it means that it runs")
+            raise ValueError("stoppedExitCodes cannot contain 0, which means that it runs")
         return self
 
     @property
@@ -213,7 +213,7 @@ class Script(Program):
             case RunnerState.RUNNING if not sync:
                 return ResourceState.ACTIVE, ""
             case RunnerState.RUNNING:
-                return ResourceState.PARTIAL, "its start script has not ended yet"
+                return ResourceState.PARTIAL, "its start script is still running"
             case RunnerState.STOPPING:
                 return ResourceState.PARTIAL, "it is being stopped"
             case RunnerState.EXITED if sync and view.exit_code in self.success_exit_codes:
@@ -221,7 +221,10 @@ class Script(Program):
             case RunnerState.EXITED:
                 return ResourceState.FAILED, f"its start script {ended(view.exit_code)}"
             case _ if view.left is None:
-                return ResourceState.UNKNOWN, "its runner died, and what is left can't be seen"
+                return (
+                    ResourceState.UNKNOWN,
+                    "its runner died, and its remaining processes cannot be listed",
+                )
             case _:
                 return ResourceState.FAILED, "its runner died before the start script ended"
 
@@ -245,7 +248,11 @@ class Script(Program):
         runs, reason = await self._ask(place, 0)
         if runs is None:
             raise HostError(reason)
-        return Stray("its status script says so", self.stop is not None) if runs else None
+        return (
+            Stray("its status script reports it as running", self.stop is not None)
+            if runs
+            else None
+        )
 
     async def stop_stray(self, place: Place, permit: Permit) -> None:
         if self.stop is None:

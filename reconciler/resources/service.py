@@ -273,7 +273,7 @@ class Service(ResourceType):
         units, attached = place.host.units, await of_clients(place)
         has_run = place.name in units.claims() or not units.is_absent(unit)
         if killed := await units.stop(unit, grace_s):
-            reason = f"processes of {', '.join(killed)} outlasted its stop; see stopTimeout"
+            reason = f"processes of {', '.join(killed)} survived its stop; see stopTimeout"
             place.events.emit(
                 "resource_killed", group=place.group, resource=place.name, reason=reason
             )

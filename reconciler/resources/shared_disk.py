@@ -203,7 +203,7 @@ class SharedDisk(MountedDisk):
             own = [one for one in mounts if one.directory == self.mount_point]
             is_writable = not lost and not all(one.read_only for one in own or mounts)
             return Observation(ResourceState.FAILED, problem, claim.epoch, is_writable=is_writable)
-        reasons = [] if claim.reserved else ["only fencing keeps a second writer out"]
+        reasons = [] if claim.reserved else ["only fencing prevents a second writer"]
         if paths := self._paths(place):
             reasons.append(paths)
         return Observation(ResourceState.ACTIVE, "; ".join(reasons), claim.epoch)

@@ -91,7 +91,9 @@ class VirtualIp(ResourceType):
     def refusals(self, networks: Sequence[str]) -> Iterator[tuple[Path, str]]:
         for network in networks:
             if ipaddress.ip_address(self.address) in ipaddress.ip_network(network):
-                text = f"is inside {network}, where clients ask no router: use type floating-ip"
+                text = (
+                    f"is inside {network}, where clients do not use a router: use type floating-ip"
+                )
                 yield ("spec", "address"), f"{self.address} {text}"
 
     def used_addresses(self) -> tuple[str, ...]:

@@ -93,7 +93,7 @@ class VirtualMachine(Hardware):
                 raise ValueError("migration.uri and migration.tunnel are for a `domain` of libvirt")
         elif given := self.given_parts():
             raise ValueError(
-                f"libvirt defines what domain {self.domain} is made of: leave out "
+                f"libvirt defines the hardware of domain {self.domain}: leave out "
                 f"{', '.join(given)}, and use virsh edit {self.domain}"
             )
         return self

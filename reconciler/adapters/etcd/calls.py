@@ -15,7 +15,7 @@ from reconciler.adapters.etcd.wire import Wire
 from reconciler.ports.store import StoreError
 
 T = TypeVar("T")
-Send = Callable[[Wire, float], Awaitable[T]]  # (member, time-out in seconds)
+Send = Callable[[Wire, float], Awaitable[T]]  # (member, timeout in seconds)
 
 ATTEMPT_S = 0.7
 _MIN_ATTEMPT_S = 0.01
@@ -42,10 +42,10 @@ class Calls:
         self._patience_s = patience_s
 
     async def in_turn(self, what: str, send: Send[T], timeout_s: float, *, once: bool = False) -> T:
-        """Try one member after the other until one answers. The time-outs double with each round.
+        """Try one member after the other until one answers. The timeouts double with each round.
 
         With `once` (a write that must not be repeated), an attempt that may have arrived ends the
-        call with `Indeterminate`. Otherwise a time-out ends it with `Unavailable`.
+        call with `Indeterminate`. Otherwise a timeout ends it with `Unavailable`.
         """
         loop = asyncio.get_running_loop()
         deadline = loop.time() + max(timeout_s, self._patience_s)

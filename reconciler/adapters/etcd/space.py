@@ -78,7 +78,7 @@ class StoreSpace:
         for place in sorted(places, key=lambda one: one.leads):
             if place.leads and done:
                 await self._hand_over(place, done[0], tell)
-            tell(f"{place.member.name} gives free space back")
+            tell(f"{place.member.name} is being defragmented")
             await self._call(place, "defragment", place.endpoint.wire().defragment(DEFRAGMENT_S))
             done.append(place)
         await self._call(done[0], "disarm", done[0].endpoint.wire().disarm_no_space(CALL_S))
@@ -118,7 +118,7 @@ class StoreSpace:
     async def _forget_history(self, places: Sequence[_Place], tell: Callable[[str], None]) -> None:
         place = max(places, key=lambda one: one.status.header.revision)
         revision = place.status.header.revision
-        tell(f"the history before revision {revision} is forgotten")
+        tell(f"the history before revision {revision} is compacted")
         try:
             await place.endpoint.wire().compact(revision, COMPACT_S)
         except AttemptFailed as failure:
@@ -135,7 +135,7 @@ class StoreSpace:
             if status.leader_id == place.member.member_id:
                 await place.endpoint.wire().move_leader(to.member.member_id, _LEAD_S)
         except AttemptFailed as failure:
-            tell(f"{place.member.name} goes on leading: {failure}")
+            tell(f"{place.member.name} remains the leader: {failure}")
 
     async def _call(self, place: _Place, what: str, call: Awaitable[None]) -> None:
         try:

@@ -1,7 +1,7 @@
 # mypy: disable-error-code="no-any-return"
 """A gRPC connection to one member. Only this module imports grpc and aetcd's generated stubs.
 
-Every method is one attempt with its own time-out, and raises only `AttemptFailed`. Used by
+Every method is one attempt with its own timeout, and raises only `AttemptFailed`. Used by
 `endpoints`, which decides about members, and by `watch`.
 """
 

@@ -79,7 +79,7 @@ async def explained(error: HostError, device: str, kind: str) -> HostError:
     if found.signature and found.signature not in (kind, _UNCLEAR, "ext2", "ext3"):
         return HostError(f"{device} holds {found.signature}, not {kind}", output)
     if not found.signature and found.trace is not None:
-        text = f"{error}; {device} is not blank (byte {found.trace}), so nothing is made on it"
+        text = f"{error}; {device} is not blank (byte {found.trace}), so it is not formatted"
         return HostError(text, output)
     return error
 

@@ -180,7 +180,9 @@ class BoundMirrors(LinuxMirrorEngines):
             if binding and (is_guarded or await self._io(plan.name, bindings.is_used, binding)):
                 return binding
         if view.serves:
-            raise HostError(f"it still serves another disk than the one that is at {plan.data} now")
+            raise HostError(
+                f"it is still primary with a disk other than the one now at {plan.data}"
+            )
         await self._end(plan.name)
         return None
 

@@ -36,7 +36,7 @@ class LinuxDaemons:
     async def make_directory(
         self, path: str, mode: int, user: str | None = None, group: str | None = None
     ) -> None:
-        await _done(f"{path} cannot be made", lambda: _make(Path(path), mode, user, group))
+        await _done(f"{path} cannot be created", lambda: _make(Path(path), mode, user, group))
 
     async def read(self, path: str) -> str | None:
         return await _done(f"{path} cannot be read", lambda: _read(path))
@@ -74,7 +74,7 @@ def _make(path: Path, mode: int, user: str | None, group: str | None) -> None:
         gid = grp.getgrnam(group).gr_gid if group else -1
     except KeyError:
         owner = ":".join(name for name in (user, group) if name)
-        raise HostError(f"{path} cannot be made: its owner {owner} is unknown here") from None
+        raise HostError(f"{path} cannot be created: its owner {owner} is unknown here") from None
     _make(path.parent, 0o755, None, None)
     path.mkdir(0o700, exist_ok=True)
     os.chown(path, uid, gid)

@@ -44,7 +44,7 @@ class LinuxDisks:
             try:
                 found[path.stem] = Claim(**known)
             except TypeError as error:
-                raise HostError(f"{path} is no claim of a disk: {error}") from None
+                raise HostError(f"{path} is not a valid disk claim: {error}") from None
         return found
 
     def claim(self, resource: str, claim: Claim) -> None:
@@ -52,13 +52,13 @@ class LinuxDisks:
         try:
             write_json(self._directory / f"{resource}.json", content)
         except OSError as error:
-            raise HostError(f"the claim cannot be noted: {error.strerror}") from error
+            raise HostError(f"the claim cannot be saved: {error.strerror}") from error
 
     def disclaim(self, resource: str) -> None:
         try:
             (self._directory / f"{resource}.json").unlink(missing_ok=True)
         except OSError as error:
-            raise HostError(f"the claim cannot be forgotten: {error.strerror}") from error
+            raise HostError(f"the claim cannot be removed: {error.strerror}") from error
 
     async def look(self, device: str) -> DiskView:
         said = await self._ask("look", device)
@@ -123,7 +123,7 @@ async def _ask(*words: str) -> dict[str, Any]:
         said: dict[str, Any] = json.loads(output)
     except ValueError:
         last = (output.splitlines() or [f"exit code {code}"])[-1][:200]  # the reason
-        raise HostError(f"{words[1]} cannot be looked at: {last}", output[-4000:]) from None
+        raise HostError(f"{words[1]} cannot be inspected: {last}", output[-4000:]) from None
     if "error" in said:
         raise (DiskGone if said.get("gone") else HostError)(str(said["error"]))
     return said

@@ -37,8 +37,8 @@ _UNSETTLED = ("Attaching", "Negotiating")
 class LinuxDrbd:
     """The DRBD mirrors of this server.
 
-    They are in `<run directory>/mirrors/<name>`, like those of our own engine. `cluster_key` is the
-    file that all servers of the cluster share, `boot` the id of this server's boot.
+    They are in `<run directory>/mirrors/<name>`, like those of the built-in engine. `cluster_key`
+    is the file that all servers of the cluster share, `boot` this server's boot ID.
     """
 
     def __init__(self, run_directory: Path, cluster_key: Path | None, boot: str) -> None:
@@ -141,7 +141,7 @@ class LinuxDrbd:
         async with self._alone_with(name):
             state, ids = await self._state(side), await side.generations()
             if state.serves:
-                raise HostError(f"mirror {name} serves already")
+                raise HostError(f"mirror {name} is already primary")
             if ids.never_written:
                 await side.begin(f"{secrets.randbits(60) << 4:016X}", self._cluster_key)
                 await self._settled(side)

@@ -15,7 +15,7 @@ from reconciler.drbd.comparison import Comparison
 from reconciler.drbd.state import State
 from reconciler.ports.host import HostError
 
-_SERVES = "this side serves: ask the other one"
+_SERVES = "this side is the primary: send the request to the other side"
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ async def _resync(request: Request) -> None:
         await _verify(request)
         return
     if not request.state.serves:
-        raise HostError("this side does not serve: ask the other one")
+        raise HostError("this side is not the primary: send the request to the other side")
     if not request.state.connected:
         raise HostError("the other side is not connected")
     # From then on, the other side knows that it cannot be promoted. The record is updated later.
@@ -70,7 +70,7 @@ async def _resync(request: Request) -> None:
 
 async def _discard(request: Request) -> None:
     if request.state.serves:
-        raise HostError("this side serves: its data cannot be given up")
+        raise HostError("this side is the primary: its data cannot be discarded")
     request.require_confirmation()
     request.side.split.unlink(missing_ok=True)
     if request.state.connection != "StandAlone":
@@ -80,10 +80,10 @@ async def _discard(request: Request) -> None:
 
 async def _accept(request: Request) -> Mapping[str, Any]:
     if request.state.serves:
-        raise HostError("this side serves already")
+        raise HostError("this side is already the primary")
     request.require_confirmation()
     if request.state.disk not in ("UpToDate", "Consistent"):
-        raise HostError(f"DRBD calls this side {request.state.disk}: it would not serve it")
+        raise HostError(f"DRBD calls this side {request.state.disk}: it would refuse to promote it")
     request.side.note(isolated=False)
     return {"generation": (await request.side.generations()).current}
 

@@ -207,7 +207,7 @@ class DrbdSide:
         This is only for metadata that was just created, so no data can be lost.
         """
         if not (await self.generations()).never_written:
-            raise HostError(f"{self.name} was written already, it is not begun anew")
+            raise HostError(f"{self.name} already has data, so it is not initialised again")
         fields = self.notes()["plan"]
         ways = {name: tuple(fields[name]) for name in ("listen", "peers")}
         plan, version = MirrorPlan(**{**fields, **ways}), await self._version()

@@ -25,7 +25,7 @@ _NVME_HOST = Path("/etc/nvme/hostid")
 
 
 class LinuxGauges:
-    """The measurements of this server.
+    """Takes this server's measurements, such as its disk latency and boot time.
 
     `boot_id_file` is written at the first start of an agent after power-on. `realtime` and
     `watchdog_least_s` return what the heartbeat daemon found out.

@@ -97,7 +97,7 @@ class Connection:
         self._handle = handle = c_void_p(_call("virConnectOpen", b"qemu:///system"))
         self._listener = listener
         weakref.finalize(self, _library().virConnectClose, handle).atexit = False
-        # Without this, each call to a daemon that hangs would keep its thread for ever.
+        # Without this, each call to a daemon that hangs would keep its thread forever.
         _call("virConnectSetKeepAlive", handle, _KEEP_ALIVE_S, _KEEP_ALIVE_MISSES)
         wanted = (None, _LIFECYCLE_EVENTS, listener.on_event, None, None)
         self._events = _call("virConnectDomainEventRegisterAny", handle, *wanted)

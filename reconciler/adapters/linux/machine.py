@@ -96,7 +96,9 @@ class LinuxMachine:
 
     def _check(self, reason: str) -> None:
         if not self._allow_reset:
-            raise ResetRefused(f"reset is not allowed to this process (wanted because: {reason})")
+            raise ResetRefused(
+                f"this process may not reset the server (reason for the reset: {reason})"
+            )
 
     def _is_whole_machine(self) -> bool:
         """Return whether this process is in the initial PID namespace. False if unknown."""

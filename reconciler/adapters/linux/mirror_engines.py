@@ -32,7 +32,7 @@ class LinuxMirrorEngines:
         if running is not wanted:
             view = await running.view(plan.name)
             if view is not None and view.serves:
-                raise HostError("its other engine serves: stop the group first")
+                raise HostError("its other engine is still primary: stop the group first")
             await running.quit(plan.name)
         await wanted.ensure(plan)
 

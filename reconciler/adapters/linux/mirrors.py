@@ -305,7 +305,7 @@ def _is_locked(path: str) -> bool:
     except OSError as error:
         if error.errno in (errno.ENOENT, errno.ENXIO, errno.ENODEV):
             return False
-        raise HostError(f"{path} cannot be looked at: {error.strerror}") from error
+        raise HostError(f"{path} cannot be inspected: {error.strerror}") from error
     try:
         fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB)
         os.fsync(fd)

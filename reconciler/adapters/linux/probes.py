@@ -49,7 +49,7 @@ class LinuxProbes:
             async with asyncio.timeout(timeout_s + ANSWER_MARGIN_S):
                 return await process.ask(request)
         except TimeoutError:
-            process.failure = ProbesHung("the process that makes the probes hung and was killed")
+            process.failure = ProbesHung("the probe process hung and was killed")
             process.kill()
             raise process.failure from None
 
@@ -75,7 +75,7 @@ class _Process:
     ) -> None:
         self._pid: int | None = pid
         self._writer = writer
-        self.failure = ProbeUnavailable("the process that makes the probes ended")
+        self.failure = ProbeUnavailable("the probe process ended")
         self._asked: dict[int, asyncio.Future[Sample]] = {}
         self._reading = asyncio.create_task(self._read(reader), name="answers of probes")
 
@@ -105,7 +105,7 @@ class _Process:
             self._asked.pop(request["id"], None)
             if not answer.done() or answer.cancelled():
                 # Nobody waits for this probe any more, so end its processes now, not at its
-                # time-out.
+                # timeout.
                 self._writer.write(json_lines.encode({"cancel": request["id"]}))
 
     async def _read(self, reader: asyncio.StreamReader) -> None:

@@ -51,7 +51,7 @@ class LinuxRemoteMounts:
                 [*command, directory], QUERY_TIMEOUT_S, _ENVIRONMENT, limit=4096
             )
             if code:
-                raise failed(f"{directory} cannot be made", output)
+                raise failed(f"{directory} cannot be created", output)
         if output != directory:  # the mount table would have it under the other name
             raise HostError(f"{directory} leads through a symbolic link: write {output}")
 

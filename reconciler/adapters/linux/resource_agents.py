@@ -145,11 +145,11 @@ class LinuxResourceAgents:
         call = AgentCall(agent, "meta-data", agent.partition(":")[2], METADATA_TIMEOUT_S)
         said = await self._run(call, {"keep": LARGEST_BYTES})
         if said.exit_code != 0:
-            raise HostError(f"agent {agent} does not describe itself: {said.reason}")
+            raise HostError(f"agent {agent} returns no valid metadata: {said.reason}")
         try:
             return read_metadata(said.output)
         except NoMetadata as error:
-            raise HostError(f"agent {agent} does not describe itself: {error}") from None
+            raise HostError(f"agent {agent} returns no valid metadata: {error}") from None
 
     def turn(self, action: str) -> AbstractAsyncContextManager[None]:
         return in_turn(self._turns[action])

@@ -124,7 +124,7 @@ class LinuxRunners:
     async def _launch(self, name: str, workload: Workload, permit: Permit) -> None:
         await self._settled(name)
         if self._read(name) is not None:
-            raise HostError(f"a runner of {name} is there already")
+            raise HostError(f"a runner of {name} already exists")
         permit.check()
         starting = asyncio.create_task(self._start(name, workload, permit))
         self._starting[name] = starting
@@ -311,9 +311,11 @@ class LinuxRunners:
         try:
             left = tree.kill_strays(record)
         except OSError as error:
-            raise HostError(f"can't see what is left of {record.name}: {error}") from error
+            raise HostError(
+                f"cannot list the remaining processes of {record.name}: {error}"
+            ) from error
         if left:
-            raise HostError(f"processes of {record.name} do not go: {sorted(left)}")
+            raise HostError(f"processes of {record.name} do not exit: {sorted(left)}")
         if record.cgroup:
             cgroup.remove(record.cgroup)
         (self._root / record.name / records.RECORD).unlink(missing_ok=True)
@@ -328,13 +330,15 @@ class LinuxRunners:
             try:
                 left = tree.below(record.holder.pid) if held else tree.strays(record)
             except OSError as error:
-                raise HostError(f"can't see what is left of {record.name}: {error}") from error
+                raise HostError(
+                    f"cannot list the remaining processes of {record.name}: {error}"
+                ) from error
             tree.signal_all(left, signal.SIGKILL)
             now = self._read(record.name)
             if not left and (not held or now is None or now.state != records.RUNNING):
                 return
             if time.monotonic() > deadline:
-                raise HostError(f"processes of {record.name} do not go: {sorted(left)}")
+                raise HostError(f"processes of {record.name} do not exit: {sorted(left)}")
             time.sleep(KILL_BACKOFF_S)
 
     def _read(self, name: str) -> records.Record | None:

@@ -81,7 +81,7 @@ class UnitClaims:
             self.variables(resource).unlink(missing_ok=True)
             (self._directory / f"{resource}.json").unlink(missing_ok=True)
         except OSError as error:
-            raise HostError(f"the claim cannot be forgotten: {error.strerror}") from error
+            raise HostError(f"the claim cannot be removed: {error.strerror}") from error
         return claim
 
     def variables(self, resource: str) -> Path:
@@ -195,7 +195,7 @@ def _write(path: Path, text: str) -> bool:
 
 
 def _not_noted(error: OSError) -> HostError:
-    return HostError(f"what is started cannot be noted: {error.strerror} ({error.filename})")
+    return HostError(f"the claim of the unit cannot be saved: {error.strerror} ({error.filename})")
 
 
 def _environment_file(variables: Mapping[str, str]) -> str:

@@ -24,7 +24,7 @@ _STOPPING = ("stop", "restart", "try-restart")
 _DOWN = ("inactive", "failed")
 _KILLED, _DUMPED = 2, 3  # CLD_KILLED and CLD_DUMPED of waitid(2)
 _RESULTS = {
-    "timeout": "took longer than its own time-out",
+    "timeout": "exceeded its own timeout",
     "watchdog": "did not answer its watchdog in time",
     "oom-kill": "was killed because it used too much memory",
     "start-limit-hit": "was started too often",

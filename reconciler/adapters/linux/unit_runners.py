@@ -51,7 +51,7 @@ class UnitRunners:
 
     async def start(self, name: str, workload: Workload, permit: Permit) -> None:
         if name in self._units.claims():
-            raise HostError(f"something runs for {name} already")
+            raise HostError(f"a unit for {name} is already running")
         self._output.pop(name, None)
         unit = _unit_of(name)
         given = _properties(workload, str(self._units.variables(name)))
@@ -88,7 +88,7 @@ class UnitRunners:
         await self._units.signal(claim.unit, 9, whom="all")
         end = asyncio.get_running_loop().time() + KILL_S
         if not await self._until_ended(claim, end):
-            raise HostError(f"processes of {name} do not go")
+            raise HostError(f"processes of {name} do not exit")
 
     async def changed(self, name: str, seen: RunnerState | None = None) -> None:
         waiting = asyncio.ensure_future(self._units.changed(_unit_of(name)))

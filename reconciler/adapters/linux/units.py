@@ -512,7 +512,7 @@ class LinuxUnits:
             case "canceled":
                 return "was not started: somebody cancelled it"
             case "skipped" | "assert":
-                return "was not started: a condition in its file does not hold"
+                return "was not started: a condition in its unit file is not met"
             case "timeout":
                 return f"took longer than {limit_s:g} s to start; startTimeout gives it more time"
         view = await self.look(unit)

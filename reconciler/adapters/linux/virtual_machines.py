@@ -79,7 +79,7 @@ class LinuxVirtualMachines:
         except KeyError as error:
             raise HostError(f"there is no user {user}") from error
         except OSError as error:
-            raise HostError(f"{directory} cannot be made: {error.strerror}") from error
+            raise HostError(f"{directory} cannot be created: {error.strerror}") from error
         return str(directory)
 
     async def status(self, name: str) -> str | None:

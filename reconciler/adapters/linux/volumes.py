@@ -61,7 +61,7 @@ class LinuxVolumes:
     ) -> str:
         if await asyncio.to_thread(_is_device, file):
             if offset:
-                raise HostError(f"{file} is a device: it has no parts here")
+                raise HostError(f"{file} is a device, which cannot be divided into volumes here")
             return file
         await self.detach(file)
         try:
@@ -92,7 +92,7 @@ class LinuxVolumes:
                     return
                 await asyncio.sleep(FREE_LIMIT_S / FREE_LOOKS)
         except OSError as error:
-            raise HostError(f"{file} cannot be looked at: {error.strerror}") from error
+            raise HostError(f"{file} cannot be inspected: {error.strerror}") from error
         raise HostError(f"{file} is still in use through a loop device")
 
     async def is_blank(self, device: str) -> bool:
@@ -104,7 +104,7 @@ class LinuxVolumes:
     async def make_file_system(self, device: str, system: FileSystem, permit: Permit) -> None:
         kind, limit = system.kind, system.mount_timeout_s
         if kind not in _MADE:
-            raise HostError(f"{kind} cannot be made here, only {', '.join(sorted(_MADE))}")
+            raise HostError(f"{kind} cannot be created here, only {', '.join(sorted(_MADE))}")
         if not await self.is_blank(device):
             raise HostError(f"{device} is not blank: no file system is made on it")
         permit.check()
@@ -129,7 +129,7 @@ class LinuxVolumes:
         try:
             await asyncio.to_thread(os.makedirs, directory, exist_ok=True)
         except OSError as error:
-            raise HostError(f"{directory} cannot be made: {error.strerror}") from error
+            raise HostError(f"{directory} cannot be created: {error.strerror}") from error
         if (real := await _looked(_elsewhere, directory)) is not None:
             # The kernel lists the mount only under its real path, so it would not be found under
             # this one.

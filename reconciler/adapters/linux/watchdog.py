@@ -73,7 +73,7 @@ class WatchdogKeeper:
 
 
 def least_time_out(device: str, known: Path = _CLASS) -> float:
-    """Return the shortest time-out in seconds that the device accepts, or 0 if unknown.
+    """Return the shortest timeout in seconds that the device accepts, or 0 if unknown.
 
     This only reads what the driver reports without opening the device, which would arm it.
     """

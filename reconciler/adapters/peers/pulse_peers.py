@@ -112,7 +112,7 @@ class PulsePeers:
         self._kill_list: list[KillEntry] | None = None
         self._report: dict[str, Any] | None = None
         self._watchdog: tuple[int, float, float] | None = None
-        self._armed_as: tuple[float, float] | None = None  # requested and actual time-out
+        self._armed_as: tuple[float, float] | None = None  # requested and actual timeout
         self._watchdog_sent_at = clock.now()
         self._lent = LentWatchdog()
         self._hold: bool | None = None
@@ -226,9 +226,11 @@ class PulsePeers:
         try:
             await asyncio.wait_for(self._configured.wait(), timeout_s)
         except TimeoutError:
-            raise PulseError(f"no pulse answered on {self._socket_path} in {timeout_s} s") from None
+            raise PulseError(
+                f"no heartbeat daemon answered on {self._socket_path} in {timeout_s} s"
+            ) from None
         if self._refusal is not None:
-            raise PulseError(f"the pulse refused its configuration: {self._refusal}")
+            raise PulseError(f"the heartbeat daemon refused its configuration: {self._refusal}")
 
     # -- supervision ----------------------------------------------------------------------------
 
@@ -436,7 +438,7 @@ class PulsePeers:
         if not settled or self._armed_as == before:
             return
         if not timeout:
-            self._emit("watchdog_failed", error="it tells no time-out and cannot be disarmed")
+            self._emit("watchdog_failed", error="it reports no timeout and cannot be disarmed")
             return
         self._emit("watchdog_armed", timeout_s=timeout)
         if asked + 1 <= timeout:

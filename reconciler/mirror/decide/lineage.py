@@ -45,20 +45,20 @@ def compare(source: Header, target: Header, epoch: int) -> Verdict:
     if problem is not None:
         return problem
     if target.fresh:
-        return Verdict(Meeting.FULL, "the other side was never built")
+        return Verdict(Meeting.FULL, "the other side was never initialised")
     if target.current == source.current or target.current in source.bases:
-        return Verdict(Meeting.DIFFERENCE, "both know what differs")
+        return Verdict(Meeting.DIFFERENCE, "both sides have tracked the changed blocks")
     if target.discard:
         if set(source.bases) & set(target.bases):
-            return Verdict(Meeting.DIFFERENCE, "given up; both differ from a common base")
-        return Verdict(Meeting.FULL, "given up by an operator")
+            return Verdict(Meeting.DIFFERENCE, "discarded; both sides differ from a common base")
+        return Verdict(Meeting.FULL, "discarded by an operator")
     if source.current in (*target.bases, *target.history):
         return Verdict(Meeting.STALE, "the other side has newer data")
     if target.current in source.history:
-        return Verdict(Meeting.FULL, "it is too far behind to know what differs")
+        return Verdict(Meeting.FULL, "it is too far behind for a partial copy")
     return Verdict(
         Meeting.SPLIT,
-        "both sides have data that the other one lacks; an operator must give one of them up",
+        "both sides have data that the other one lacks; an operator must discard one of them",
     )
 
 
@@ -66,7 +66,7 @@ def _misfit(source: Header, target: Header, epoch: int) -> Verdict | None:
     if target.resource != source.resource:
         return Verdict(Meeting.REFUSED, f"it mirrors {target.resource}")
     if target.floor > epoch:
-        return Verdict(Meeting.STALE, f"it follows epoch {target.floor} already")
+        return Verdict(Meeting.STALE, f"it has already seen epoch {target.floor}")
     if target.isolated:
         return Verdict(Meeting.REFUSED, "it is isolated")
     if target.size < source.size:

@@ -40,7 +40,7 @@ def why_not(
     if current is None:
         return None if header.fresh else "no record says which side of the mirror is current"
     if current.epoch >> STORE_COUNTER_BITS < epoch >> STORE_COUNTER_BITS:
-        return "who has all data is not settled since the store was restored from a backup"
+        return "which side is current is unknown since the store was restored from a backup"
     if server not in current.servers:
         return f"only {' and '.join(current.servers)} has all acknowledged data"
     if current.generation not in (header.current, *header.pending):

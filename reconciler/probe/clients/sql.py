@@ -176,7 +176,7 @@ class Database(ABC):
         else:
             self.run(f"INSERT INTO {table} VALUES ('{row}', '{token}')")
         if [value for (value,) in self.run(_SELECT_ROW.format(table=table, row=row))] != [token]:
-            raise Finding(Result.UNEXPECTED, f"{table} does not hold what was just written")
+            raise Finding(Result.UNEXPECTED, f"{table} does not contain what was just written")
 
     def finding(self, error: Exception) -> Finding:
         if isinstance(error, Finding):

@@ -33,7 +33,7 @@ async def check(server: Connection, settings: Settings) -> str:
 
 
 async def _reply(server: Connection) -> str:
-    """Return a line without the number of its command."""
+    """Return one line of clamd's reply, without the request number that precedes it."""
     return (await server.line()).lstrip("0123456789: ")
 
 

@@ -15,6 +15,6 @@ async def check(server: Connection, settings: Settings) -> str:
     try:
         await server.until(wanted.encode())
     except asyncio.IncompleteReadError as error:
-        reason = f"the answer of {peer_of(settings)} does not hold {wanted[:80]!r}"
+        reason = f"the answer of {peer_of(settings)} does not contain {wanted[:80]!r}"
         raise Finding(Result.UNEXPECTED, reason, error.partial.decode(errors="replace")) from None
     return f"{peer_of(settings)} answers as expected"

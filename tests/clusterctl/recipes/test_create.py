@@ -119,7 +119,7 @@ def test_any_name_stays_a_text(name: str, capsys: pytest.CaptureFixture[str]) ->
         (("nfs", "docs", "--address", "10.0.0.9", *TWO), "say who may use the export"),
         (("nfs", "docs", *AT, *TWO, "--client", "10.0.0.9/24"), "has host bits set"),
         (("nfs", "docs", *AT, *TWO, "--client", "fe80::1%a;b"), "names an interface"),
-        (("web", "shop", *AT, "--config", "/etc"), "must stay each server's own"),
+        (("web", "shop", *AT, "--config", "/etc"), "is specific to each server"),
         (("haproxy", "web"), "Missing option '--address'"),
         (("postgres", "db", *AT), "a mirrored disk needs exactly two servers"),
         (("postgres", "db", *AT, *TWO, "--size", "10"), "is not a size"),

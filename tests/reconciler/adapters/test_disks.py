@@ -65,7 +65,7 @@ def test_claims_of_another_version_are_read_and_what_is_none_is_told(tmp_path: P
     assert found.claims() == {"data": Claim(3, "/dev/x", "/srv", True, "/dev/sdb")}
     for text in ('{"epoch": 3}', "cut of"):
         path.write_text(text)
-        with pytest.raises(HostError, match=r"is no claim|cannot be read"):
+        with pytest.raises(HostError, match=r"is not a valid disk claim|cannot be read"):
             found.claims()
 
 

@@ -153,7 +153,7 @@ def test_a_device_that_is_no_namespace_says_so(
         raise OSError(25, "Inappropriate ioctl for device")
 
     monkeypatch.setattr(fcntl, "ioctl", refuse)
-    with pytest.raises(NvmeError, match="takes no NVMe commands"):
+    with pytest.raises(NvmeError, match="does not accept NVMe commands"):
         report(nvme.Device("/dev/null"))
 
 

@@ -19,7 +19,9 @@ BEGUN = Comparison("x", A)
 
 def test_only_two_sides_in_sync_are_compared() -> None:
     assert comparison.why_not(BOTH) == ""
-    assert "ask the other one" in comparison.why_not(replace(BOTH, role="Secondary"))
+    assert "send the request to the other side" in comparison.why_not(
+        replace(BOTH, role="Secondary")
+    )
     assert "not in sync" in comparison.why_not(replace(BOTH, peer_disk="Inconsistent"))
     assert "already" in comparison.why_not(UNDER_WAY)
 

@@ -173,7 +173,7 @@ async def test_the_engine_of_this_boot_answers_whatever_the_spec_says(
     assert view is not None
     assert view.details["engine"] == "drbd"
     plan = MirrorPlan("data", "n1", "n2", "/d", "/m", 1 << 26, 7788, ("a",), ("b",))
-    with pytest.raises(HostError, match="other engine serves"):
+    with pytest.raises(HostError, match="other engine is still primary"):
         await engines.ensure(plan)
     world.move(FOLLOWS)
     with pytest.raises(HostError, match="cluster key"):

@@ -109,7 +109,7 @@ async def test_equal_sides_are_not_parted(world: World) -> None:
 
 
 async def test_a_copy_of_everything_goes_from_the_side_that_serves(world: World) -> None:
-    with pytest.raises(HostError, match="ask the other one"):
+    with pytest.raises(HostError, match="send the request to the other side"):
         await world.engine.ask("data", {"do": "resync", "how": "full"})
     world.move(LOST)
     with pytest.raises(HostError, match="not connected"):
@@ -174,7 +174,7 @@ async def test_a_snapshot_is_left_alone_when_its_spec_changes(
 @pytest.mark.parametrize("do", ["isolate", "discard", "accept"])
 async def test_the_side_that_serves_is_not_set_aside(world: World, do: str) -> None:
     world.move(BOTH)
-    with pytest.raises(HostError, match="serves"):
+    with pytest.raises(HostError, match=r"this side is (already )?the primary"):
         await world.engine.ask("data", {"do": do, "confirm": "data", "seconds": 60.0})
     assert world.kernel.told == []
 

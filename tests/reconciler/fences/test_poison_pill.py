@@ -109,7 +109,7 @@ async def test_a_boot_that_is_not_to_be_ended_gets_no_pill(disk: Path, server: S
 
 
 async def test_without_an_armed_watchdog_a_pill_proves_nothing(disk: Path, server: Server) -> None:
-    with pytest.raises(FenceError, match="promised nothing"):
+    with pytest.raises(FenceError, match="no watchdog promise"):
         await device(disk).power_off(later(), BOOTS)
     server.box.wanted_s = 0
     server.visit()

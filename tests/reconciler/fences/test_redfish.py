@@ -258,7 +258,7 @@ async def test_a_lost_answer_is_settled_by_reading(bmc: Bmc) -> None:
 
 @pytest.mark.parametrize(
     ("mode", "words"),
-    [("hangs", "did not|is over"), ("nonsense", "not JSON")],
+    [("hangs", "did not|timed out"), ("nonsense", "not JSON")],
 )
 async def test_what_it_cannot_understand_is_an_error(bmc: Bmc, mode: str, words: str) -> None:
     bmc.mode = mode

@@ -23,7 +23,8 @@ pytestmark = [
 ]
 CONSENT = "  formatConsent: first-build\n"
 BLANK = (
-    "data is blank, and nobody consented to make a file system; next: add formatConsent: WORD to "
+    "data is blank, and formatConsent is not set to create a file system; "
+    "next: add formatConsent: WORD to "
     "resource/data and apply"
 )
 

@@ -223,7 +223,7 @@ def test_a_silent_peer_costs_one_timeout(tmp_path: Path) -> None:
         finally:
             os.kill(b.process.pid, 18)
         log = (Path(a.settings.directory) / "engine.log").read_text()
-        assert re.search(r"mirror_peer_lost reason='the other side is silent", log)
+        assert re.search(r"mirror_peer_lost reason='the other side has not responded", log)
         a.wait(stage="both")
 
 
@@ -235,4 +235,4 @@ def test_a_short_timeout_separates_no_idle_sides(tmp_path: Path) -> None:
         a.wait(stage="both")
         told = Path(a.settings.directory) / "engine.log"
         time.sleep(4.0)  # idle for several times the time-out
-        assert "silent" not in told.read_text()
+        assert "has not responded" not in told.read_text()

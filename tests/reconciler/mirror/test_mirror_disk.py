@@ -133,7 +133,8 @@ async def test_a_consent_that_is_given_later_counts_while_the_disk_is_blank(
 ) -> None:
     host.volumes.blank = True
     text = (
-        "data is blank, and nobody consented to make a file system; next: add formatConsent: WORD "
+        "data is blank, and formatConsent is not set to create a file system; "
+        "next: add formatConsent: WORD "
         "to resource/data and apply"
     )
     for epoch in (5, 6):

@@ -262,7 +262,7 @@ async def test_a_used_consent_makes_no_second_file_system(host: MemoryHost) -> N
 async def test_one_that_was_added_is_made_with_a_new_consent(host: MemoryHost) -> None:
     await stopped(host)
     added = host.volumes.made.pop(0)
-    with pytest.raises(ResourceError, match="volume other is blank, and nobody consented"):
+    with pytest.raises(ResourceError, match="volume other is blank, and formatConsent is not set"):
         await driver_with(host).activate(permit(6))
     again = driver_with(host, "more")
     await again.activate(permit(7))

@@ -105,7 +105,7 @@ def test_ready_paths_are_counted() -> None:
 
 async def test_a_disk_without_scsi_says_nothing(probes: LinuxProbes, loop: str) -> None:
     found = await run(probes, action="ready", path=loop, minimum=1)
-    assert (found.healthy, "no SCSI commands" in found.reason) == (None, True)
+    assert (found.healthy, "does not accept SCSI commands" in found.reason) == (None, True)
 
 
 @pytest.mark.parametrize("model", [Disk, DiskTur])

@@ -51,7 +51,7 @@ async def timed_out(probes: LinuxProbes, script: str, pids: Path, count: int) ->
         sample = await run(probes, "sh", "-c", script, timeout_s=seconds)
         assert sample.healthy is False
         # On a starved machine, the probe's outer timeout comes before the holder's answer.
-        has_answered = f"no end within {seconds:g} s" in sample.reason
+        has_answered = f"did not finish within {seconds:g} s" in sample.reason
         if has_answered and len(found := numbers(pids)) == count:
             return found
     pytest.fail(f"the script was never timed out with its processes: {sample.reason}")
@@ -192,7 +192,7 @@ async def test_status_and_body_decide(probes: LinuxProbes) -> None:
         assert (await ask(probes, url, body="is well")).healthy
         wrong = await ask(probes, url, body="is bad")
         assert wrong.healthy is False
-        assert "does not hold 'is bad'" in wrong.reason
+        assert "does not contain 'is bad'" in wrong.reason
     async with serving(answer_of("503 Busy", b"queue full")) as url:
         busy = await ask(probes, url)
         assert (busy.healthy, busy.reason, busy.output) == (False, "status 503 Busy", "queue full")

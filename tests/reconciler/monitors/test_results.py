@@ -34,7 +34,7 @@ HTTP = {"type": "http", "url": "http://127.0.0.1/"}
         ({"type": "pop3", **LOGIN, "user": "u\r\nDELE 1"}, "one line"),
         ({"type": "imap", "user": "u"}, "needs a password"),
         ({"type": "ftp", "write": True}, "need a user"),
-        ({"type": "dns", "name": "a", "expect": ["www"]}, "no value of a record A"),
+        ({"type": "dns", "name": "a", "expect": ["www"]}, "not a valid value for record type A"),
         (HTTP | {"headers": {"Authorization": "x"}}, "specs are not secret"),
         (HTTP | {"headers": {"A": "b\r\nC: d"}}, "one line"),
         (HTTP | {"body": "x"}, "needs method: POST"),

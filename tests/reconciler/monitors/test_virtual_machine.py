@@ -34,7 +34,7 @@ async def test_only_a_sign_of_life_shows_that_a_guest_hangs() -> None:
     assert (await monitor("none").sample(where)).healthy
     for sign, what in (("guest-agent", "the guest agent"), ("heartbeat", "the guest's heartbeat")):
         found = await monitor(sign, timeout="100ms").sample(where)
-        assert (found.healthy, found.reason) == (False, f"no sign of {what} within 0.1 s")
+        assert (found.healthy, found.reason) == (False, f"no response from {what} within 0.1 s")
 
 
 async def test_a_paused_or_ended_machine_is_not_healthy() -> None:
@@ -47,5 +47,5 @@ async def test_a_paused_or_ended_machine_is_not_healthy() -> None:
 
 async def test_another_resource_says_nothing() -> None:
     where, _ = await site()
-    with pytest.raises(ProbeUnavailable, match="web is no virtual-machine"):
+    with pytest.raises(ProbeUnavailable, match="web is not a virtual-machine"):
         await monitor(resource="web").sample(where)

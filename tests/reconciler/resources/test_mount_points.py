@@ -68,10 +68,10 @@ async def test_other_mounts_of_the_mirror_go_too_at_a_stop() -> None:
     ["/", "//", "/etc", "/usr/", "/dev/data", "/proc/1", "/var/lib/clusterctl", "/run", "/sys/x"],
 )
 def test_a_file_system_does_not_hide_the_systems_own(path: str) -> None:
-    with pytest.raises(ValueError, match="is the system's own"):
+    with pytest.raises(ValueError, match="is a system directory"):
         SharedDisk.model_validate({**SHARED, "mountPoint": path})
     spec = {"group": "web", "file": "/x", "size": "16MiB", "mountPoint": path}
-    with pytest.raises(ValueError, match="is the system's own"):
+    with pytest.raises(ValueError, match="is a system directory"):
         MirrorDisk.model_validate(spec)
 
 

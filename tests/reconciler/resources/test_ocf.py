@@ -148,7 +148,7 @@ async def test_the_next_agent_of_the_cluster_adopts_it_and_asks_later(
 
 
 def test_one_monitor_that_takes_too_long_is_no_failure() -> None:
-    late = Sample(False, "no end within 20 s")
+    late = Sample(False, "did not finish within 20 s")
     first = heard_of(late, 1, None)
     second = heard_of(late, 1, first)
     assert (first.runs, second.runs) == (True, False)

@@ -249,7 +249,9 @@ async def test_a_claim_that_cannot_be_read_is_not_nothing() -> None:
 async def test_a_blank_disk_is_formatted_once_and_only_with_consent() -> None:
     host = MemoryHost()
     host.volumes.blank = True
-    with pytest.raises(ResourceError, match="data is blank, and nobody consented to make a file"):
+    with pytest.raises(
+        ResourceError, match="data is blank, and formatConsent is not set to create a file"
+    ):
         await driver_of(disk(), host).activate(permit(1))
     assert host.volumes.made == []
     driver = driver_of(disk(formatConsent="yes"), host)

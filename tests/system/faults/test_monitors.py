@@ -70,8 +70,8 @@ def test_a_service_that_hangs_is_restarted_and_then_moved(watched: ClusterUnderT
 @pytest.mark.parametrize(
     ("name", "command", "reason"),
     [
-        ("hangs", "trap '' TERM; sleep 4242.5; sleep 4242.5", "no end within 1 s"),
-        ("forks", "for i in 1 2 3 4; do setsid sleep 4242.5 & done; sleep 4242.5", "no end"),
+        ("hangs", "trap '' TERM; sleep 4242.5; sleep 4242.5", "did not finish within 1 s"),
+        ("forks", "for i in 1 2 3 4; do setsid sleep 4242.5 & done; sleep 4242.5", "not finish"),
         ("floods", "while :; do echo flood flood flood; done", "wrote more than"),
     ],
 )

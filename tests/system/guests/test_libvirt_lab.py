@@ -82,7 +82,7 @@ def test_it_outlives_a_daemon_that_hangs_and_its_agent(lab: LabUnderTest) -> Non
     before = qemu(lab, "n1")
     signal = ("systemctl", "kill", "--kill-who=main", "libvirtd", "--signal")
     lab.output("n1", *signal, "STOP")
-    until_said("its QEMU runs on; libvirt does not answer")
+    until_said("its QEMU is still running; libvirt does not answer")
     lab.output("n1", *signal, "KILL")
     until_on(mail="n1")
     started = len(events("group_online"))

@@ -100,7 +100,10 @@ async def test_its_guest_gives_signs_of_life_until_it_hangs(machines: Machines) 
     await asyncio.sleep(5)
     await machines.sample(driver, "heartbeat")
     found = await machines.sample(driver, "heartbeat", "1s")
-    assert (found.healthy, found.reason) == (False, "no sign of the guest's heartbeat within 1 s")
+    assert (found.healthy, found.reason) == (
+        False,
+        "no response from the guest's heartbeat within 1 s",
+    )
     await machines.host.virtual_machines.ask("mail", "stop")
     found = await machines.sample(driver, "guest-agent", "1s")
     assert (found.healthy, found.reason) == (False, "the machine is paused")

@@ -179,7 +179,7 @@ async def test_an_agent_that_others_may_write_is_not_run(build: Build, tmp_path:
 async def test_an_agent_without_metadata_is_refused(build: Build, tmp_path: Path) -> None:
     """Such as a program that answers 0 to everything."""
     driver = build("meta() { :; }")
-    with pytest.raises(ResourceError, match="does not describe itself: it printed nothing"):
+    with pytest.raises(ResourceError, match="returns no valid metadata: it printed nothing"):
         await driver.activate(permit())
     assert set((tmp_path / "calls").read_text().split()) == {"meta-data"}
 

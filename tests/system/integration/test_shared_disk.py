@@ -243,7 +243,7 @@ async def test_a_device_without_scsi_can_not_be_reserved(
     tmp_path: Path, device: str, host: LinuxHost
 ) -> None:
     driver = driver_of(resource(tmp_path, device, reservation="scsi"), host)
-    with pytest.raises(ResourceError, match=r"takes no SCSI commands.*reservation: none"):
+    with pytest.raises(ResourceError, match=r"does not accept SCSI commands.*reservation: none"):
         await driver.activate(permit())
     await driver.deactivate(1)
     assert not is_mounted(tmp_path / "mnt")

@@ -206,7 +206,7 @@ class Node:
         """Connect to the other node. The first message has the other node's state."""
         assert self.primary is not None
         if target.primary is not None:
-            self.primary.refused("it serves itself", target.header().floor)
+            self.primary.refused("it is a primary itself", target.header().floor)
             return None
         assert target.disk is not None
         try:
