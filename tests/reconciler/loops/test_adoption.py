@@ -14,6 +14,7 @@ from reconciler.decide.actions import LocalWant, Want
 from reconciler.decide.records import Cause, Phase
 from reconciler.loops.agent_loops import AgentLoops, AgentPorts
 from reconciler.loops.group_runner import GroupRunner
+from reconciler.loops.readiness import StartChecks
 from reconciler.loops.state import AgentState
 from reconciler.ports.driver import ResourceState
 from specs.resource import Resource
@@ -76,7 +77,7 @@ async def test_an_unreadable_remembered_resource_is_held_to_be_stopped_and_stops
         make_driver=lambda _: GatedDriver(),
         read_resource=read,
         follow=unused,
-        start_checks=unused,
+        start_checks=StartChecks(check=unused, stamps=unused),
         store_failover=unused,
         power=unused,
         prober=unused,

@@ -30,6 +30,7 @@ def loop(events: Recorder) -> FenceLoop:
     state: Any = SimpleNamespace(
         specs=Scene().snapshot().specs,
         store=Store(),
+        store_members=(),
         events=events,
         clock=SimpleNamespace(sleep=sleep, now=lambda: 1.0),
         jitter=lambda s: s,
