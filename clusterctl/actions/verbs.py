@@ -60,6 +60,8 @@ class Verb:
     """Performs an action that needs no coordinator."""
     writes: Callable[[Keys], str] | None = lambda keys: keys.operations
     """The prefix of the key that it writes; None if it acts outside the store."""
+    supported: Callable[[Call], None] = lambda _: None
+    """Raises `Failure` if an agent is too old for the action. Then there is no plan either."""
     guard: Callable[[Call], None] = lambda _: None
     """Raises `Failure` if the action must be refused now."""
     plan: Callable[[Call], Awaitable[ActionPlan]] | None = None
@@ -75,9 +77,14 @@ async def _plan_cancel(_call: Call) -> ActionPlan:
     return ActionPlan(notes=("the operation ends, unless something was done for it",))
 
 
-def _guard_drain(call: Call) -> None:
+def _supports_drain(call: Call) -> None:
     if call.action.seconds or call.action.move_back:
         require_new_agents(call.cluster.records, "--for and --move-back")
+
+
+def _supports_pause(call: Call) -> None:
+    if call.action.seconds:
+        require_new_agents(call.cluster.records, "a pause")
 
 
 async def _plan_pause(call: Call) -> ActionPlan:
@@ -203,13 +210,16 @@ VERBS: Mapping[str, Verb] = {
     "stop": Verb(("group", "resource"), ("preempt",), OperationKind.STOP),
     "clear": Verb(("group", "server"), kind=OperationKind.CLEAR),
     "cancel": Verb(("operation",), kind=OperationKind.CANCEL, plan=_plan_cancel),
-    "drain": Verb(("server",), ("seconds", "moveBack"), OperationKind.DRAIN, guard=_guard_drain),
-    "undrain": Verb(("server",), ("moveBack",), OperationKind.UNDRAIN, guard=_guard_drain),
+    "drain": Verb(
+        ("server",), ("seconds", "moveBack"), OperationKind.DRAIN, supported=_supports_drain
+    ),
+    "undrain": Verb(("server",), ("moveBack",), OperationKind.UNDRAIN, supported=_supports_drain),
     "pause": Verb(
         pauses.TARGETS,
         ("seconds", "force"),
         run=_pause,
         writes=lambda keys: keys.pause(""),
+        supported=_supports_pause,
         plan=_plan_pause,
     ),
     "resume": Verb(
@@ -345,7 +355,9 @@ def named_objects(action: Action, cluster: ClusterState) -> list[Ref]:
 
 def check(call: Call) -> None:
     """Raise `Failure` if the action must be refused in the present state of the cluster."""
-    VERBS[call.action.verb].guard(call)
+    verb = VERBS[call.action.verb]
+    verb.supported(call)
+    verb.guard(call)
 
 
 def operation_fields(call: Call) -> dict[str, Any]:

@@ -96,7 +96,9 @@ async def _authorised(visit: Visit, action: Action) -> Call:
     for ref in named_objects(action, seen):
         require_object(seen, ref)
     visit.require(*_right(action, cluster))
-    return Call(action, connection, lambda: visit.types, cluster)
+    call = Call(action, connection, lambda: visit.types, cluster)
+    VERBS[action.verb].supported(call)
+    return call
 
 
 async def _plan(visit: Visit, call: Call) -> ActionPlan:
