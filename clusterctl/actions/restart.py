@@ -17,7 +17,10 @@ from clusterctl.views.cluster_state import ClusterState, read_cluster_state
 from clusterctl.views.readiness import unready
 from reconciler.decide.effective_specs import specs_of
 from reconciler.decide.ownership.placement import Placing, candidates
+from reconciler.decide.ownership.waits import wait_to_start, wait_to_stop
 from reconciler.decide.records import Operation, OperationKind, OperationPhase, Wanted
+from reconciler.decide.snapshot import Snapshot
+from reconciler.loops.start_order import wanted
 from reconciler.ports.store import StoreError
 from specs.catalogue import TypeCatalogue
 from specs.spec_set import KINDS
@@ -39,7 +42,7 @@ async def restart(
     if ref.kind not in ("Group", "Resource"):
         raise UsageError(f"restart takes group/NAME or resource/NAME, not {ref.short}")
     await require(connection, ref)
-    owner = _restartable_on(await read_cluster_state(connection, KINDS, types), ref)
+    owner = _restartable_on(await read_cluster_state(connection, KINDS, types), ref, preempt)
     start = f"clusterctl start {ref.short}"
 
     async def step(kind: OperationKind, state: str, to: str | None = None) -> Operation:
@@ -70,7 +73,7 @@ async def restart(
     return started
 
 
-def _restartable_on(cluster: ClusterState, ref: Ref) -> str:
+def _restartable_on(cluster: ClusterState, ref: Ref, preempt: bool) -> str:
     """Return the server that runs the target. Raises `Failure` (5) if it does not run, or if that
     server could not start it again."""
     records, group = cluster.records, ref.name
@@ -80,11 +83,13 @@ def _restartable_on(cluster: ClusterState, ref: Ref) -> str:
     if owned is None or owned.owner is None or owned.wanted is Wanted.OFFLINE:
         text = f"refused: group/{group} is not running"
         raise Failure(text, ExitCode.REFUSED, f"clusterctl start group/{group}")
-    if ref.kind == "Resource" and ref.name in owned.stopped_resources:
-        text = f"refused: {ref.short} is not running"
-        raise Failure(text, ExitCode.REFUSED, f"clusterctl start {ref.short}")
-    obstacles = [text for one in unready(group, records) if one.runs_there for text in one.texts]
     specs = specs_of(cluster.specs, 0) if cluster.specs is not None else None
+    if ref.kind == "Resource" and specs is not None:
+        for stopped in sorted(owned.stopped_resources, key=lambda name: name != ref.name):
+            if ref.name not in wanted(specs.resources_of(group), [stopped]):
+                text = f"refused: {ref.short} is not running"
+                raise Failure(text, ExitCode.REFUSED, f"clusterctl start resource/{stopped}")
+    obstacles = [text for one in unready(group, records) if one.runs_there for text in one.texts]
     snapshot = coordinators_view(records, specs, cluster.wall) if specs is not None else None
     if snapshot is None:
         obstacles.append("no agent is connected")
@@ -93,10 +98,26 @@ def _restartable_on(cluster: ClusterState, ref: Ref) -> str:
     elif ref.kind == "Group" and group in snapshot.specs.groups:
         found = candidates(snapshot, group, Placing(previous=owned.owner, by_operator=True))
         obstacles += [one.reason for one in found if one.server == owned.owner and not one.eligible]
+        if not (obstacles or preempt):
+            _refuse_waiting(snapshot, group)
     if obstacles:
         text = f"refused: {owned.owner} could not start {ref.short} again ({'; '.join(obstacles)})"
         raise Failure(text, ExitCode.REFUSED, f"clusterctl describe group/{group}")
     return owned.owner
+
+
+def _refuse_waiting(snapshot: Snapshot, group: str) -> None:
+    """Raise `Failure` (5) if a step would wait for another group.
+
+    That wait can outlast the command, and the group would then be left stopped.
+    """
+    for wait, state in (
+        (wait_to_stop(snapshot, group, snapshot.wall), "to stop"),
+        (wait_to_start(snapshot, group, snapshot.wall), "to be online"),
+    ):
+        if wait is not None:
+            text = f"refused: restarting group/{group} would wait for group/{wait.first} {state}"
+            raise Failure(text, ExitCode.REFUSED, f"clusterctl restart group/{group} --preempt")
 
 
 def _failure(operation: Operation, state: str) -> Failure:

@@ -2,7 +2,7 @@
 
 import pytest
 
-from reconciler.decide.records import Cordon, Ownership
+from reconciler.decide.records import Cordon, GroupStatus, Ownership, Phase
 from reconciler.decide.records.readiness import Lack, LackCode, ServerReadiness
 from tests.support.cli.fixtures import KEYS, FakeCluster
 
@@ -81,3 +81,34 @@ def test_an_interruption_names_the_state(cluster: FakeCluster, step: int, state:
     assert result.code == 130
     assert state in result.err
     assert result.err.endswith("next: clusterctl start group/web\n")
+
+
+@pytest.mark.parametrize(("relation", "owner"), [("after", None), ("stopAfter", "n2")])
+def test_it_is_refused_if_it_would_wait_for_another_group(
+    cluster: FakeCluster, relation: str, owner: str | None
+) -> None:
+    group = "apiVersion: clusterctl/v1\nkind: Group\nmetadata: {name: %s}\nspec: {%s}\n"
+    web = group % ("web", f"servers: [n1, n2], {relation}: [{{group: db}}]")
+    path = cluster.online().file("two.yaml", f"{group % ('db', 'servers: [n2]')}---\n{web}")
+    assert cluster.run("apply", "-f", path, "--yes").code == 0
+    cluster.put(KEYS.group("db"), Ownership(group="db", epoch=1, owner=owner, boot_id="boot-n2"))
+    cluster.answers |= {"stop": (True, "stopped"), "start": (True, "online on n1")}
+    result = cluster.run("restart", "web")
+    assert (result.code, cluster.operations()) == (5, [])
+    assert "group/db" in result.err
+    assert cluster.run("restart", "web", "--preempt").code == 0
+    other = None if owner else "n2"
+    cluster.put(KEYS.group("db"), Ownership(group="db", epoch=1, owner=other, boot_id="boot-n2"))
+    report = GroupStatus(group="db", server="n2", epoch=1, phase=Phase.ONLINE)
+    cluster.put(KEYS.group_status("n2", "db"), report)
+    assert cluster.run("restart", "web").code == 0
+
+
+def test_a_resource_that_needs_a_stopped_one_is_not_running(cluster: FakeCluster) -> None:
+    cluster.online().answers |= {"stop": (True, "stopped"), "start": (True, "active")}
+    assert cluster.run("set", "web-server", "dependsOn=[web-ip]", "--yes").code == 0
+    owned = Ownership(group="web", epoch=3, owner="n1", stopped_resources=("web-ip",))
+    cluster.put(KEYS.group("web"), owned)
+    result = cluster.run("restart", "web-server")
+    assert (result.code, cluster.operations()) == (5, [])
+    assert "resource/web-server is not running" in result.err
