@@ -10,6 +10,7 @@ from clusterctl.views.maintenance import pause_for
 def refuse_removals(change: Change) -> None:
     """Raise `Failure` (5) if something would outlive its spec."""
     proposal, records = change.proposal, change.records
+    _refuse_unknown_owners(change)
     stops = stops_needed(proposal, records)
     try:
         guard_removals(proposal, records, stopping=change.stop)
@@ -23,3 +24,14 @@ def refuse_removals(change: Change) -> None:
         if pause := pause_for(records, f"group/{group}"):
             text = f"refused: {short(ref)} would have to stop, but {pause.target} is paused"
             raise Failure(text, ExitCode.REFUSED, f"clusterctl resume {pause.target}")
+
+
+def _refuse_unknown_owners(change: Change) -> None:
+    """Raise `Failure` (5) if the record that says where an object runs cannot be read."""
+    old, leaving = change.proposal.old, change.proposal.leaving
+    groups = {ref.name for ref in leaving if ref.kind == "Group"}
+    groups |= {old.resources[ref.name].spec.group for ref in leaving if ref.kind == "Resource"}
+    for group in sorted(groups):
+        if change.connection.keys.group(group) in change.records.unreadable:
+            text = f"refused: group/{group} may be running: this version cannot read its record"
+            raise Failure(text, ExitCode.REFUSED, "clusterctl status")

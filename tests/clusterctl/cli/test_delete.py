@@ -64,3 +64,15 @@ def test_cascade_leaves_objects_of_another_source_alone(cluster: FakeCluster) ->
     result = cluster.run("delete", "web", "--cascade", "--yes")
     assert (result.code, len(names(cluster))) == (4, 4)
     assert "different sources" in result.err
+
+
+@pytest.mark.parametrize("line", ["web --cascade", "web-server"])
+def test_a_group_with_an_unreadable_record_may_be_running(cluster: FakeCluster, line: str) -> None:
+    cluster.online().put(KEYS.group("web"), b"{")
+    result = cluster.run("delete", *line.split(), "--yes")
+    assert (result.code, len(names(cluster))) == (5, 3)
+    assert "group/web may be running" in result.err
+
+
+def test_a_file_without_objects_is_a_usage_error(cluster: FakeCluster) -> None:
+    assert cluster.applied().run("delete", "-f", cluster.file("none.yaml", "# none\n")).code == 2
