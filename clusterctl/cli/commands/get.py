@@ -17,6 +17,7 @@ from clusterctl.cli.lookup import stored_names
 from clusterctl.cli.spec_files import RevisionNumber, joined
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
+from clusterctl.client.failure import Failure, UsageError, explained
 from clusterctl.client.objects import (
     KINDS,
     NoKind,
@@ -30,6 +31,9 @@ from clusterctl.render.rows import NEEDS, document, headers, row
 from clusterctl.text.table import table
 from clusterctl.views.cluster_state import ClusterState, follow, parse_kinds, read_cluster_state
 from clusterctl.views.stored import StoredRecords
+from reconciler.ports.store import StoreError
+from reconciler.spec_revisions import RepositoryError
+from specs.errors import SpecError
 
 if TYPE_CHECKING:
     from reconciler.repository import StoredSet
@@ -100,7 +104,12 @@ def _selected(cli: CliContext, words: tuple[str, ...]) -> dict[str, frozenset[st
     except NoKind as no_kind:
         if "/" in words[0] or no_kind.word != words[0]:
             raise
-        stored = stored_names(cli)
+        try:
+            stored = stored_names(cli)
+        except (Failure, SpecError, StoreError, RepositoryError, OSError) as error:
+            cause = explained(error) or error
+            text = f"{no_kind.message}\nit could not be looked up as a name either: {cause}"
+            raise UsageError(text) from error
         if all(ref.name != no_kind.word for ref in refs_of(stored)):
             raise
     return parse_selection(tuple(find_ref(word, stored).short for word in words))

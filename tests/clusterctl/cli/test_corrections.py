@@ -1,5 +1,6 @@
 """A command line that is nearly right is answered with the one that was meant."""
 
+from reconciler.ports.store import Unavailable
 from tests.support.cli.fixtures import KEYS, FakeCluster
 
 
@@ -18,3 +19,11 @@ def test_the_line_that_was_meant_is_shown_and_not_run(cluster: FakeCluster) -> N
         result = cluster.run(*typed.split())
         assert (result.code, result.err.splitlines()[-1]) == (2, f"next: clusterctl {meant}")
     assert cluster.records(KEYS.root) == before
+
+
+def test_an_unknown_kind_is_a_usage_error_without_a_store(cluster: FakeCluster) -> None:
+    cluster.store_errors.append(Unavailable("no member answers"))
+    result = cluster.run("get", "grups")
+    assert result.code == 2
+    assert "no such kind: grups" in result.err
+    assert "no member answers" in result.err
