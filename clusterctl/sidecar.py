@@ -23,7 +23,7 @@ from reconciler.sidecar_messages import LINE_LIMIT, Outlook, Setup
 ANSWER_S = 1.0
 ALIVE_EVERY_S = 10.0
 STORE_S = 3.0
-MOST_UNANSWERED = 1000
+MAX_UNANSWERED = 1000
 _INHERITED = "CLUSTERCTL_INHERITED_SOCKETS"
 
 
@@ -70,7 +70,7 @@ class AgentLink:
         answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
         if self.is_gone:
             answer.set_result(None)
-        elif len(self._asked) < MOST_UNANSWERED:
+        elif len(self._asked) < MAX_UNANSWERED:
             self._asked.append(answer)
             self._writer.write(json_lines.encode({"ask": what, **details}))
         return answer

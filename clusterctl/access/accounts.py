@@ -1,4 +1,4 @@
-"""Creates, changes and recognises users, and the tokens of programs."""
+"""Creates, changes and authenticates users and API tokens."""
 
 import asyncio
 import hmac
@@ -27,23 +27,23 @@ from specs.errors import nearest
 from specs.scalars import Name
 
 NAME = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.@+-]{0,127}")
-SHORTEST_PASSWORD, LONGEST_PASSWORD = 12, 500
-MOST_ACCOUNTS = 1000
+MIN_PASSWORD_LENGTH, MAX_PASSWORD_LENGTH = 12, 500
+MAX_ACCOUNTS = 1000
 DAY_S = 86400
 _PREFIX = "cctl_"
 
 HASHER = PasswordHasher(time_cost=2, memory_cost=32 * 1024, parallelism=1)
 _HASHING = ThreadPoolExecutor(1)
-"""One hash at a time: a crowd at the login must not take the memory of the services."""
+"""Allows one password hash at a time, so that many logins cannot exhaust the server's memory."""
 
 AccountName = Annotated[str, Field(json_schema_extra={"pattern": f"^{NAME.pattern}$"})]
-Password = Annotated[str, StringConstraints(max_length=LONGEST_PASSWORD)]
+Password = Annotated[str, StringConstraints(max_length=MAX_PASSWORD_LENGTH)]
 Groups = Annotated[tuple[Name, ...], Field(max_length=200)]
 Login = Literal["password", "pam", "oidc", "certificate"]
 
 
 class Account(Model, extra="ignore"):
-    """A user or a token. With `groups` the role holds for these only."""
+    """A user or a token. With `groups`, the role applies only to those groups."""
 
     name: str
     role: Role
@@ -64,7 +64,7 @@ class NewUser(Model):
 
 
 class UserChange(Model):
-    """What is left out stays. A new password ends the user's sessions."""
+    """A change to a user. Omitted fields are kept. A new password ends the user's sessions."""
 
     role: Role | None = None
     groups: Groups | None = None
@@ -114,7 +114,7 @@ async def find_user(vault: Vault, name: str, *, or_old: bool = False) -> StoredA
 
 
 async def bind_subject(vault: Vault, user: StoredAccount, subject: str) -> None:
-    """Tie an account to who first logs in to it: a provider may give a name to somebody else."""
+    """Bind an account to the first identity that logs in; a provider may reassign user names."""
     name = user.account.name
 
     def bound(old: StoredAccount | None) -> StoredAccount:
@@ -151,7 +151,7 @@ async def hash_of(vault: Vault, name: str, user: StoredAccount | None) -> str:
 
 
 async def hide_passwords(vault: Vault) -> None:
-    """Move all hashes out of the accounts, which agents can read. Sessions go on."""
+    """Move all hashes out of the accounts, which agents can read. Sessions continue."""
     for key, user in (await vault.all(vault.key("users"), StoredAccount)).items():
         if user.secret_hash:
 
@@ -171,7 +171,7 @@ def _password(vault: Vault, name: str, nonce: str, hashed: str) -> Put:
 
 
 async def matches(hashed: str, password: str) -> bool:
-    """Check a password. Without a hash that takes as long, so that names stay secret."""
+    """Check a password. It takes equally long without a hash, so timing reveals no user names."""
 
     def check() -> bool:
         if not hashed:
@@ -191,7 +191,7 @@ def sessions_of(vault: Vault, name: str) -> str:
 
 
 class Accounts:
-    """The users and tokens, changed in the name of the auditor's caller."""
+    """Manages users and tokens on behalf of the auditor's caller."""
 
     def __init__(self, auditor: Auditor) -> None:
         self._auditor, self._vault = auditor, auditor.vault
@@ -273,7 +273,7 @@ class Accounts:
         return account
 
     async def end_sessions(self, name: str) -> int:
-        """End the sessions of a person, who may have no account, and return their number."""
+        """End the sessions of an operator, who may have no account, and return their number."""
         prefix = sessions_of(self._vault, name)
         count = len(await self._vault.all(prefix, Kept))
         entry = await self._auditor.entry("logout", f"user/{name}")
@@ -312,8 +312,8 @@ class Accounts:
         self, kind: str, account: Account, record: StoredAccount | Put, *along: Put
     ) -> None:
         look = f"clusterctl {kind} list"
-        if len(await self.all(f"{kind}s")) >= MOST_ACCOUNTS:
-            raise Failure(f"the limit of {MOST_ACCOUNTS} is reached", ExitCode.REFUSED, look)
+        if len(await self.all(f"{kind}s")) >= MAX_ACCOUNTS:
+            raise Failure(f"the limit of {MAX_ACCOUNTS} is reached", ExitCode.REFUSED, look)
 
         def created(old: StoredAccount | None) -> StoredAccount | Put:
             if old is not None:
@@ -327,7 +327,11 @@ class Accounts:
         )
 
     def _no_draft(self, account: Account) -> Delete:
-        """A draft holds texts of specs, and goes by name: it must not pass to lesser rights."""
+        """Delete the user's draft.
+
+        It holds spec texts and is keyed by user name, so it must not pass to an account with fewer
+        rights.
+        """
         name = StoredAccount(account=account).caller.name
         return Delete(self._vault.key("drafts", digest(name)), prefix=True)
 
@@ -343,8 +347,8 @@ async def _hashed(account: Account, password: str) -> str:
     if account.login is not Method.PASSWORD:
         text = f"{account.name} logs in by {account.login}, so the cluster keeps no password"
         raise Failure(text, ExitCode.USAGE)
-    if len(password) < SHORTEST_PASSWORD:
-        raise Failure(f"a password has at least {SHORTEST_PASSWORD} characters", ExitCode.USAGE)
+    if len(password) < MIN_PASSWORD_LENGTH:
+        raise Failure(f"a password has at least {MIN_PASSWORD_LENGTH} characters", ExitCode.USAGE)
     return await asyncio.get_running_loop().run_in_executor(_HASHING, HASHER.hash, password)
 
 

@@ -13,10 +13,10 @@ from specs.document import Model
 
 Kind = Literal["change", "login", "refusal"]
 MOST: dict[Kind, int] = {"change": 10_000, "login": 2000, "refusal": 2000}
-"""Each kind has its own room, so that no stranger can push a change out by failing to log in."""
+"""Separate limits for each kind of entry, so that failed logins cannot evict recorded changes."""
 
 TRIM_EVERY = 100
-LONGEST_TEXT = 500
+MAX_TEXT_LENGTH = 500
 
 
 class AuditEntry(Model, extra="ignore"):
@@ -55,13 +55,13 @@ class Auditor:
         entry = AuditEntry(
             at=iso(self.vault.connection.clock.wall()) or "",
             kind=kind,
-            who=self.caller.name[:LONGEST_TEXT],
+            who=self.caller.name[:MAX_TEXT_LENGTH],
             method=self.caller.method,
             client=self.client,
             server=self.server,
-            action=action[:LONGEST_TEXT],
-            target=target[:LONGEST_TEXT],
-            detail=detail[:LONGEST_TEXT],
+            action=action[:MAX_TEXT_LENGTH],
+            target=target[:MAX_TEXT_LENGTH],
+            detail=detail[:MAX_TEXT_LENGTH],
         )
         key = self.vault.key("audit", kind, secrets.token_hex(10))
         return Put(key, _Stored(entry=entry).to_bytes())
@@ -69,7 +69,7 @@ class Auditor:
     async def note(
         self, action: str, target: str = "", detail: str = "", kind: Kind = "change"
     ) -> None:
-        """Write an entry by itself: into the store, or else into this server's log."""
+        """Write a standalone entry to the store, or to this server's log if that fails."""
         put = await self.entry(action, target, detail, kind)
         try:
             await self.vault.write(put)

@@ -1,11 +1,11 @@
-"""Says to which servers a browser may be sent with a link or a ticket. Pure."""
+"""Determines the servers to which a browser may be sent with a link or a ticket. Pure."""
 
 from clusterctl.views.cluster_state import ClusterState
 from specs.listener import ListenerSpec
 
 
 def consoles_of(cluster: ClusterState, name: str, spec: ListenerSpec) -> dict[str, str]:
-    """Return a Listener's URL on each server that has opened it, dead or alive.
+    """Return a Listener's URL on each server that has opened it, even if it is down now.
 
     The URLs come from the specs: an agent's key is enough to write any URL into a status.
     """

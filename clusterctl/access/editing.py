@@ -26,10 +26,10 @@ _WIDER_FIELDS = {
     "Monitor ping": "type target activeWith addresses need",
     "Monitor address": "type target activeWith resource address",
 }
-"""These reach other groups or the network, so they are for editors of the whole cluster."""
+"""Fields that affect other groups or the network; only cluster-wide editors may change them."""
 
 _ONLY_RAISED = {"stopTimeout": "stop_timeout", "deactivationRetries": "deactivation_retries"}
-"""A stop that fails resets its server, with everybody's groups on it."""
+"""Fields that may only be raised: a failed stop resets the server, with all groups on it."""
 _SPARES_THE_SERVER = ("none", "stop-group")
 
 
@@ -60,7 +60,7 @@ def check_changes(caller: Caller, proposal: Proposal) -> None:
 
 
 def check_given(caller: Caller, given: SpecSet, old: SpecSet) -> None:
-    """Refuse objects of other groups even if unchanged: "no change" would confirm a guess."""
+    """Refuse objects of other groups even if unchanged: "no change" would reveal their content."""
     for specs in (old, old.merged(given, frozenset())):
         for ref in given.objects.keys() & specs.objects.keys():
             caller.require(Role.EDITOR, group_of(specs, short(ref)))
@@ -94,7 +94,7 @@ def _check_stop_limits(old: LoadedObject | None, new: LoadedObject) -> None:
 
 
 def _may_break_a_stop(ref: ObjectRef, old: SpecSet, new: SpecSet) -> bool:
-    """Return whether a stop could meet what nobody with a right to fence has set up.
+    """Return whether the change could make a stop fail in a way that no admin has approved.
 
     That is another order, a missing resource, a start that was cut short, or another server.
     """
@@ -114,7 +114,7 @@ def _may_break_a_stop(ref: ObjectRef, old: SpecSet, new: SpecSet) -> bool:
 
 
 def _with_server_actions(specs: SpecSet) -> set[str | None]:
-    """Return the groups whose failure, which an editor can provoke, may end their server."""
+    """Return the groups whose failure, which an editor can provoke, may take down their server."""
     actions: dict[str, str] = {
         f"group/{name}": one.spec.final_action for name, one in specs.groups.items()
     }

@@ -7,7 +7,7 @@ from clusterctl.access.vault import Kept, Vault, digest
 from clusterctl.client.failure import Failure
 from reconciler.ports.store import StoreError
 
-MOST_MARKS, MOST_USERS = 40, 2000
+MAX_MARKS, MAX_USERS = 40, 2000
 
 
 class Known(Kept):
@@ -34,12 +34,12 @@ async def marks_of(vault: Vault, name: str) -> tuple[str, ...]:
 
 
 async def remember(vault: Vault, name: str, mark: str) -> None:
-    """Add a mark after a login, which must not fail for it."""
+    """Remember a browser or address after a login. A failure here does not fail the login."""
 
     def with_mark(old: Known | None) -> Known:
         others = (one for one in (old.marks if old else ()) if one != mark)
-        return Known(marks=(*others, mark)[-MOST_MARKS:])
+        return Known(marks=(*others, mark)[-MAX_MARKS:])
 
     with suppress(StoreError, Failure):
         if not vault.is_silent and not await vault.change(known_key(vault, name), Known, with_mark):
-            await vault.trim(vault.key("known"), MOST_USERS)
+            await vault.trim(vault.key("known"), MAX_USERS)

@@ -1,4 +1,4 @@
-"""Limits how often somebody may do something. Each server counts for itself."""
+"""Provides rate limits. Each server counts independently."""
 
 import math
 from contextlib import ExitStack
@@ -7,7 +7,7 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from reconciler.ports.clock import Clock
 
-MOST_COUNTED = 10_000
+MAX_COUNTED = 10_000
 
 
 class TooOften(Failure):
@@ -31,7 +31,7 @@ class RateLimit:
             raise TooOften(math.ceil(wait_s))
         self._free_at.pop(name, None)
         self._free_at[name] = free_at + self._every_s
-        if len(self._free_at) > MOST_COUNTED:
+        if len(self._free_at) > MAX_COUNTED:
             del self._free_at[next(iter(self._free_at))]
 
     def give_back(self, name: str) -> None:

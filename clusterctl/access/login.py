@@ -8,7 +8,7 @@ from contextlib import suppress
 from weakref import WeakValueDictionary
 
 from clusterctl.access.accounts import (
-    LONGEST_PASSWORD,
+    MAX_PASSWORD_LENGTH,
     NAME,
     StoredAccount,
     find_user,
@@ -25,11 +25,14 @@ from clusterctl.client.failure import Failure
 from specs.login import LoginSpec, PamSpec
 
 PAM_S = 20.0
-MOST_AT_ONCE = 8
+MAX_CONCURRENT = 8
 
 
 class Passwords:
-    """The checks of one server. Guessing locks nobody out where they have logged in before."""
+    """Checks passwords on one server.
+
+    Failed guesses never lock users out of a browser or address that they have used before.
+    """
 
     def __init__(self, vault: Vault) -> None:
         self._vault, clock = vault, vault.connection.clock
@@ -37,7 +40,7 @@ class Passwords:
         self._by_client = RateLimit(clock, 20, 10.0)
         self._by_user = RateLimit(clock, 30, 10.0)
         self._by_browser = RateLimit(clock, 5, 60.0)
-        self._turns = asyncio.Semaphore(MOST_AT_ONCE)
+        self._turns = asyncio.Semaphore(MAX_CONCURRENT)
         self._queues = WeakValueDictionary[str, asyncio.Lock]()
 
     async def check(
@@ -55,7 +58,7 @@ class Passwords:
         return session
 
     async def _count(self, name: str, client: str, browser: str) -> dict[RateLimit, str]:
-        """Count one try, and return where. Raises `TooOften`."""
+        """Count one login attempt, and return the limits it was counted in. Raises `TooOften`."""
         of_address = {self._by_client: client, self._by_both: f"{name} {client}"}
         try:
             return take_all({**of_address, self._by_user: name})
@@ -68,7 +71,7 @@ class Passwords:
             raise
 
     async def _session(self, name: str, password: str, login: LoginSpec) -> Session | None:
-        if not name or not 0 < len(password) <= LONGEST_PASSWORD or "\0" in password:
+        if not name or not 0 < len(password) <= MAX_PASSWORD_LENGTH or "\0" in password:
             return None
         user = await find_user(self._vault, name, or_old=True)
         if login.pam is not None and (user is None or user.account.login is Method.PAM):

@@ -37,8 +37,11 @@ _ALGORITHMS = [f"{family}{bits}" for family in ("RS", "PS", "ES") for bits in (2
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """`is_fresh` means that the provider has just had the user prove it. `groups_problem` says why
-    the token has no groups, which matters only for a user without an account."""
+    """The identity in an ID token.
+
+    `is_fresh` means that the provider has just authenticated the user. `groups_problem` says why
+    the token has no groups, which matters only for a user without an account.
+    """
 
     name: str
     subject: str
@@ -133,7 +136,7 @@ class Flow:
 
     @asynccontextmanager
     async def _provider(self) -> AsyncIterator[tuple[httpx2.AsyncClient, Any]]:
-        """Yield a client, and what the provider says of itself."""
+        """Yield an HTTP client, and the provider's metadata."""
         issuer = self.spec.issuer
         try:
             trust = client_context(self.spec.ca_file)

@@ -1,4 +1,4 @@
-"""Takes what programs have printed out of records, for callers who may not see it. Pure.
+"""Removes program output from records, for callers who may not see it. Pure.
 
 Agents, older ones too, quote a failed program's last line inside a reason. It is cut off here.
 Whatever else has the form of a secret is removed as it is from reports.

@@ -1,4 +1,4 @@
-"""A pass stands for the key of a session in an address, and is worthless after half a minute.
+"""Defines passes: tokens that replace a session's key in a URL, and expire after 30 seconds.
 
 It is the key, masked by a digest of the time and of what the store knows of the whole secret. So
 every server can read it without a write, but the cookie is not enough to read or prolong it.

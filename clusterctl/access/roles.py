@@ -12,7 +12,7 @@ _RANKS = {role: rank for rank, role in enumerate(Role)}
 
 
 class Method(StrEnum):
-    """How a caller was recognised."""
+    """How a caller was authenticated."""
 
     PASSWORD = "password"  # noqa: S105
     PAM = "pam"
@@ -33,11 +33,11 @@ class Forbidden(Failure):
 
 
 class NotLoggedIn(Forbidden):
-    """The caller is not known, or no longer."""
+    """The caller is not authenticated, or the session has ended."""
 
 
 class PasswordNeeded(Forbidden):
-    """The caller may do this after proving once more who they are."""
+    """The caller must authenticate again before doing this."""
 
 
 class NotFound(Failure):
@@ -49,7 +49,7 @@ class NotFound(Failure):
 
 @dataclass(frozen=True, slots=True)
 class Caller:
-    """A person or a program. With `groups` the role holds for these only."""
+    """A user or a program. With `groups`, the role applies only to those groups."""
 
     name: str
     role: Role

@@ -1,4 +1,4 @@
-"""Begins, recognises, hands over and ends the sessions of browsers.
+"""Creates, authenticates, transfers and ends browser sessions.
 
 A cookie is `ID.SECRET`, and the store has only digests of secrets. A session that begins while the
 store takes no writes exists in this process alone, and can only read.
@@ -21,9 +21,9 @@ from specs.login import LoginSpec
 LINK_S = 600.0
 CONFIRMED_S = 300.0
 UNSTORED_S = 3600.0
-MOST_SESSIONS = 250
+MAX_SESSIONS = 250
 """For each user; a further login ends the oldest."""
-MOST_COOKIES = 16
+MAX_COOKIES = 16
 _COOKIE = re.compile(r"[0-9a-f]{32}\.[0-9a-f]{64}")
 _ENDED = "the session has ended; log in again"
 
@@ -52,17 +52,23 @@ class Session(Kept):
 
     def with_cookie(self, cookie: str) -> "Session":
         pairs = [*self.cookies.items(), (digest(cookie), digest(ticket_of(cookie)))]
-        return self.model_copy(update={"cookies": dict(pairs[-MOST_COOKIES:])})
+        return self.model_copy(update={"cookies": dict(pairs[-MAX_COOKIES:])})
 
 
 def authority_of(method: Method, login: LoginSpec) -> str:
-    """Name the PAM service or the provider. Its sessions count only where the same is trusted."""
+    """Return the PAM service or OIDC provider.
+
+    Its sessions are valid only on Listeners that trust the same one.
+    """
     spec = {Method.PAM: login.pam, Method.OIDC: login.oidc}.get(method)
     return digest(spec.model_dump_json()) if spec else ""
 
 
 def ticket_of(cookie: str) -> str:
-    """Return what a page shows to another server to get a cookie there. It is no cookie itself."""
+    """Return the ticket that a page exchanges for a cookie on another server.
+
+    The ticket itself is not valid as a cookie.
+    """
     return f"{cookie.partition('.')[0]}.{digest('ticket', cookie)}"
 
 
@@ -77,7 +83,7 @@ class Sessions:
         self._vault, self._clock = vault, vault.connection.clock
         self._unstored: dict[str, tuple[float, Session]] = {}
         self._late_writes = RateLimit(self._clock, 2, 30.0)
-        self._ended = deque[str](maxlen=MOST_SESSIONS)
+        self._ended = deque[str](maxlen=MAX_SESSIONS)
 
     async def begin(self, session: Session, for_s: float, entry: Put) -> str:
         """Return the cookie of a new session. `entry` is for the audit."""
@@ -90,11 +96,11 @@ class Sessions:
             self._keep_here(self._key(cookie), session, min(for_s, UNSTORED_S))
             log_unstored(entry)
         else:
-            await vault.trim(prefix, MOST_SESSIONS)
+            await vault.trim(prefix, MAX_SESSIONS)
         return cookie
 
     async def caller(self, cookie: str, client: str, login: LoginSpec, *, or_old: bool) -> Caller:
-        """Return whose cookie this is. Raises `NotLoggedIn`."""
+        """Return the caller that this cookie belongs to. Raises `NotLoggedIn`."""
         key = self._key(cookie)
         session = self._here(key) if or_old else None
         session = session or await self._vault.get(key, Session, or_old=or_old)
@@ -135,7 +141,7 @@ class Sessions:
         raise NotLoggedIn(f"{session.name} has no role in this cluster", "clusterctl user list")
 
     async def hand_over(self, ticket: str, client: str) -> str:
-        """Return a further cookie of the ticket's session, which ends when it would have."""
+        """Return another cookie for the ticket's session, with the same expiry."""
         key, cookie = self._key(ticket), f"{ticket.partition('.')[0]}.{secrets.token_hex(32)}"
 
         def extended(old: Session | None) -> Session:
@@ -164,7 +170,7 @@ class Sessions:
             log_unstored(entry)
 
     async def confirm(self, cookie: str) -> None:
-        """Note that the person behind this cookie has just proven who they are."""
+        """Record that the user of this cookie has just authenticated again."""
         key = self._vault.key("confirmed", digest(cookie))
         if not self._here(self._key(cookie)):
             await self._vault.write(await self._vault.leased(key, Kept(), CONFIRMED_S))
@@ -201,7 +207,7 @@ class Sessions:
 
     def _keep_here(self, key: str, session: Session, for_s: float) -> None:
         self._unstored[key] = (self._clock.now() + for_s, session)
-        if len(self._unstored) > MOST_SESSIONS:
+        if len(self._unstored) > MAX_SESSIONS:
             del self._unstored[next(iter(self._unstored))]
 
     def _here(self, key: str) -> Session | None:

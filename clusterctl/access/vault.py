@@ -32,7 +32,7 @@ CLOCK_SLACK_S = 2 * 3600.0
 
 SILENCE_S = 10.0
 REMEMBERED_S = 60.0
-MOST_REMEMBERED = 4000
+MAX_REMEMBERED = 4000
 TRIES = 20
 
 
@@ -47,7 +47,7 @@ _K = TypeVar("_K", bound=Kept)
 
 
 def digest(*parts: str) -> str:
-    """Return a digest, which stands in the store for a random secret or a long text."""
+    """Return the digest that is stored in place of a random secret or a long text."""
     return hashlib.sha256(ascii(parts).encode()).hexdigest()
 
 
@@ -69,7 +69,7 @@ class Vault:
         return await self._store.get(key, timeout_s=self._timeout_s) is not None
 
     def note_silence(self, is_silent: bool) -> None:
-        """Note whether the store has a quorum, so that readers need not wait for a time-out."""
+        """Record whether the store has a quorum, so that readers need not wait for a timeout."""
         self._silent_until = self.connection.clock.now() + SILENCE_S if is_silent else 0.0
 
     @property
@@ -77,7 +77,10 @@ class Vault:
         return self.connection.clock.now() < self._silent_until
 
     async def get(self, key: str, model: type[_K], *, or_old: bool = False) -> _K | None:
-        """Return a record unless it has ended. With `or_old`, an answer without quorum will do."""
+        """Return a record unless it has expired.
+
+        With `or_old`, a read without quorum is accepted.
+        """
         if or_old and self.is_silent:
             return self._parse(await self._old(key), model)
         try:
@@ -90,7 +93,7 @@ class Vault:
         self._last_known.pop(key, None)
         if found is not None:
             self._last_known[key] = (self.connection.clock.now(), found)
-        if len(self._last_known) > MOST_REMEMBERED:
+        if len(self._last_known) > MAX_REMEMBERED:
             del self._last_known[next(iter(self._last_known))]
         return self._parse(found, model)
 
@@ -98,7 +101,7 @@ class Vault:
         try:
             listing = await self._store.list_unconfirmed(key, timeout_s=1.0)
         except Unavailable:
-            # Who was looking when the store went may go on. Others may have been revoked since.
+            # Who was looking when the store went may continue. Others may have been revoked since.
             now = self.connection.clock.now()
             used_at, item = self._last_known.get(key, (now, None))
             if item is None or now - used_at > REMEMBERED_S:
@@ -132,7 +135,7 @@ class Vault:
         return record.model_copy(update={"nonce": secrets.token_hex(8), **times})
 
     async def leased(self, key: str, record: Kept, for_s: float) -> Put:
-        """Return the write of a record that ends after this time."""
+        """Return the write operation for a record that expires after this time."""
         lease = (await self._store.grant(for_s, timeout_s=self._timeout_s)).lease
         return Put(key, self.stamped(record, for_s).to_bytes(), lease)
 
@@ -146,7 +149,10 @@ class Vault:
         changed: Callable[[_K | None], _K | Put | None],
         along: Sequence[Put | Delete] = (),
     ) -> _K | None:
-        """Store what `changed` makes of a record, where None deletes it. Return the old one."""
+        """Apply `changed` to a record and store the result; None deletes it.
+
+        Return the old record.
+        """
         for _ in range(TRIES):
             found = await self._store.get(key, timeout_s=self._timeout_s)
             old = self._parse(found, model)
@@ -161,7 +167,7 @@ class Vault:
         raise Failure(f"conflict: others keep changing {key}", ExitCode.CONFLICT, "try again")
 
     async def sweep(self, prefix: str) -> None:
-        """Delete the records without a lease that have ended by everybody's clock."""
+        """Delete the records without a lease that have expired, allowing for clock skew."""
         wall = self.connection.clock.wall() - CLOCK_SLACK_S
         for item in await self._by_age(prefix):
             with suppress(ValidationError):

@@ -1,4 +1,4 @@
-"""Cuts the state of the cluster down to what a caller with some groups may see. Pure.
+"""Filters the cluster state for a caller whose role is limited to some groups. Pure.
 
 What is not named here is hidden, so that a new kind of record does not show by itself.
 """

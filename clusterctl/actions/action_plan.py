@@ -13,7 +13,9 @@ class Effect(Model):
 
 
 class ActionPlan(Model):
-    """What an action would do. `refusal` is a forecast: the coordinator has the last word.
+    """The expected effects of an action.
+
+    `refusal` is a prediction: the coordinator makes the final decision.
 
     Send `digest` as `agreed` to have the action refused if its plan has changed.
     """

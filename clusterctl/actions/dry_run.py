@@ -10,7 +10,7 @@ from reconciler.loops.start_order import wanted
 
 
 def forecast(subject: Subject, operation: Operation) -> ActionPlan:
-    """Return the plan, without what the cluster is about to do anyway."""
+    """Return the operation's plan, excluding changes that would also happen without it."""
     model = ClusterModel(subject)
     ran = model.running()
     try:

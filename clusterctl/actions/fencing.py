@@ -80,7 +80,10 @@ async def switch_on(
 
 
 def boot_to_confirm(server: str, records: StoredRecords) -> str:
-    """Return the boot that the proof is for. Raises `Failure` (5) while the server is heard."""
+    """Return the boot id that a manual fence confirmation applies to.
+
+    Raises `Failure` (5) while the server is still known to be alive.
+    """
     view = server_view(server, records)
     look = f"clusterctl describe server/{server}"
     if server in records.sessions:

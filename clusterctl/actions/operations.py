@@ -1,4 +1,4 @@
-"""Writes operations, which people request once, and waits for their results."""
+"""Stores operations (one-time requests by operators), and waits for their results."""
 
 import asyncio
 import getpass
@@ -28,7 +28,7 @@ from specs.errors import nearest
 
 DEFAULT_WAIT_S = 120.0
 TELL_AFTER_S = 5.0
-"""After this time a command says that it is waiting. A silent one looks as if it hangs."""
+"""Delay before a command reports that it is waiting, so that it does not seem to hang."""
 
 ACTING_FOR = ContextVar("ACTING_FOR", default="")
 """The caller of the API or the console whose request is being served."""
@@ -69,8 +69,8 @@ async def request(connection: Connection, kind: OperationKind, target: str, **mo
 async def finished(connection: Connection, operation_id: str, timeout_s: float) -> Operation:
     """Wait until the operation has ended, and return it.
 
-    Raises `Failure` at the time-out (7) and when interrupted (130). Both say that the operation
-    goes on.
+    Raises `Failure` at the timeout (7) and when interrupted (130). Both say that the operation goes
+    on.
     """
     look = f"clusterctl get operation/{operation_id}"
     loop = asyncio.get_running_loop()
@@ -142,7 +142,7 @@ async def require(connection: Connection, ref: Ref) -> None:
 
 
 async def _is_derived(connection: Connection, ref: Ref) -> bool:
-    """Return whether the cluster made this group, for the following side of a hybrid disk."""
+    """Return whether the cluster generated this group for the secondary of a hybrid disk."""
     if ref.kind != "Group":
         return False
     found = await connection.store.get(

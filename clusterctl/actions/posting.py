@@ -1,4 +1,4 @@
-"""Takes in what outside monitors report, for `event post` and `POST /events`."""
+"""Accepts reports from external monitors, for `event post` and `POST /events`."""
 
 from dataclasses import dataclass, replace
 from typing import Any, Literal, Self
@@ -23,7 +23,10 @@ from specs.spec_set import SpecSet
 
 
 class Post(Model):
-    """One report. With a `monitor` it is a failure, or with `clear` the end of one."""
+    """A report from an external monitor.
+
+    With `monitor` it reports a failure, or with `clear` the end of one.
+    """
 
     message: str = Field(default="", max_length=1000)
     severity: Literal["info", "warning", "error"] | None = None
@@ -55,7 +58,7 @@ def parse_post(data: str | bytes) -> Post:
 
 @dataclass(frozen=True, slots=True)
 class _Effect:
-    """What a post is about, and what is written beside its event."""
+    """The subject of a posted report, and the records that are written with its event."""
 
     target: str
     server: str | None
@@ -63,7 +66,7 @@ class _Effect:
 
 
 async def post(connection: Connection, types: TypeCatalogue, given: Post, who: str) -> EventRecord:
-    """Store the event, and what it means for a monitor. Raises `Failure` and `StoreError`."""
+    """Store the event and its effect on a monitor. Raises `Failure` and `StoreError`."""
     cluster = await read_cluster_state(connection)
     named = {"Monitor": given.monitor, "Group": given.group, "Server": given.server}
     for kind, name in named.items():
@@ -91,7 +94,7 @@ async def post(connection: Connection, types: TypeCatalogue, given: Post, who: s
 
 
 def post_json(event: EventRecord) -> dict[str, Any]:
-    """Return the answer to a post."""
+    """Return the JSON response to a posted report."""
     return {"id": event.id, "name": event.name, "fields": event.fields}
 
 
@@ -133,7 +136,7 @@ def _place(
 
 
 def _parse(cluster: ClusterState, types: TypeCatalogue, kind: str, name: str) -> SpecSet:
-    """Parse one object: thousands would take seconds."""
+    """Parse only one object, because parsing thousands would take seconds."""
     ref = f"{kind}/{name}"
     only = replace(cluster.stored, objects={ref: cluster.stored.objects[ref]})
     return parse_kinds(only, (kind,), types)

@@ -13,7 +13,11 @@ from pydantic import Field, ValidationError, field_validator, model_validator
 from clusterctl.actions import fencing, operations
 from clusterctl.actions.action_plan import ActionPlan, Effect
 from clusterctl.actions.maintenance import pauses, procedures
-from clusterctl.actions.maintenance.records import LONGEST_REASON, LONGEST_S, require_new_agents
+from clusterctl.actions.maintenance.records import (
+    MAX_DURATION_S,
+    MAX_REASON_LENGTH,
+    require_new_agents,
+)
 from clusterctl.actions.mirrors import plan_mirror_operation
 from clusterctl.client.connection import Connection
 from clusterctl.client.exit_codes import ExitCode
@@ -74,7 +78,7 @@ class Verb:
 
 
 async def _plan_cancel(_call: Call) -> ActionPlan:
-    return ActionPlan(notes=("the operation ends, unless something was done for it",))
+    return ActionPlan(notes=("the operation is cancelled, unless work on it has begun",))
 
 
 def _supports_drain(call: Call) -> None:
@@ -90,7 +94,7 @@ def _supports_pause(call: Call) -> None:
 async def _plan_pause(call: Call) -> ActionPlan:
     cluster, target = call.cluster, call.action.target
     require_new_agents(cluster.records, "a pause")
-    notes = ["what runs goes on, but nothing is recovered until the pause ends"]
+    notes = ["services keep running, but nothing is recovered until the pause ends"]
     notes += [busy] if (busy := pauses.under_way(cluster, target)) else []
     return ActionPlan(notes=(*notes, *pauses.store_loss_warnings(cluster, target)))
 
@@ -299,8 +303,8 @@ class Action(Model):
     verb: VerbName
     target: str = Field(max_length=200, examples=["group/web", "server/n1", "cluster"])
     to: Name | None = None
-    why: str = Field(default="", max_length=LONGEST_REASON)
-    seconds: float | None = Field(default=None, ge=1, le=LONGEST_S)
+    why: str = Field(default="", max_length=MAX_REASON_LENGTH)
+    seconds: float | None = Field(default=None, ge=1, le=MAX_DURATION_S)
     force: bool = False
     preempt: bool = False
     move_back: bool = False
@@ -354,7 +358,7 @@ def named_objects(action: Action, cluster: ClusterState) -> list[Ref]:
 
 
 def check(call: Call) -> None:
-    """Raise `Failure` if the action must be refused in the present state of the cluster."""
+    """Raise `Failure` if the action must be refused in the current state of the cluster."""
     verb = VERBS[call.action.verb]
     verb.supported(call)
     verb.guard(call)

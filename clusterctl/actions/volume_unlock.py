@@ -1,4 +1,4 @@
-"""Lends a shared disk to a person while its group is stopped (`clusterctl volume unlock`).
+"""Gives an operator access to a stopped group's shared disk (`clusterctl volume unlock`).
 
 The disk is reserved as its owner would reserve it, with an epoch of its own, which the group's
 record skips from then on. So whoever owned the group or unlocked the disk before is shut out, and
@@ -90,8 +90,10 @@ async def hold_open(
 
 @dataclass(frozen=True, slots=True)
 class _Right:
-    """The right to one disk, at an epoch that nobody had before. `guard` holds until the group is
-    started."""
+    """The exclusive right to use one disk, at a newly allocated epoch.
+
+    `guard` holds until the group is started.
+    """
 
     epoch: int
     guard: Unchanged
@@ -101,8 +103,10 @@ class _Right:
     async def get(
         cls, connection: Connection, name: str, group: str, ttl_s: float, *, reserves: bool
     ) -> "_Right":
-        """Get the right to a disk. Raises `Failure` if somebody else has the disk, or may get it at
-        any moment."""
+        """Acquire the right to use a disk.
+
+        Raises `Failure` if another user has the disk, or may get it at any moment.
+        """
         store, keys = connection.store, connection.keys
         stored, held = await store.get(keys.group(group)), await store.get(keys.unlock(name))
         if held is not None:
@@ -213,8 +217,11 @@ class _Opened:
         return (found.mod_revision if found is not None else 0) != guard.mod_revision
 
     async def give_back(self) -> None:
-        """Free the disk. Raises `Failure` if that is impossible: then a person must free it, and
-        nobody else gets it before the time is up."""
+        """Release the disk.
+
+        Raises `Failure` if that is impossible; an operator must then release it, and nobody else
+        gets it before the unlock expires.
+        """
         try:
             # The group's new owner may be this server: what it has mounted is its own.
             claim = self._disks.claims().get(self._name)

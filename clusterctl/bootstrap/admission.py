@@ -115,7 +115,10 @@ class Enrolment:
         trusted: bytes | None = None,
         held: Sequence[certificates.Authority] = (),
     ) -> None:
-        """`trusted` is the content of ca.crt, and `held` are the CAs whose keys are here."""
+        """Set up enrolment.
+
+        `trusted` is the content of ca.crt; `held` are the CAs whose keys are on this server.
+        """
         self._authority = authority
         self._trusted = trusted or authority.pem
         self._ca_keys = [certificates.key_to_pem(each.key).decode() for each in held or [authority]]
@@ -371,7 +374,7 @@ class Enrolment:
         return etcd_member.initial_cluster(others), endpoints
 
     async def _who_is_away(self) -> str:
-        """Explain why etcd adds no member now.
+        """Explain why etcd cannot add a member now.
 
         Either another member does not answer, or one has just come back.
         """
@@ -384,7 +387,7 @@ class Enrolment:
         )
 
     async def promote_learners(self) -> None:
-        """Make voters of members that have joined and caught up, for ever."""
+        """Run forever, promoting learners to voting members once they have caught up."""
         while True:
             await self._notice_replaced()
             try:

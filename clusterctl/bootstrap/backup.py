@@ -1,4 +1,4 @@
-"""Writes and reads backups: what the store must not lose and, on request, this server's secrets.
+"""Writes and reads backups of the store's durable data, optionally with this server's secrets.
 
 A backup is one gzipped tar: `manifest.json` (a description, and the SHA-256 of every other file),
 `store.jsonl` and `operations.jsonl` (one key a line, all of one revision), `cluster.json`, and with
@@ -98,7 +98,7 @@ def belongs(keys: Keys, key: str) -> bool:
 
 
 def is_operational(keys: Keys, item: KeyValue) -> bool:
-    """Return whether this is an account, the audit, or something that holds the cluster back.
+    """Return whether the key is an account, an audit entry, or a restriction such as a pause.
 
     A restore passes these through `revival`. A leased key is left out, since nothing would end it.
     """
@@ -165,7 +165,7 @@ async def save(
 
 
 def _without_password(keys: Keys, item: KeyValue) -> KeyValue:
-    """Remove a password's hash, which allows guessing. That of a random token does not."""
+    """Remove a password hash, which could be brute-forced. Hashes of random tokens are kept."""
     if keys.parse(item.key)[:2] != ("access", "users"):
         return item
     try:
@@ -250,7 +250,7 @@ def read(path: Path) -> Backup:
 
 
 def _unpack(path: Path) -> dict[str, bytes]:
-    """Return the files by name. Nothing is written to disk, so a name cannot lead anywhere."""
+    """Return the files by name. Nothing is written to disk, so path traversal is impossible."""
     found: dict[str, bytes] = {}
     left = SIZE_LIMIT
     try:

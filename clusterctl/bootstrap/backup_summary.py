@@ -1,4 +1,4 @@
-"""Tells what a backup brings back, and what it omits."""
+"""Reports what a backup brings back, and what it omits."""
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any

@@ -123,7 +123,7 @@ def make_authority(cluster: str, identity: str | None = None) -> Authority:
 
 
 def make_request(key: ec.EllipticCurvePrivateKey) -> bytes:
-    """Return a signing request that only says *I hold this key*."""
+    """Return a certificate signing request that only proves possession of the key."""
     builder = x509.CertificateSigningRequestBuilder().subject_name(x509.Name([]))
     return builder.sign(key, hashes.SHA256()).public_bytes(serialization.Encoding.PEM)
 
@@ -278,7 +278,7 @@ def keep_keys(layout: Layout, offered: Sequence[bytes]) -> int:
 
 
 def settle_keys(layout: Layout) -> None:
-    """Make the next CA's key the present one once that CA signs. Drop it if it is not trusted."""
+    """Promote the next CA's key once that CA is the signing one. Delete it if it is not trusted."""
     key = _key_file(layout, "ca-next")
     if key is None:
         return

@@ -42,22 +42,22 @@ def names(keys: Sequence[str]) -> list[str]:
 def write_keys(layout: Layout, keys: Sequence[str], for_files: Sequence[str] = ()) -> None:
     """Replace the keys of the heartbeats. No key for synchronised files is ever dropped."""
     if layout.cluster_key.exists() and not read_files_keys(layout.cluster_key):
-        # A person may still be able to take such a key from it.
+        # An operator may still be able to take such a key from it.
         layout.cluster_key.rename(f"{layout.cluster_key}.damaged-{secrets.token_hex(4)}")
     files = list(dict.fromkeys((*read_files_keys(layout.cluster_key), *for_files)))
     write_file(layout.cluster_key, json.dumps({"keys": list(keys), "files": files}) + "\n")
 
 
 def behind(wanted: Sequence[str], published: Mapping[str, Sequence[str]]) -> list[str]:
-    """Return the servers whose pulse does not use exactly these keys, sorted by name."""
+    """Return the servers whose heartbeat daemon does not use exactly these keys, sorted."""
     return sorted(name for name, has in published.items() if list(has) != list(wanted))
 
 
 def next_keys(keys: Sequence[str], published: Mapping[str, Sequence[str]]) -> list[str]:
-    """Return the keys after the next step of the exchange: a new one is added, or the old one goes.
+    """Return the keys after the next rotation step, which adds a new key or drops the old one.
 
     `published` maps every server of the specs to the names of its keys. Raises `BootstrapError`
-    while a server has not published the present keys.
+    while a server has not published the current keys.
     """
     late = behind(names(keys), published)
     if late:

@@ -1,4 +1,4 @@
-"""Remembers the servers that took keys with them, until a rotation has replaced those keys.
+"""Tracks removed servers that still hold keys, until a rotation has replaced those keys.
 
 A rotation ends only the records that existed when it began: a server that departs meanwhile may
 have the new keys too.
@@ -27,7 +27,7 @@ async def read(store: Store, keys: Keys) -> dict[str, KeyValue]:
 
 
 async def marks(store: Store, keys: Keys) -> tuple[str, ...]:
-    """Return what identifies the departures until now."""
+    """Return the identifiers of all departures recorded so far."""
     return tuple(map(_mark, (await read(store, keys)).values()))
 
 

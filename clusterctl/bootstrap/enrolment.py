@@ -69,7 +69,7 @@ class Service:
 
 
 async def run(layout: Layout) -> None:
-    """Work until SIGTERM. Raises `BootstrapError` if this server cannot."""
+    """Run the service until SIGTERM. Raises `BootstrapError` if it cannot run on this server."""
     stop = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
     await _first_of(stop.wait(), upkeep.Upkeep(layout).run(), _serve(layout))

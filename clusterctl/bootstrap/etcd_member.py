@@ -26,7 +26,10 @@ SNAPSHOT_COUNT = 5000
 MEMBER_NAME = "localhost"
 """A name in the certificate of every server since 0.1.0, and in none of a client."""
 REFUSES_NAME_LIST = (3, 5, 14)
-"""Earlier releases ignore `allowed-hostname`, later ones take a list. This one fails on it."""
+"""The etcd release that fails on `allowed-hostname`.
+
+Earlier ones ignore it; later ones take a list.
+"""
 
 
 class Membership(Protocol):

@@ -119,7 +119,7 @@ async def secure_first_server(
 
 
 async def protect(layout: Layout, facts: Facts, identity: Identity) -> None:
-    """Let a new cluster begin as `store protect` leaves an upgraded one."""
+    """Give a new cluster the protection that `store protect` adds to an upgraded one."""
     endpoint = etcd_member.client_url(identity.addresses[0], facts)
     store = open_store(layout, facts.cluster, (endpoint,), patient=True)
     try:
@@ -129,7 +129,7 @@ async def protect(layout: Layout, facts: Facts, identity: Identity) -> None:
 
 
 def open_admin(layout: Layout, endpoints: Sequence[str], name: str = "admin") -> EtcdAdmin:
-    """Open the store's administration with this server's certificate of that name."""
+    """Open an administrative connection to the store with this server's named certificate."""
     return EtcdAdmin(
         endpoints,
         layout.certificate("ca").read_bytes(),
@@ -146,7 +146,7 @@ def open_store(
     *,
     patient: bool = False,
 ) -> Store:
-    """Open the store's data with this server's certificate of that name. Raises `StoreError`.
+    """Connect to the store with this server's named certificate. Raises `StoreError`.
 
     With `patient`, each call outlasts an election. That is for commands, which try only once.
     """

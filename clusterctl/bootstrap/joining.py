@@ -166,7 +166,7 @@ def _write(layout: Layout, ca: bytes, identity: Identity, answer: Mapping[str, A
 
 
 async def wait_for_vote(layout: Layout, endpoints: Sequence[str], url: str, wait_s: float) -> bool:
-    """Return whether this server's store member got its vote within `wait_s`."""
+    """Return whether this server's store member became a voting member within `wait_s`."""
     admin = open_reader(layout, endpoints)
     deadline = asyncio.get_running_loop().time() + wait_s
     try:
@@ -296,7 +296,7 @@ async def ask_known(
     as_admin: bool = False,
     tries: int = 1,
 ) -> T:
-    """Ask the enrolment services beside these store members until `accept` takes an answer.
+    """Query the enrolment services on these members' servers until `accept` takes a response.
 
     `accept` refuses one by raising `BootstrapError`. So does this function if none is left.
     """
@@ -353,7 +353,7 @@ async def _ask(
 async def renew_through_service(
     layout: Layout, server: str, endpoints: Sequence[str], tries: int = 1
 ) -> list[str]:
-    """Ask the enrolment services beside these members of the store.
+    """Request new certificates from the enrolment services on these members' servers.
 
     Return the names of the renewed certificates.
     """

@@ -24,10 +24,10 @@ class Stage(StrEnum):
 
 
 class KeyPlan(Record):
-    """spec/keys. An empty field leaves each server with what it has.
+    """The record spec/keys. If a field is empty, each server keeps its current keys.
 
     `authorities` is the content of ca.crt, the signing CA first. `heartbeats` are the public names
-    of the heartbeat keys, and `retired` those that the present rotation must replace. `departures`
+    of the heartbeat keys, and `retired` those that the current rotation must replace. `departures`
     are those that it will settle, see `departed`.
     """
 

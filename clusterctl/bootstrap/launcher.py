@@ -20,7 +20,7 @@ from typing import Any
 
 MODULE = "clusterctl.bootstrap.launcher"
 CONFIG_VARIABLE = "CLUSTERCTL_ETCD_CONFIG"
-"""Names the file in the environment of an etcd whose command line does not."""
+"""Environment variable that names etcd's config file when its command line does not."""
 KEY_SINCE = (3, 5, 15)
 ASK_S = 10.0
 
@@ -107,7 +107,7 @@ def version(command: Sequence[str]) -> tuple[int, ...]:
 
 
 def _start_with_flags(program: str, path: str) -> None:
-    """Become etcd, or return if it needs no flags."""
+    """Exec etcd with flags, or return if it needs none."""
     if version([program]) >= KEY_SINCE:
         return
     config = json.loads(Path(path).read_text(encoding="utf-8"))
@@ -125,7 +125,7 @@ def _start_with_flags(program: str, path: str) -> None:
 
 
 def main(command: Sequence[str]) -> str:
-    """Become etcd. Return a message only if that is impossible."""
+    """Exec etcd. Return an error message only if that fails."""
     match command:
         case []:
             return f"usage: python -m {MODULE} etcd --config-file FILE"

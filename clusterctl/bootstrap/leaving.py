@@ -1,4 +1,4 @@
-"""`cluster leave`: removes a server for good, by the steps of joining in reverse.
+"""`cluster leave`: removes a server permanently, by reversing the steps of joining.
 
 First its spec is removed, then its vote in the store, then its agent's access, and last the record
 of its joining. Each step skips what is done already, so the command can be repeated.
@@ -31,7 +31,7 @@ Tell = Callable[[str], None]
 
 
 def open_admin(endpoints: tuple[str, ...], tls: "Tls | None") -> EtcdAdmin:
-    """Open the store's administration with the context's certificate. Raises `Failure`."""
+    """Open an administrative connection with the context's certificate. Raises `Failure`."""
     if tls is None:
         raise Failure("this command needs the administrator's certificate", ExitCode.USAGE)
     try:

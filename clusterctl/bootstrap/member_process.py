@@ -1,4 +1,4 @@
-"""Finds the process of this server's etcd member, and has its supervisor start it anew."""
+"""Finds the process of this server's etcd member, and has its supervisor start it again."""
 
 import os
 import signal

@@ -1,4 +1,4 @@
-"""The rolling step: updates the configuration of this server's etcd member, and restarts it.
+"""Updates the configuration of this server's etcd member, as one step of a rolling restart.
 
 Called by `cluster refresh`. Invariants: one member restarts at a time, and only while the others
 have a quorum without it. The former configuration is kept until the member works again, so an
@@ -45,7 +45,7 @@ POLL_S = 0.25
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """`detail` names the changed settings, or why the restart was postponed."""
+    """The result of a restart. `detail` names the changed settings, or why it was postponed."""
 
     state: Literal["none", "unchanged", "restarted", "postponed"]
     detail: str = ""
@@ -176,7 +176,7 @@ class _Step:
         return await self.store.voters_following(timeout_s=ASK_S)
 
     async def _restart(self) -> bool:
-        """Return whether a new process follows the store's leader in time."""
+        """Restart the member, and return whether it follows the store's leader in time."""
         old = member_process.restart(self.layout)
         with suppress(TimeoutError):
             async with asyncio.timeout(BACK_S):
@@ -192,14 +192,14 @@ class _Step:
             return False
 
     async def _undo(self) -> None:
-        """Go back to the former configuration. The restart stays due, for whoever requested it."""
+        """Restore the previous configuration. A requested restart stays pending."""
         write_file(self.layout.etcd_config, self.layout.etcd_before_restart.read_bytes())
         await self._restart()
 
 
 @asynccontextmanager
 async def _turn(store: Store, keys: Keys, server: str) -> AsyncIterator[bool]:
-    """Wait until no other member restarts, and keep the others waiting. Yield whether that worked.
+    """Hold the lock that lets one member restart at a time. Yield whether it was acquired.
 
     If this process is killed, the turn ends with its lease.
     """

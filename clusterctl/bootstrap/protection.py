@@ -54,7 +54,7 @@ async def protect_new_cluster(store: Store, keys: Keys, key_file: Path) -> None:
 
 
 async def protect(connection: Connection) -> None:
-    """Take the step, or finish an interrupted one. Raises `Failure`."""
+    """Enable the protection, or finish an interrupted attempt. Raises `Failure`."""
     from clusterctl.access.accounts import hide_passwords
     from clusterctl.access.vault import Vault
 
@@ -71,7 +71,7 @@ async def protect(connection: Connection) -> None:
 
 
 async def replace_files_key(store: Store, keys: Keys, layout: Layout) -> None:
-    """Encrypt all versions with the key that follows from the present heartbeat key.
+    """Encrypt all versions with the key derived from the current heartbeat key.
 
     Every server must have that one. This can be repeated. Raises `Failure`.
     """

@@ -1,4 +1,4 @@
-"""`clusterctl store recover`: makes a backup out of this survivor's data, for `restoring`.
+"""`clusterctl store recover`: builds a backup from the surviving member's data, for `restoring`.
 
 The survivor may lack the last writes, so its records are trusted no more than those of any backup:
 the new store has another identity, and nothing runs on it before `store restored`.
@@ -40,7 +40,7 @@ HEARD_WITHIN_S = 5.0
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """Another server. `revision` is that of its store member, None if that does not tell."""
+    """Another server. `revision` is that of its store member; None if it is unknown."""
 
     answers: bool
     revision: int | None = None
@@ -148,7 +148,7 @@ async def export_stopped(layout: Layout, lost: Collection[str], wait_s: float) -
 
 
 async def _check_first(layout: Layout, config: AgentConfig, lost: Collection[str]) -> None:
-    """Refuse what can be refused while this member still runs. Raises `Failure`."""
+    """Run the checks that are possible while this member is still running. Raises `Failure`."""
     if config.server in lost:
         raise Failure(f"--lost: {config.server} is this server", ExitCode.USAGE)
     if not (layout.etcd_data / "member").exists():
@@ -171,7 +171,7 @@ async def _check_first(layout: Layout, config: AgentConfig, lost: Collection[str
 
 
 def heard_by_pulse(config: AgentConfig) -> set[str]:
-    """Return who sends heartbeats. They also come over disks and serial lines."""
+    """Return the servers whose heartbeats arrive, including over disks and serial lines."""
     with suppress(OSError, ValueError), try_connect(config.run_directory / "pulse.sock") as link:
         link.settimeout(ANSWER_S)
         while (message := json.loads(receive_message(link, 0)[0])).get("op") != "view":
@@ -235,7 +235,7 @@ async def _ask(layout: Layout, keys: Keys, addresses: Collection[str]) -> Peer:
 
 
 async def machine_answers(endpoint: str) -> bool:
-    """Return whether a machine is there. One that refuses the connection is."""
+    """Return whether a machine is up at this address. A refused connection counts as up."""
     parts = urlsplit(endpoint)
     try:
         async with asyncio.timeout(ANSWER_S):

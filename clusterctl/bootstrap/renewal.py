@@ -175,7 +175,7 @@ def _server(layout: Layout, authority: certificates.Authority, server: str) -> b
 
 
 def addresses_of(layout: Layout) -> list[str]:
-    """Return the addresses in the present server certificate, without loopback."""
+    """Return the addresses in the current server certificate, without loopback."""
     parsed = x509.load_pem_x509_certificate(layout.certificate("server").read_bytes())
     names = parsed.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     found = [str(each) for each in names.get_values_for_type(x509.IPAddress)]

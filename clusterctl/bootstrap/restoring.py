@@ -2,8 +2,8 @@
 
 Called by commands/backup.py and `store recover`.
 
-The new store has an identity of its own, so every agent notices the change and does nothing until a
-person confirms it with `store restored`. Nothing is deleted: the old data are moved aside. An
+The new store has an identity of its own, so every agent notices the change and does nothing until
+an operator confirms it with `store restored`. Nothing is deleted: the old data are moved aside. An
 interrupted restore can be repeated with the same command.
 """
 
@@ -75,7 +75,7 @@ def is_under_way(layout: Layout, backup: Backup) -> bool:
 
 
 def abandon(layout: Layout) -> None:
-    """Forget an interrupted restore. Going on with it would write into the store that is joined."""
+    """Discard an interrupted restore. Resuming it would write into the store being joined."""
     (layout.state / MARKER).unlink(missing_ok=True)
 
 
@@ -152,7 +152,7 @@ def _bring_secrets(layout: Layout, backup: Backup) -> None:
 def bring_files_keys(layout: Layout, backup: Backup) -> bool:
     """Add the backup's keys for synchronised files. Return whether all files can be decrypted.
 
-    A server that has a CA key keeps its own secrets, but may have been set up anew.
+    A server that has a CA key keeps its own secrets, but may have been set up again.
     """
     saved, own = backup.files.get("secrets/cluster.key", b""), read_files_keys(layout.cluster_key)
     if missing := [key for key in files_keys(saved) if key not in own]:
@@ -272,7 +272,7 @@ def make_room(todo: Plan) -> None:
 
 
 async def fill(todo: Plan, wait_s: float) -> int:
-    """Secure the new store and write the backup into it.
+    """Enable authentication on the new store, and write the backup into it.
 
     Return the number of keys. This can be repeated.
     """

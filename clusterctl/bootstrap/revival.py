@@ -22,7 +22,10 @@ ACCOUNTS = {"users": "user", "tokens": "token"}
 
 @dataclass(slots=True)
 class Revival:
-    """`values` are to be written, in this order. The lists hold names such as `token/ci`."""
+    """The records to restore.
+
+    `values` are written in this order. The lists hold names such as `token/ci`.
+    """
 
     values: dict[str, bytes] = field(default_factory=dict)
     accounts: list[str] = field(default_factory=list)
@@ -40,7 +43,7 @@ def revive(
     wall: float,
     without: Collection[str] = (),
 ) -> Revival:
-    """Return what a restore at `wall` makes of the records. `without` names what it must omit."""
+    """Return the records as a restore at time `wall` writes them. `without` names what to omit."""
     found = Revival()
     for key, value in saved.items():
         if key.startswith(keys.password("")):  # it counts only beside its account

@@ -1,8 +1,9 @@
 """Rotates the CA and the other keys without an outage: `cluster rotate-ca` and `rotate-key`.
 
-The stage is kept in the store (`key_plan`), so any server with the CA key can go on. Servers follow
-each stage by themselves (`upkeep`). A stage ends only when every server has reported it and, since
-etcd reads ca.crt only at its start, when every member has shown in a handshake what it trusts.
+The stage is kept in the store (`key_plan`), so any server with the CA key can continue. Servers
+follow each stage by themselves (`upkeep`). A stage ends only when every server has reported it and,
+since etcd reads ca.crt only at its start, when every member has shown in a handshake what it
+trusts.
 """
 
 import asyncio
@@ -43,7 +44,7 @@ Members = Callable[[], Awaitable[tuple[EtcdMember, ...]]]
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """Why a rotation cannot go on. `passes` is true if that normally ends by itself."""
+    """Why a rotation cannot continue. `passes` is true if the cause is normally temporary."""
 
     reason: str
     servers: tuple[str, ...]
@@ -84,7 +85,7 @@ class View:
 
 
 class Rotation:
-    """Takes the steps on this server. `store` is opened as the administrator."""
+    """Performs the rotation steps on this server. `store` is opened as the administrator."""
 
     def __init__(self, layout: Layout, store: Store, members: Members) -> None:
         self._layout, self._store, self._members = layout, store, members
@@ -92,7 +93,10 @@ class Rotation:
         self._keys = Keys(self._config.cluster)
 
     async def view(self) -> View:
-        """Read the plan first, so that nothing is decided from records that are older than it."""
+        """Read the cluster's state.
+
+        The key plan is read first, so that no decision uses records older than the plan.
+        """
         store, keys = self._store, self._keys
         known = await key_plan.read(store, keys)
         members = await self._members()
@@ -223,7 +227,7 @@ class Rotation:
             if not member.name:
                 continue  # it has never run, and reads ca.crt at its start
             for url in member.client_urls:
-                # A refusal counts only from a member that accepts the present certificate.
+                # A refusal counts only from a member that accepts the current certificate.
                 if await accepts(layout, url, layout.certificate("agent")):
                     found = await accepts(layout, url, certificate)
                     if found is not None:
@@ -255,7 +259,9 @@ async def opened(layout: Layout) -> AsyncIterator[Rotation]:
 
 
 async def rotate_ca(layout: Layout, said: str | None, wait_s: float) -> None:
-    """Begin a rotation if `said` is the cluster's name, or go on with one; return when it is done.
+    """Start a CA rotation or resume one, and return when it is done.
+
+    To start one, `said` must be the cluster's name.
 
     Raises `Failure` with the next command when the operator has to act.
     """

@@ -1,4 +1,4 @@
-"""Moves the store's lead off servers that own groups, where agents may not do that.
+"""Moves etcd leadership away from servers that own groups, where agents may not do so.
 
 This is a part of the enrolment service. With an older etcd the agents do it themselves within
 seconds, and nothing is left to do here. See `reconciler.decide.servers.store_leader`.
@@ -19,14 +19,14 @@ log = logging.getLogger("enrolment")
 
 
 class StoreLead:
-    """Moves the lead. `store` is opened as the store's administrator."""
+    """Transfers etcd leadership. `store` is opened as the store's administrator."""
 
     def __init__(self, store: Store, keys: Keys) -> None:
         self._store, self._keys = store, keys
         self._seen = 0
 
     async def run(self) -> None:
-        """Look again and again, for ever."""
+        """Check the leadership periodically, forever."""
         while True:
             await asyncio.sleep(LOOK_EVERY_S)
             try:
@@ -35,7 +35,7 @@ class StoreLead:
                 log.warning("the store's lead was not moved: %s", error)
 
     async def look(self) -> str | None:
-        """Move the lead if that is better and ownership has not changed since the last look.
+        """Transfer leadership to a better member if ownership is unchanged since the last check.
 
         Return the new leader.
         """

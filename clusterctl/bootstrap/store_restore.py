@@ -1,4 +1,4 @@
-"""Carries out `store restored`: begins the next generation of epochs, with every server in doubt.
+"""Implements `store restored`: starts a new generation of epochs, with no server trusted yet.
 
 Afterwards no group runs until each server is proven to run nothing from before the restore; see
 `reconciler.decide.servers.store_life`. Used by commands/store.py.
@@ -59,7 +59,7 @@ async def find_servers(connection: Connection, records: StoredRecords) -> Server
 async def wait_for_servers(
     connection: Connection, without: Collection[str], timeout_s: float
 ) -> tuple[StoredRecords, Servers]:
-    """Wait until every server except `without` has reported what it knew, or until the time-out."""
+    """Wait until every server except `without` has reported what it knew, or until the timeout."""
     deadline = asyncio.get_running_loop().time() + timeout_s
     while True:
         records = await read_run(connection)
@@ -89,7 +89,7 @@ def next_life(
     without: Sequence[str],
     off: Sequence[str],
 ) -> StoreLife:
-    """Return the record to write.
+    """Return the record that starts the store's next generation.
 
     Raises `Failure` if a server is missing that the operator did not name.
     """
@@ -133,7 +133,7 @@ def next_life(
 
 
 async def confirm_restore(connection: Connection, life: StoreLife) -> None:
-    """Store the record, and delete all requests from before. Raises `Failure` (4)."""
+    """Store the record, and delete all requests from before the restore. Raises `Failure` (4)."""
     keys, store = connection.keys, connection.store
     found = await store.get(keys.store_life)
     stale = [Delete(keys.run + part, prefix=True) for part in STALE_PREFIXES]

@@ -69,7 +69,7 @@ def secret_digest(secret: str) -> str:
 
 
 def decode(text: str) -> JoinToken:
-    """Return the token that a person pasted. Raises `BootstrapError` if it is damaged."""
+    """Return the token that an operator pasted. Raises `BootstrapError` if it is damaged."""
     compact = "".join(text.split())
     if not compact.startswith(PREFIX):
         raise BootstrapError(f"this is not a join token, which begins with {PREFIX}; {NEXT}")

@@ -34,7 +34,7 @@ def are_installed() -> bool:
 
 
 def refuse_foreign_etcd() -> None:
-    """Refuse to go on while Debian's own etcd runs, which uses the store's port.
+    """Refuse to continue while Debian's own etcd runs, which uses the store's port.
 
     The operator must decide whether it can be stopped.
     """
@@ -50,7 +50,7 @@ def start(units: Sequence[str]) -> None:
 
     Units that are running are left alone. Raises `BootstrapError`.
     """
-    # etcd is ready when it has a quorum, so waiting for it here could take for ever
+    # etcd is ready when it has a quorum, so waiting for it here could take forever
     done = _systemctl("enable", "--quiet", *units)
     if done.returncode == 0:
         done = _systemctl("start", "--no-block", *units)

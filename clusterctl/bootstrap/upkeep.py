@@ -45,7 +45,7 @@ log = logging.getLogger("enrolment")
 
 @dataclass(slots=True)
 class Outcome:
-    """What one round has changed, and what it could not do."""
+    """What one maintenance pass has changed, and what it could not do."""
 
     heartbeat_key: bool = False
     ca_key: bool = False
@@ -63,7 +63,7 @@ class Outcome:
 
 @asynccontextmanager
 async def locked(layout: Layout) -> AsyncIterator[None]:
-    """Keep the service and commands from changing this server's keys at the same time."""
+    """Lock this server's keys, so that the service and commands do not change them at once."""
     descriptor = os.open(layout.pki, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
     deadline = asyncio.get_running_loop().time() + LOCK_WAIT_S
     try:
@@ -107,7 +107,7 @@ async def follow(layout: Layout, config: AgentConfig, store: Store, *, asked: bo
 
 
 def describe(layout: Layout, server: str, *, rotating: bool = False) -> ServerKeys:
-    """Return what this server has, by fingerprints."""
+    """Return the fingerprints of this server's keys and certificates."""
     return ServerKeys(
         server=server,
         trusts=tuple(certificates.trusted(layout)),
@@ -247,7 +247,7 @@ async def register(layout: Layout, config: AgentConfig) -> None:
 
 
 async def once(layout: Layout) -> Outcome:
-    """Do one round for a command. Raises `StoreError` and `BootstrapError`."""
+    """Run one maintenance pass for a command. Raises `StoreError` and `BootstrapError`."""
     config = load_config(layout.agent_config)
     store = open_store(layout, config.cluster, config.endpoints, "agent", patient=True)
     try:
@@ -257,7 +257,7 @@ async def once(layout: Layout) -> Outcome:
 
 
 def file_state(layout: Layout) -> list[int]:
-    """Return a value that changes when a file is replaced that connections were opened with."""
+    """Return a value that changes when a file used to open the connections is replaced."""
     paths = [layout.certificate(name) for name in renewal.NAMES]
     paths += [layout.key(name) for name in certificates.CA_KEYS]
     return [_stamp(path) for path in (*paths, layout.agent_config)]
@@ -280,7 +280,7 @@ def _stamps(directory: Path) -> dict[str, tuple[int, int]]:
 
 
 class Upkeep:
-    """Does the rounds of the enrolment service, over connections that stay open."""
+    """Runs the enrolment service's periodic maintenance, over persistent connections."""
 
     def __init__(self, layout: Layout) -> None:
         self._layout = layout

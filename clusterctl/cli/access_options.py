@@ -41,7 +41,7 @@ def role_option(default: Role | None) -> Callable[[Any], Any]:
 
 
 def with_accounts(cli: CliContext, work: Callable[[Accounts], Awaitable[_T]]) -> _T:
-    """Do the work in the name of whoever runs the command."""
+    """Run the work on the accounts, on behalf of the user who runs the command."""
 
     async def connect_and_work() -> _T:
         me = Caller(who(), Role.ADMIN, (), Method.COMMAND)

@@ -1,4 +1,4 @@
-"""Takes a person through a change: shows the plan, asks, applies, and reports the progress.
+"""Guides a user through a change: shows the plan, asks, applies, and reports the progress.
 
 `apply`, `edit`, `set` and `rollback` differ only in how they make their plan. Without a terminal
 nothing is asked and nothing is waited for, because scripts rely on that; a change that admission
@@ -89,7 +89,7 @@ def apply_options(command: Any) -> Any:
 
 
 def on_terminal() -> bool:
-    """Return whether a person can see a question and answer it."""
+    """Return whether an operator can see a question and answer it."""
     return sys.stdin.isatty() and sys.stderr.isatty()
 
 
@@ -142,7 +142,7 @@ class ApplyDialog:
         self._asks, self._agreed = False, plan
 
     async def _attempt(self) -> Plan:
-        """Make the plan, and carry it through unless it needs an answer first."""
+        """Make the plan, and apply it unless it needs confirmation first."""
         async with connected(self._cli) as connection:
             plan = await on_newest(lambda: self._plan_and_apply(connection))
             if self.revision is not None:
@@ -227,7 +227,10 @@ class ApplyDialog:
             raise Failure(text, ExitCode.INTERRUPTED, "clusterctl status") from None
 
     def _judge(self, plan: Plan, revision: int, outcomes: Sequence[Outcome]) -> None:
-        """Raise `Failure` unless all went well. Only --wait makes that an exit code."""
+        """Raise `Failure` if the rollout failed.
+
+        Only with --wait does that affect the exit code.
+        """
         for result, words, code in (
             (Result.FAILED, "does not run as it says", ExitCode.FAILED),
             (Result.PENDING, "has not followed in time", ExitCode.TIMEOUT),

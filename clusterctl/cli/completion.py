@@ -16,7 +16,7 @@ from clusterctl.client.objects import Ref, refs_of
 from reconciler.ports.store import StoreError
 from specs.errors import SpecError
 
-PATIENCE_S = 1.5
+REPLY_TIMEOUT_S = 1.5
 
 
 def object_names(cli: CliContext, kind: str | None, typed: str) -> list[CompletionItem]:
@@ -43,9 +43,9 @@ async def read_refs(cli: CliContext) -> list[Ref]:
     """Return the objects of the cluster; none unless it answers at once."""
     from reconciler.repository import RepositoryError
 
-    hasty = replace(cli, choice=replace(cli.choice, timeout_s=PATIENCE_S))
+    hasty = replace(cli, choice=replace(cli.choice, timeout_s=REPLY_TIMEOUT_S))
     try:
-        async with connected(hasty) as connection, asyncio.timeout(PATIENCE_S):
+        async with connected(hasty) as connection, asyncio.timeout(REPLY_TIMEOUT_S):
             return refs_of((await connection.repository.read()).objects)
     except (Failure, SpecError, StoreError, RepositoryError, OSError):
         return []

@@ -1,4 +1,4 @@
-"""Finds the command line that was meant by one that lacks the name of an option.
+"""Suggests a corrected command line when the name of an option was left out.
 
 It is only shown, never run: `rollback 3` could also mean three revisions back.
 """

@@ -160,7 +160,7 @@ class ClusterCommand(click.Command):
 
 
 def timeout_option(name: str, default_s: float, text: str, *aliases: str) -> Callable[[Any], Any]:
-    """Return `--timeout` for a command on which earlier releases took it as the global option.
+    """Return `--timeout` for a command where earlier releases read it as the global option.
 
     Scripts pass a few seconds there to limit requests to the store. That must not cut a stop or a
     join short, so the value keeps its old meaning and can only extend the wait. `--wait-timeout`

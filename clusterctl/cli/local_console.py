@@ -23,14 +23,14 @@ ANSWER_S = 60.0
 
 
 def address_of(settings: Settings) -> str:
-    """Return the socket's name, which is another for each certificate. Raises `OSError`."""
+    """Return the socket's name, which differs for each certificate. Raises `OSError`."""
     certificate = Path(settings.tls.cert).read_text(errors="replace") if settings.tls else ""
     which = digest(settings.cluster, *settings.endpoints, certificate)[:32]
     return f"\0clusterctl-console-{os.getuid()}-{which}"
 
 
 def ask(settings: Settings, question: dict[str, Any], *, start: bool) -> dict[str, Any] | None:
-    """Return the answer of the console's process; None if it neither runs nor is to `start`."""
+    """Return the console process's response; None if it is not running and `start` is false."""
     if start:
         _start_unless_running(settings)
     with socket.socket(socket.AF_UNIX) as link:

@@ -8,7 +8,7 @@ from typing import Any
 
 import click
 
-from clusterctl.actions.maintenance.records import LONGEST_REASON, LONGEST_S
+from clusterctl.actions.maintenance.records import MAX_DURATION_S, MAX_REASON_LENGTH
 from clusterctl.cli.global_options import SECONDS
 from clusterctl.cli.grammar import reason_option
 from clusterctl.client.exit_codes import ExitCode
@@ -17,8 +17,8 @@ from specs.scalars import format_duration
 
 
 def _short(_ctx: click.Context, _param: click.Parameter, text: str) -> str:
-    if len(text) > LONGEST_REASON:
-        raise click.BadParameter(f"a reason has at most {LONGEST_REASON} characters")
+    if len(text) > MAX_REASON_LENGTH:
+        raise click.BadParameter(f"a reason has at most {MAX_REASON_LENGTH} characters")
     return text
 
 
@@ -60,7 +60,7 @@ step_timeout_option = duration_option(
 
 
 def within_limits(seconds: float) -> float:
-    if not 1 <= seconds <= LONGEST_S:
+    if not 1 <= seconds <= MAX_DURATION_S:
         raise click.BadParameter("expected a time between 1 second and 30 days from now")
     return seconds
 

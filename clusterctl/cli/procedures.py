@@ -35,7 +35,10 @@ from reconciler.decide.records.maintenance import (
 )
 
 SILENT_S = 120.0
-"""The coordinator halts a step that takes too long. This much later, nobody coordinates."""
+"""Grace period after a step's timeout.
+
+If it is still not halted by then, no coordinator is running.
+"""
 _CHECKS = (ProcedureStep.CHECK, ProcedureStep.QUORUM, ProcedureStep.VERIFY)
 
 
@@ -44,7 +47,7 @@ def say(cli: CliContext, text: str, state: str = "") -> None:
 
 
 def begin(cli: CliContext, order: Order) -> ExitCode:
-    """Check the order, say what it will do, store it, and watch it."""
+    """Validate the request, print its plan, store the procedure, and watch it."""
 
     async def planned() -> tuple[Procedure, list[str]]:
         async with connected(cli) as connection:
@@ -68,7 +71,7 @@ def begin(cli: CliContext, order: Order) -> ExitCode:
 
 
 def resume(cli: CliContext, kind: ProcedureKind, *, wait: bool, skip: bool = False) -> ExitCode:
-    """Go on with a procedure that has halted, and watch it."""
+    """Continue with a procedure that has halted, and watch it."""
     return _amend(cli, (kind,), lambda old, records: resumed(old, records, skip=skip), wait=wait)
 
 
@@ -157,7 +160,7 @@ def _news(cluster: ClusterState, procedure: Procedure) -> Iterator[str]:
 
 
 def _servers_go_down(procedure: Procedure) -> bool:
-    """Return whether all servers have accepted the shutdown of the cluster: the store ends next."""
+    """Return whether all servers have accepted the cluster shutdown; the store stops next."""
     is_last = procedure.step is ProcedureStep.POWER and procedure.state is ProcedureState.RUNNING
     return is_last and not procedure.server and set(procedure.begun) >= set(procedure.boots)
 

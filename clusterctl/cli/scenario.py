@@ -37,7 +37,11 @@ def scenario_options(command: F) -> F:
 
 
 def read_subject(cli: CliContext, paths: Sequence[str]) -> Subject:
-    """Return the files alone if they have a Cluster, else the live cluster with them applied."""
+    """Return the cluster to simulate.
+
+    That is the files alone if they have a Cluster, otherwise the live cluster with the files
+    applied.
+    """
     types = cli.types()
     given = load(read_sources(paths, sys.stdin.buffer), types)
     if any(ref.kind == "Cluster" for ref in given.objects):

@@ -101,7 +101,10 @@ def _names(text: str) -> list[str]:
 
 
 def _require_promise(names: list[str], said: str | None) -> None:
-    """Have a person vouch for what no survivor can enforce. Raises `Failure` (5)."""
+    """Require the operator to confirm what the surviving server cannot enforce.
+
+    Raises `Failure` (5).
+    """
     lost = ",".join(names)
     what = (
         f"You confirm that {lost} are off, and that no agent starts there before they have joined "

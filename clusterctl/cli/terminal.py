@@ -50,7 +50,7 @@ def in_chosen_language() -> Iterator[None]:
 
 
 def output_of(ctx: click.Context, *, ascii_only: bool) -> AbstractContextManager[object]:
-    """Return the context in which a command runs: what programs read is never translated."""
+    """Return the output context for a command. Machine-readable output is never translated."""
     command = ctx.command_path.partition(" ")[2]
     for_programs = ctx.params.get("output") in _FORMATS_FOR_PROGRAMS or ctx.params.get("check")
     if for_programs or ascii_only or current_language() == ENGLISH:

@@ -1,4 +1,4 @@
-"""Lets commands speak for the server they run on, with its agent's own certificate."""
+"""Lets commands act as the server they run on, using its agent's certificate."""
 
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode

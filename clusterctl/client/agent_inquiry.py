@@ -1,4 +1,4 @@
-"""Asks the servers what their resource agents say of themselves."""
+"""Asks the servers for the metadata of their OCF resource agents."""
 
 from collections.abc import Iterable, Mapping
 
@@ -7,14 +7,14 @@ from clusterctl.client.requests import agent_answer, inquire
 from reconciler.decide.records.agent_metadata import AgentAnswer
 from reconciler.decide.records.readiness import Inquiry
 
-PATIENCE_S = 10.0
+REPLY_TIMEOUT_S = 10.0
 """Servers that have not answered by then are left out. A healthy one takes about 0.1 s."""
 
 
 async def ask_for_metadata(
     connection: Connection, agents: Iterable[str], servers: Iterable[str], *, texts: bool = False
 ) -> Mapping[str, AgentAnswer]:
-    """Return the answers by server; without those that are silent.
+    """Return the responses by server, omitting servers that did not respond.
 
     `texts` asks for the long descriptions, too. Without any answer the result is empty.
     """
@@ -24,5 +24,5 @@ async def ask_for_metadata(
         lambda lease: Inquiry(agents=names, texts=texts, lease=lease),
         servers,
         agent_answer(connection, AgentAnswer),
-        PATIENCE_S,
+        REPLY_TIMEOUT_S,
     )

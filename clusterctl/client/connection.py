@@ -89,7 +89,7 @@ class Connection:
 
 @asynccontextmanager
 async def connected(cli: CliContext) -> AsyncIterator[Connection]:
-    """Open the chosen cluster's store, and make sure that it answers within the time-out.
+    """Open the chosen cluster's store, and make sure that it answers within the timeout.
 
     Raises `Failure` or a `StoreError`; `Unavailable` names the endpoints that were tried.
     """

@@ -1,4 +1,4 @@
-"""Stores events of commands, which have no agent's journal."""
+"""Stores the events that commands emit; unlike agents, commands have no local journal."""
 
 import secrets
 import socket

@@ -29,7 +29,7 @@ class UsageError(Failure):
 
 
 def explained(error: BaseException) -> Failure | None:
-    """Return the failure that a known error means, or None for a fault of this program."""
+    """Convert a known error to a `Failure`; return None if it is a bug in this program."""
     if isinstance(error, Failure):
         return error
     if isinstance(error, KeyboardInterrupt | asyncio.CancelledError):

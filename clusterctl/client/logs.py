@@ -1,4 +1,4 @@
-"""Fetches logs from the servers, through the store, and puts them into one order of time."""
+"""Fetches logs from the servers through the store, and merges them chronologically."""
 
 import asyncio
 import secrets
@@ -16,7 +16,7 @@ from reconciler.decide.records.readiness import Inquiry
 from reconciler.decide.ulid import RANDOM_BYTES, ulid
 from reconciler.ports.store import LeaseLost, Put, StoreError, Transaction, WatchBatch
 
-PATIENCE_S = 10.0
+REPLY_TIMEOUT_S = 10.0
 LEASE_S = 30.0
 HOLD_S = 1.0
 """How long a followed line waits for earlier lines of other servers."""
@@ -31,7 +31,10 @@ class LogLine(NamedTuple):
 
 @dataclass(frozen=True)
 class Logs:
-    """`notes` say by server what is missing. The `silent` servers did not answer at all."""
+    """The fetched logs.
+
+    `notes` say for each server what is missing. The `silent` servers did not respond at all.
+    """
 
     lines: list[LogLine]
     notes: Mapping[str, str]
@@ -77,7 +80,7 @@ class Answers:
         return Logs(sorted(lines, key=lambda line: line.at_wall), notes, silent)
 
     async def look_for_agents(self) -> set[str]:
-        """Return the asked servers whose agent is there, and note those that have gone."""
+        """Return the queried servers whose agent is running, and record those that have gone."""
         keys = self._connection.keys
         sessions = await self._connection.store.list(keys.session(""))
         there = {keys.parse(item.key)[-1] for item in sessions.items} & set(self._query.servers)
@@ -87,21 +90,21 @@ class Answers:
         return there
 
     async def first(self) -> Logs:
-        """Wait for an answer of each server whose agent is there."""
+        """Wait for a response from each server whose agent is running."""
         there = await self.look_for_agents()
         with suppress(TimeoutError):
-            async with asyncio.timeout(PATIENCE_S):
+            async with asyncio.timeout(REPLY_TIMEOUT_S):
                 while there.difference(self.latest):
                     self._arrived.clear()
                     await self._arrived.wait()
-        slow = f"no answer within {PATIENCE_S:g} s; is it down, or its agent an older version?"
+        slow = f"no answer within {REPLY_TIMEOUT_S:g} s; is it down, or its agent an older version?"
         for server in set(self._query.servers).difference(self.latest):
             self._notes[server] = slow if server in there else "its agent is away"
         return self.take()
 
 
 class _Request:
-    """Keeps an inquiry in the store, and hands its answers on."""
+    """Keeps a log request in the store, and forwards the responses."""
 
     def __init__(self, connection: Connection, query: LogQuery) -> None:
         self._connection, self._query = connection, query
@@ -149,7 +152,7 @@ async def asking(
     query: LogQuery,
     on_silence: Callable[[str], None] = tell_silence,
 ) -> AsyncIterator[Answers]:
-    """Ask the servers for as long as the block lasts. Nothing of it stays in the store."""
+    """Keep a log request open while the block runs, then remove it from the store."""
     query = query.model_copy(update={"servers": tuple(sorted(servers))})
     request, answers = _Request(connection, query), Answers(connection, query)
     watch, tasks = connection.store.watch(connection.keys.status), []

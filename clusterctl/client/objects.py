@@ -26,7 +26,7 @@ Ref = ObjectRef
 
 
 class NoKind(UsageError):
-    """A kind was expected in `word`, which may be the bare name of an object."""
+    """`word` is not a kind, although one was expected; it may be an object's bare name."""
 
     def __init__(self, word: str, message: str) -> None:
         super().__init__(message)

@@ -12,7 +12,7 @@ MAX_BYTES = 64 * 2**20
 
 
 def save_file(path: Path, text: str, kind: type[BaseModel]) -> None:
-    """Create the file, or replace one that is empty or of this kind.
+    """Create the file. Overwrite an existing one only if it is empty or of the same kind.
 
     Raises `Failure` (2) or `OSError`.
     """

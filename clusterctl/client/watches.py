@@ -11,7 +11,7 @@ _END_WATCH_S = 2.0
 
 
 def tell_silence(reason: str) -> None:
-    """Tell a person who watches why nothing new arrives."""
+    """Tell a user who is watching why no updates arrive."""
     note(f"the store does not answer: {reason}")
 
 

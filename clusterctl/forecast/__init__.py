@@ -1,4 +1,4 @@
-"""Tells what faults would do to a cluster (docs/guides/forecasts.md).
+"""Predicts the effects of faults on a cluster (docs/guides/forecasts.md).
 
 Begin with `scenario.py`: the faults, and what they hit. `model.py` plays them with the agents' own
 `decide`, and `outcome.py` reads the result off the model; both are pure. `rehearsal.py` plays them

@@ -1,4 +1,4 @@
-"""Tells what the cluster would do if a pause ended now, by the agents' own rules and reports."""
+"""Predicts what the cluster would do if a pause ended now, using the agents' own rules."""
 
 from collections.abc import Iterator
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Plays a cluster forward in virtual time. Every decision is made by the agents' own `decide`.
+"""Simulates a cluster in virtual time. Every decision is made by the agents' own `decide`.
 
 The model supplies the world around it: who hears whom, who reaches the store, and starts, stops and
 fences, which take as long as they did before. Starts and stops succeed, and a server that is off
@@ -43,11 +43,14 @@ STEP_S = 0.005
 """About the time of one write to the store."""
 
 LOOK_AGAIN_S = 1.0
-MOST_STEPS = 5000
+MAX_STEPS = 5000
 
 
 class Model:
-    """One cluster. `story` has (time, server, reason) of what was decided since the faults."""
+    """A simulated cluster.
+
+    `story` lists (time, server, reason) for each decision since the faults.
+    """
 
     def __init__(self, subject: Subject) -> None:
         self.specs, self.history, self._wall = subject.specs, subject.history, subject.wall
@@ -82,8 +85,11 @@ class Model:
                 yield where, LocalGroup(group, report.epoch, Phase.ONLINE)
 
     def after(self, faults: Faults, *, timed: bool = True, until: float = 0.0) -> Self:
-        """Return a copy that has met the faults and come to rest. Unless `timed`, starts, stops
-        and fences take no time, which needs fewer steps. It runs at least `until` that time."""
+        """Return a copy of the model after the faults, simulated until it is stable.
+
+        Unless `timed`, starts, stops and fences take no time, which needs fewer steps. It runs at
+        least `until` that time.
+        """
         other = copy.copy(self)
         for name, value in vars(self).items():
             if isinstance(value, dict | set | ModelStore):
@@ -95,7 +101,7 @@ class Model:
         return other
 
     def stranded(self) -> dict[str, str]:
-        """Map each group that went down with its server, and is still its own, to that server."""
+        """Map each group that went down with its owner, and has no new one, to that server."""
         owners = {group: one.record.owner for group, one in self.store.area("groups").items()}
         return {
             group: server
@@ -106,7 +112,10 @@ class Model:
         }
 
     def running(self) -> dict[str, list[str]]:
-        """Map each group that runs to its servers: one, unless it accepts the proof `none`."""
+        """Map each running group to its servers.
+
+        There is only one, unless the group accepts the proof `none`.
+        """
         found: dict[str, list[str]] = {}
         for (server, group), local in self._local.items():
             if local.phase is Phase.ONLINE and server not in self.wiring.off:
@@ -123,10 +132,10 @@ class Model:
         }
 
     def come_to_rest(self, served: set[str], until: float = 0.0) -> None:
-        """Run until all groups that `served` do so again, or no time-out is left to help them."""
+        """Simulate until all groups in `served` serve again, or no pending timeout can help."""
         timing, self._busy_at = self.specs.timing, self.now
         noticed_s = timing.silence + timing.challenge_timeout + LOOK_AGAIN_S
-        for _ in range(MOST_STEPS):
+        for _ in range(MAX_STEPS):
             wake_at = self._step()
             down = served - self.serving()
             cut_off = any(not self.wiring.reaches_store(server) for server in self._agents())
@@ -202,7 +211,7 @@ class Model:
                 store.end_session(server, self.now)
 
     def _report_links(self) -> None:
-        """Let each server report its cuts as links that are down, beside what was broken before."""
+        """Make each server report its cut links as down, in addition to earlier link failures."""
         every = (one for found in self.specs.attachments.values() for one in found.values())
         networks = {one.link: self.specs.network_of(one.address) for one in every}
         for server in filter(self.wiring.reaches_store, self._agents() if networks else ()):
@@ -217,7 +226,7 @@ class Model:
             self.store.report_links(before.model_copy(update={"links": links}))
 
     def _hear(self) -> dict[str, dict[str, PeerView]]:
-        """Return what the pulse of each server knows of the others."""
+        """Return what each server's heartbeat daemon knows about the other servers."""
         timing, servers = self.specs.timing, self.specs.servers
         self._heard_at |= dict.fromkeys(self.wiring.hearing, self.now)
 
@@ -366,8 +375,10 @@ class Model:
 
 
 def longest_silence_s(timing: Timing) -> float:
-    """Return how long a cluster may seem to do nothing about a fault: a session runs out, and then
-    the deadline of its server."""
+    """Return the longest time that a cluster may take to react to a fault.
+
+    That is the expiry of a session, followed by the deadline of its server.
+    """
     return 2 * timing.session_ttl + timing.dead_man
 
 

@@ -1,4 +1,4 @@
-"""Tells what has become of each group after the faults, and which further fault would stop one."""
+"""Reports each group's state after the faults, and which further fault would stop a group."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -40,7 +40,7 @@ _MARKS = {Fate.STAYS: "ok", Fate.MOVES: "ok", Fate.STARTS: "ok", Fate.OFFLINE: "
 
 @dataclass(frozen=True)
 class GroupOutcome:
-    """`at_least` means that a part of the outage was never measured."""
+    """The result for one group. `at_least` means that part of the outage was never measured."""
 
     name: str
     before: str | None
@@ -64,8 +64,11 @@ class GroupOutcome:
 
 @dataclass(frozen=True)
 class Outcome:
-    """`story` has seconds since the faults, and what happened. `weak_points` maps each server,
-    network and client cable to the groups that its loss would then stop; None if unknown."""
+    """The result of a simulation.
+
+    `story` lists what happened, with the seconds since the faults. `weak_points` maps each server,
+    network and client cable to the groups that its loss would then stop; None if unknown.
+    """
 
     groups: Sequence[GroupOutcome]
     story: Sequence[tuple[float, str]]
@@ -78,7 +81,7 @@ class Outcome:
         return all(group.fate in _MARKS for group in self.groups)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the contract of `simulate -o json` and `rehearse -o json`."""
+        """Return the JSON document of `simulate -o json` and `rehearse -o json`."""
         groups = [
             {
                 "name": one.name,
@@ -152,7 +155,7 @@ def event_of(reason: Reason, server: str, at: float) -> EventRecord:
 
 
 def story_of(events: Sequence[EventRecord], began: float) -> list[tuple[float, str]]:
-    """Return the main steps; one that is tried again, only the first time."""
+    """Return the main steps of the scenario. A retried step is listed only once."""
     first: dict[str, float] = {}
     for event in events:
         if event.name in _TOLD and event.at_wall >= began:
@@ -162,7 +165,7 @@ def story_of(events: Sequence[EventRecord], began: float) -> list[tuple[float, s
 
 
 def _written(model: Model) -> set[str]:
-    """Return the groups without those that only follow a hybrid disk."""
+    """Return the groups, except those generated for the secondary of a hybrid disk."""
     following = {name for name, pairing in model.specs.pairings.items() if pairing.follows}
     return model.specs.groups.keys() - following
 

@@ -1,5 +1,7 @@
-"""Forecasts what an apply would do to running groups: it makes the agents' own decisions on today's
-records with the new specs, until nothing changes any more.
+"""Predicts what an apply would do to running groups.
+
+It runs the agents' own decisions on the current records with the new specs, until nothing changes
+any more.
 
 Sessions stand for heartbeats here, so this is a forecast, never a proof.
 """
@@ -36,7 +38,7 @@ R = TypeVar("R", bound=Record)
 
 ROUNDS = 12
 GROUP_ROUNDS = 150_000
-"""One decision changes only a few groups. Rounds go on until so many groups were planned in all."""
+"""Limit on the groups planned over all rounds; each round changes only a few groups."""
 
 
 class ImpactKind(StrEnum):
@@ -111,7 +113,7 @@ def preview(records: StoredRecords, old: Specs, new: Specs, wall: float) -> tupl
 
 
 def _unreadable(records: StoredRecords, group: str) -> Impact:
-    """Return that a group with an unknown owner may stop where it is reported to run."""
+    """Return the impact on a group with an unknown owner: it may stop where it reportedly runs."""
     reports = (one for one in records.group_status.values() if one.group == group)
     here = min((one.server for one in reports if one.phase is not Phase.OFFLINE), default=None)
     return Impact(group, "no forecast: this version cannot read the group's record", stops_on=here)
@@ -137,8 +139,7 @@ def _moved(
 
 
 def _unowned(group: str, new: Specs, after: _Settled) -> Iterator[Impact]:
-    """Yield why a group that does not run now will not run afterwards either, unless an operator
-    has stopped it."""
+    """Yield why a stopped group will stay down after the change, unless an operator stopped it."""
     will = after.owned.get(group)
     if will is not None and (will.owner is not None or will.wanted is Wanted.OFFLINE):
         return
@@ -289,8 +290,10 @@ def _plain(records: Mapping[str, Stored[R]]) -> dict[str, R]:
 def _online(
     owned: Mapping[str, Stored[Ownership]], snapshot: Snapshot
 ) -> dict[tuple[str, str], GroupStatus]:
-    """Return reports that every group that was just given to a server is online there, because
-    others may wait for it."""
+    """Return simulated reports that each newly assigned group is online.
+
+    Other groups may be waiting for it.
+    """
     found = {}
     for name, stored in owned.items():
         record, before = stored.record, snapshot.ownerships.get(name)

@@ -1,4 +1,4 @@
-"""Fetches a decision that a server has kept, and makes it again from the same inputs."""
+"""Fetches a decision that a server has recorded, and replays it from the same inputs."""
 
 import json
 from collections.abc import Iterator, Sequence
@@ -116,7 +116,7 @@ class Replay:
         return list(dict.fromkeys(found))
 
     def to_json(self) -> dict[str, Any]:
-        """Return the contract of `replay -o json`."""
+        """Return the JSON document of `replay -o json`."""
         return {
             "id": self.recording.id,
             "time": iso(self.snapshot.wall),

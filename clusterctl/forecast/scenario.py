@@ -19,7 +19,7 @@ History = Mapping[tuple[str, str], float]
 
 @dataclass(frozen=True)
 class Faults:
-    """What breaks, all at once. `cuts` are (server, network or other heartbeat path)."""
+    """The faults to simulate, all at once. `cuts` are (server, network or other heartbeat path)."""
 
     killed: frozenset[str] = frozenset()
     cuts: frozenset[tuple[str, str]] = frozenset()
@@ -44,7 +44,7 @@ class Subject:
 def parse_faults(
     specs: Specs, kill: Iterable[str], cut: Iterable[str], no_fence: Iterable[str]
 ) -> Faults:
-    """Raise `UsageError` for a name that the specs do not have."""
+    """Parse the faults to simulate. Raises `UsageError` for a name that is not in the specs."""
     sets = {name: found.spec.servers for name, found in specs.server_groups.items()}
     sets |= {name: (name,) for name in specs.servers}
     networks = [network.name for network in specs.cluster.spec.networks]
@@ -90,7 +90,10 @@ def addresses_of(specs: Specs, group: str) -> list[str]:
 
 
 def history_of(events: Iterable[EventRecord], records: StoredRecords) -> History:
-    """Return the medians of the events. Where these have expired, the last time counts."""
+    """Return the median durations from the events.
+
+    Where the events have expired, use the last recorded duration.
+    """
     last = {
         (FENCE, name): one.duration_ms for name, one in records.fences.items() if one.proves_off
     }

@@ -1,4 +1,4 @@
-"""Says who reaches what, given the servers that are off and the cables that are cut."""
+"""Computes reachability, given the servers that are off and the cables that are cut."""
 
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
@@ -16,8 +16,10 @@ from specs.server import fence_devices
 
 @dataclass(frozen=True)
 class Wiring:
-    """`store_addresses` has the addresses of each member in a live cluster. In files, members
-    talk on the first two networks, as after `cluster init` with `--private` and `--public`.
+    """The network topology of a simulated cluster.
+
+    `store_addresses` has the addresses of each member in a live cluster. For spec files, members
+    use the first two networks, as after `cluster init` with `--private` and `--public`.
 
     Two fields hold what is broken already: `lost` are (server, peer, path) without heartbeats, and
     `failed_tests` say by (executor, victim, level) why a fence device fails.
@@ -122,7 +124,7 @@ class Wiring:
 
     @cached_property
     def hearing(self) -> frozenset[tuple[str, str]]:
-        """Return each (server, peer whose heartbeats it gets)."""
+        """Return all pairs (server, peer) in which the server receives the peer's heartbeats."""
         quiet = {one.name for one in self.specs.cluster.spec.networks if not one.heartbeat}
         paths = self._plugged.keys() - quiet
         return frozenset((a, b) for a in self.specs.servers for b in self.linked(a, paths))

@@ -1,1 +1,1 @@
-"""The files of the server on which this runs: where they are, and what `cluster init` fixed."""
+"""Describes the local server's files: their paths, and the settings from `cluster init`."""

@@ -1,4 +1,4 @@
-"""Reads /etc/clusterctl/cluster.json: what init fixed for the whole cluster.
+"""Reads /etc/clusterctl/cluster.json: the cluster-wide settings chosen by `cluster init`.
 
 Every joiner gets a copy.
 """

@@ -148,7 +148,10 @@ class BmcSimulator:
             return BmcMode.OK
 
     def is_running(self) -> bool:
-        """Return whether the simulator's process exists; a dead BMC has a stopped one."""
+        """Return whether the simulator's process exists.
+
+        In the dead mode it exists but is stopped.
+        """
         return self._pid() is not None
 
     async def start(self) -> None:

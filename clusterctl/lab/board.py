@@ -110,7 +110,7 @@ def _remove_cgroups(cgroup: Path) -> None:
 
 
 def live(lab: plan.Plan, node: plan.Node, ready: int) -> NoReturn:
-    """Boot, then live as long as the server does. Runs in the forked board; never returns.
+    """Boot the server, and run until it powers off. Runs in the forked board; never returns.
 
     Write `ready`, or the reason for a failure, to the pipe `ready`.
     """

@@ -65,7 +65,7 @@ class Daemon:
         return {"error": f"not understood: {ask}"}
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Answer the one question of a connection."""
+        """Answer the single request of a connection."""
         try:
             ask = await asyncio.wait_for(json_lines.receive(reader), 10)
             writer.write(json_lines.encode(await self.answer(ask)))

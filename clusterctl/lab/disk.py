@@ -54,7 +54,7 @@ def prepare(lab: plan.Plan, node: plan.Node, root: Path) -> None:
 
 
 def forget_machine(root: Path) -> None:
-    """Take from a copy of a machine's files what makes it that machine, and what it starts."""
+    """Remove the machine's identity and enabled services from a copy of its files."""
     for folder in ("etc/systemd/system", "usr/lib/systemd/system"):
         for wanted in (root / folder).glob("*.target.*/*"):
             if wanted.parent.suffix in (".wants", ".requires") and wanted.name not in STARTED:

@@ -1,4 +1,4 @@
-"""Makes the faults of `clusterctl lab`: cut networks, frozen servers, killed processes."""
+"""Injects the faults of `clusterctl lab`: cut networks, frozen servers, killed processes."""
 
 import json
 import os

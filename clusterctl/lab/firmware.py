@@ -1,4 +1,4 @@
-"""What a lab server has before its system runs: its SMBIOS, its system request key, its boot id.
+"""Emulates a lab server's firmware: SMBIOS, the SysRq key and the boot id.
 
     python -S -m clusterctl.lab.firmware BOOT_ID BMC_GUID
 
@@ -25,7 +25,7 @@ LOOP_DEVICES = 128
 
 
 def main(arguments: Sequence[str]) -> NoReturn:
-    """Make the container a machine, then become its systemd."""
+    """Set up the container's emulated hardware, then exec systemd."""
     boot_id, guid = arguments
     write_boot_id(boot_id)
     bind_keys()
@@ -48,20 +48,20 @@ def write_boot_id(boot_id: str) -> None:
 
 
 def make_keys() -> int:
-    """Make the stand-in for the system request key; return a descriptor to read its keys from."""
+    """Create the emulated SysRq trigger; return a descriptor from which to read its keys."""
     os.mkfifo(KEYS, 0o600)
     # read-write, so that it never reports end of file and writers never block
     return os.open(KEYS, os.O_RDWR | os.O_NONBLOCK | os.O_CLOEXEC)
 
 
 def bind_keys() -> None:
-    """Put the stand-in in the key's place: the real one would reach the machine of the lab."""
+    """Mount the emulated SysRq trigger over the real one, which would act on the host."""
     if SYSRQ.exists():
         kernel.bind(KEYS, str(SYSRQ))
 
 
 def ending(keys: bytes) -> Ending | None:
-    """Return how the server has to end when these keys were pressed, None if it goes on."""
+    """Return how these SysRq keys end the server; None if it keeps running."""
     meant = {b"b": Ending.RESET, b"o": Ending.POWERED_OFF, b"c": Ending.CRASHED}
     return next((how for key, how in meant.items() if key in keys), None)
 

@@ -2,7 +2,7 @@
 
 A program that serves a file, as a mirror's engine does, may be the last process of its mount
 namespace. Its end then unmounts the file system on that file. The kernel flushes that file system
-to the program, and both wait for each other for ever. So does every `sync` of this machine.
+to the program, and both wait for each other forever. So does every `sync` of this machine.
 
 Called by power.py and down.py. Standard library only.
 """

@@ -118,7 +118,7 @@ def _services(lab: plan.Plan, node: plan.Node) -> list[Service]:
 
 
 def _mounts(lab: plan.Plan, node: plan.Node) -> int:
-    """Mount everything that a server sees. Return where the system request key is read.
+    """Mount everything that a server sees. Return where the SysRq key is read.
 
     The server has this machine's files, read-only. Its /etc and /var survive power cycles, as a
     disk does; its /run, /tmp and /dev/shm do not, as memory.
@@ -152,7 +152,7 @@ def _mounts(lab: plan.Plan, node: plan.Node) -> int:
             kernel.bind(f"/proc/self/fd/{descriptor}", path)
         os.close(descriptor)
     if node.number:
-        # the machine's own devices, if it has any, must be out of reach
+        # the machine's own devices, if it has any, must be unreachable
         Path(WATCHDOG).touch()
         kernel.bind(f"/proc/self/fd/{own_descriptor}/watchdog", WATCHDOG)
     for device in Path("/dev").glob("watchdog*"):
@@ -198,7 +198,7 @@ def set_up_network(lab: plan.Plan, node: plan.Node) -> None:
 
 
 def _supervise(services: list[Service], environ: dict[str, str], sysrq: int) -> NoReturn:
-    """Keep the services running, reap orphans, obey the system request key. Never returns."""
+    """Keep the services running, reap orphans, obey the SysRq key. Never returns."""
     wake_read, wake_write = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
     signal.set_wakeup_fd(wake_write, warn_on_full_buffer=False)
     signal.signal(signal.SIGCHLD, lambda *_: None)
@@ -220,7 +220,7 @@ def _supervise(services: list[Service], environ: dict[str, str], sysrq: int) -> 
 
 
 def _end(how: Ending | None) -> None:
-    """End this server as its system request key asks."""
+    """End this server as its SysRq key asks."""
     if how is Ending.RESET:
         kernel.reboot(kernel.RB_AUTOBOOT)
     if how is Ending.POWERED_OFF:

@@ -92,7 +92,7 @@ def node_environment(lab: plan.Plan) -> dict[str, str]:
 
 
 def join(lab: plan.Plan, node: plan.Node) -> None:
-    """Give this process, before it enters a server or the client, their cgroup and their limits."""
+    """Move this process into the cgroup and limits of the server or client that it will enter."""
     kernel.keep_clock()
     cgroup = lab.cgroup / node.name
     if lab.boots_systemd(node):
@@ -189,7 +189,7 @@ def press(lab: plan.Plan, nodes: Sequence[plan.Node], action: str) -> None:
 
 
 def _wait_for_systemd(lab: plan.Plan, nodes: Sequence[plan.Node]) -> None:
-    """Return when the systemd of each server has started all that it starts."""
+    """Wait until systemd has finished starting up on each server."""
     deadline = time.monotonic() + BOOT_TIMEOUT_S
     for node in nodes:
         # it does not answer before its D-Bus socket is there

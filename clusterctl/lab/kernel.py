@@ -1,4 +1,4 @@
-"""Makes the few system calls that Python has no name for. Standard library only.
+"""Wraps the few system calls that Python does not provide. Standard library only.
 
 All functions raise `OSError` with the path or interface concerned.
 """
@@ -91,7 +91,7 @@ def reboot(command: int) -> None:
 
 
 def keep_clock() -> None:
-    """Forbid programs that this process starts to set the clock, which is this machine's."""
+    """Forbid child programs to set the clock, which they share with the host."""
     _checked(_libc().prctl(_PR_CAPBSET_DROP, _CAP_SYS_TIME, 0, 0, 0), "prctl")
 
 

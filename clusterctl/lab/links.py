@@ -55,7 +55,7 @@ def pause_table(node: plan.Node) -> str:
 
 
 def unmute(node: plan.Node) -> None:
-    """Give a server its network back. One that was switched off while paused boots unpaused."""
+    """Reconnect a server's network. One that was switched off while paused boots unpaused."""
     subprocess.run(
         ["nft", "delete", "table", "bridge", pause_table(node)],
         capture_output=True,  # as a rule there is no such table
@@ -86,7 +86,10 @@ def remove_cables(node: plan.Node) -> None:
 
 
 def run_ip(lines: Sequence[str], *, force: bool = False) -> None:
-    """Run a batch of `ip` commands in this network namespace. Raise `LabError` with ip's words."""
+    """Run a batch of `ip` commands in this network namespace.
+
+    Raises `LabError` with ip's error message.
+    """
     if not lines:
         return
     argv = ["ip", "-force", "-batch", "-"] if force else ["ip", "-batch", "-"]

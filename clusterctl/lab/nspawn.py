@@ -146,7 +146,7 @@ def _leader(listener: socket.socket, nspawn: int) -> int:
 
 
 def _wait(nspawn: int, server: int, keys: int, listener: socket.socket, cgroup: Path) -> Ending:
-    """Wait until a server has ended, and end it when its system request key is used."""
+    """Wait until a server has ended, and end it when its SysRq key is used."""
     ended, asked = os.pidfd_open(nspawn), None
     while asked is None:
         ready, _, _ = select.select([ended, keys, listener.fileno()], [], [], LOOK_S)

@@ -31,7 +31,7 @@ HOST_HOST = 254
 
 
 class LabError(Exception):
-    """Says in one sentence what a person has to change."""
+    """A lab error. Its message says in one sentence what the user has to change."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,8 +18,8 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-LONGEST_LINE = 1000
-MOST_STEPS = 20_000
+MAX_LINE_LENGTH = 1000
+MAX_STEPS = 20_000
 FIELD = re.compile(r"\{(\d+)(?::(text|raw))?\}")
 
 _CACHED_LINES = 2048
@@ -65,7 +65,7 @@ class _Template:
 
     @property
     def is_vague(self) -> bool:
-        """Return whether much other English has this form too, as with `{0} error` or `in {0}`."""
+        """Return whether the template also matches much unrelated text, like `{0} error`."""
         return self.length <= _VAGUE and not re.search("[:;(]", "".join(self.literals))
 
     def is_confirmed_by(self, values: Sequence[str], parts: Sequence[_Reading]) -> bool:
@@ -120,8 +120,8 @@ class Translator:
         return "\n\n".join(paragraphs)
 
     def line(self, text: str) -> str:
-        """Translate one line. A word that stands alone may be a name, and stays."""
-        return self._cached(text) if " " in text and len(text) <= LONGEST_LINE else text
+        """Translate one line. A single word is left untranslated, because it may be a name."""
+        return self._cached(text) if " " in text and len(text) <= MAX_LINE_LENGTH else text
 
     def _known(self, text: str) -> str | None:
         return None if "{0}" in text else self._translations.get(text.replace("\n", " "))
@@ -227,5 +227,5 @@ class _Parser:
 
     def _step(self) -> None:
         self._steps += 1
-        if self._steps > MOST_STEPS:
+        if self._steps > MAX_STEPS:
             raise _TooManySteps

@@ -1,4 +1,4 @@
-"""The process that tells people of events; the agent runs it while the specs have a Notifier.
+"""The process that sends notifications; the agent runs it while the specs have a Notifier.
 
 Begin with `service`, which follows the events. `outbox` sends them for one Notifier, by the pure
 rules of `routing` (which events) and `delivery` (who sends what, and when). `notice` is what is

@@ -1,4 +1,4 @@
-"""Runs the process for notices. Only the agent starts it."""
+"""Runs the process for notifications. Only the agent starts it."""
 
 import asyncio
 

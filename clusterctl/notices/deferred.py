@@ -9,32 +9,35 @@ from reconciler.decide.records.notices import DeferredMail
 from specs.notifier import NotifierSpec
 
 FIRST_PAUSE_S = 60.0
-LONGEST_PAUSE_S = 600.0
+MAX_PAUSE_S = 600.0
 GIVE_UP_S = 86400.0
-MOST_MAILS = 20
+MAX_MAILS = 20
 TEXT_LIMIT = 4000
 """The mails are kept in the Notifier's record, so that another server can take over."""
 
 Mails = tuple[DeferredMail, ...]
 Report = Callable[[str], None]
-"""Is told of recipients that will not get a notice."""
+"""A callback for the recipients that will not get a notification."""
 
 
 def with_mail(
     mails: Mails, notice: Notice, to: tuple[str, ...], wall: float, lost: Report
 ) -> Mails:
-    """Add a mail. In a flood the first ones stay, which name the cause, and the newest."""
+    """Add a mail to the queue.
+
+    On overflow, keep the first ones, which name the cause, and the newest.
+    """
     text = notice.text
     if len(text) > TEXT_LIMIT:
         text = f"{text[:TEXT_LIMIT]}\n... see `clusterctl events`."
-    for mail in mails[MOST_MAILS - 1 :]:
+    for mail in mails[MAX_MAILS - 1 :]:
         lost(_still_deferred(mail))
     new = DeferredMail(id=notice.id, title=notice.title, text=text, to=to, since_wall=wall)
-    return (*mails[: MOST_MAILS - 1], new)
+    return (*mails[: MAX_MAILS - 1], new)
 
 
 def pause_s(mails: Mails) -> float:
-    return min(FIRST_PAUSE_S * 2.0 ** min(mails[0].tries, 10), LONGEST_PAUSE_S)
+    return min(FIRST_PAUSE_S * 2.0 ** min(mails[0].tries, 10), MAX_PAUSE_S)
 
 
 async def retried(mails: Mails, spec: NotifierSpec, wall: float, lost: Report) -> Mails:

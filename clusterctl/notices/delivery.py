@@ -1,4 +1,4 @@
-"""Decides what goes into the next notice, who sends it, and when. Pure.
+"""Decides what goes into the next notification, who sends it, and when. Pure.
 
 A notice is recorded only after it was sent, so a crash in between repeats it and never loses it.
 """
@@ -13,15 +13,15 @@ from specs.notifier import NotifierSpec
 
 BURST = 5
 REMEMBERED = 300
-LONGEST_PAUSE_S = 60.0
+MAX_PAUSE_S = 60.0
 LOGIN_PAUSE_S = 300.0
-"""Pause after a refused login: trying again and again could lock the account."""
+"""Backoff after a refused login, because rapid retries could lock the account."""
 TAKEOVER_MARGIN_S = 5.0
 
 
 @dataclass(frozen=True, slots=True)
 class Waiting:
-    """An event that is not dealt with yet, since `seen_at` on this server's clock.
+    """An event that has been queued since `seen_at`, on this server's clock.
 
     One that is not `selected` by a route is sent only if it ends reported trouble. One that is
     `notified` was sent by its own server while the store was away.
@@ -44,7 +44,7 @@ class Digest:
 
 
 def digest(waiting: Iterable[Waiting], before: Mapping[str, float], spec: NotifierSpec) -> Digest:
-    """Fold equal events into one, and leave out what was sent a short while ago."""
+    """Merge equal events, and omit those that were sent recently."""
     told: dict[str, dict[str, float]] = {}
     for mark, wall in before.items():
         told.setdefault(mark.rsplit(" ", 2)[0], {})[mark] = wall
@@ -74,7 +74,7 @@ def digest(waiting: Iterable[Waiting], before: Mapping[str, float], spec: Notifi
 
 
 def _forget_ended(known: dict[str, float], event: str) -> bool:
-    """Remove the trouble that this event ends, and return whether there was any."""
+    """Remove the problem that this event resolves, and return whether there was one."""
     if event not in ENDS:
         return False
     names = {mark: mark.rsplit(" ", 2)[1] for mark in known}
@@ -85,7 +85,7 @@ def _forget_ended(known: dict[str, float], event: str) -> bool:
 
 
 def patience(record: Delivery, spec: NotifierSpec, me: str, online: Sequence[str]) -> float:
-    """Return how long this server leaves a due notice to those before it in the line.
+    """Return how long this server waits for the servers ahead of it to send a due notification.
 
     A dead server is not in the line. One whose process hangs is passed over after this time.
     """
@@ -112,8 +112,8 @@ def after_success(record: Delivery, spec: NotifierSpec, me: str, wall: float) ->
 def after_failure(
     record: Delivery, me: str, online: Sequence[str], error: str, *, login: bool
 ) -> Delivery:
-    """Pass the notice to the next server, whose network or secret may be in order."""
-    pause = min(0.25 * 2 ** min(record.failures, 10), LONGEST_PAUSE_S)
+    """Pass the notification to the next server, whose network or secret may work."""
+    pause = min(0.25 * 2 ** min(record.failures, 10), MAX_PAUSE_S)
     update = {
         "sender": min(online, key=lambda name: (name <= me, name), default=me),
         "failures": record.failures + 1,

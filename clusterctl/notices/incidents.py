@@ -1,4 +1,4 @@
-"""Holds back the first events of an incident, so that one notice tells its outcome. Pure."""
+"""Delays the first events of an incident, so that one notification has its outcome. Pure."""
 
 from collections.abc import Sequence
 

@@ -21,7 +21,7 @@ _NOT_SHOWN = (WHOLE_OUTPUT, "candidates", "epoch", "notified")
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """An event in a notice. `subject` is what it is about, such as `group/web`.
+    """An event in a notification. `subject` is what it is about, such as `group/web`.
 
     `count` says how many like it were folded into it; `resolves` that it ends reported trouble.
     """
@@ -80,7 +80,7 @@ class Notice:
 
     @property
     def id(self) -> str:
-        """Return an id that is the same whichever server sends these events, and how often."""
+        """Return an id that does not depend on which server sends these events, or how often."""
         return hashlib.sha256("".join(i.event.id for i in self.items).encode()).hexdigest()[:32]
 
     @property
@@ -102,7 +102,7 @@ class Notice:
 
     @property
     def remark(self) -> str:
-        """Return what the reader must know of events that are not listed."""
+        """Return a remark about the events that are not listed."""
         remarks = [f"{self.more} more: see `clusterctl events`."] if self.more else []
         if self.alone:
             remarks.append(f"The store takes no events from {self.sender}; these are its own only.")

@@ -24,7 +24,7 @@ from specs.notifier import NotifierSpec
 QUEUE_LIMIT = 50_000
 SENT_ALONE_LIMIT = 2000
 CATCH_UP_S = 60.0
-"""How often the record moves past events that needed no notice."""
+"""How often the stored position advances past events that needed no notification."""
 SAVE_AGAIN_S = 2.0
 
 
@@ -49,7 +49,7 @@ class Outbox:
         self.wake.set()
 
     def retry_now(self) -> None:
-        """End the pause after a failure, because somebody has mended something."""
+        """End the backoff after a failure, because the cause may have been fixed."""
         if self._record.failures and self._queue:
             self._use(self._record.model_copy(update={"pause_s": 0.0}))
         elif self._record.failures:
@@ -68,14 +68,14 @@ class Outbox:
                 self._use(record)
 
     def take_event(self, event: EventRecord, revision: int) -> None:
-        """Queue an event of the store, if it may lead to a notice."""
+        """Queue an event of the store, if it may lead to a notification."""
         self._newest = max(self._newest, revision)
         if revision > self._record.through and (waiting := self._waiting(event, revision)):
             self._queue.append(waiting)
         self.wake.set()
 
     def _waiting(self, event: EventRecord, revision: int = 0) -> Waiting | None:
-        # Never a notice about its own sending, which could go on for ever.
+        # Never a notification about its own sending, which could continue forever.
         if event.fields.get("notifier") == self.name or event.name.startswith("notify_"):
             return None
         item = item_of(event)
@@ -166,7 +166,7 @@ class Outbox:
             await send(self.spec, notice)
         except PartlySent as error:  # another try of the whole would flood those who got it
             if all(item.event.name == "recipient_refused" for item in notice.items):
-                # Or two Notifiers with a wrong address would answer each other for ever.
+                # Or two Notifiers with a wrong address would answer each other forever.
                 return self._record.deferred
             if error.refused:
                 self._report_refused(str(error))

@@ -1,4 +1,4 @@
-"""Says what an event is about, how bad it is, and whether a Notifier's routes select it. Pure."""
+"""Determines an event's subject and severity, and whether a Notifier's routes select it. Pure."""
 
 import hashlib
 import re
@@ -35,16 +35,16 @@ ENDS: Mapping[str, tuple[str, ...]] = {
     "notifier_recovered": ("notifier_failed",),
     "listener_opened": ("listener_failed",),
 }
-"""For each event that is good news, the events about the same object whose trouble it ends."""
+"""Maps each recovery event to the problem events about the same object that it resolves."""
 
 _KINDS = ("notifier", "listener", "monitor", "resource", "group")
 _DISTINCT = (
     *("message", "phase", "step", "action", "outcome", "operation", "epoch", "revision"),
     *("script", "process", "key"),
 )
-"""Fields that make two events of one name and object different news."""
+"""Fields that distinguish two events with the same name and object."""
 _RETRIED = ("group_failed", "resource_start_failed")
-"""Each retry has a new epoch, but is no news until the group was online in between."""
+"""Events whose retries have new epochs, but are duplicates until the group was online again."""
 
 
 def item_of(event: EventRecord) -> Item:
@@ -60,7 +60,7 @@ def server_of(event: EventRecord) -> str:
 
 
 def _severity(event: EventRecord) -> Severity:
-    """Raise two events that are routine by their name: a group that is stuck, and a takeover."""
+    """Return the event's severity, raised for a stuck group and for a takeover."""
     if event.name == "group_judged" and event.fields.get("phase") in (Phase.BLOCKED, Phase.FAILED):
         return Severity.ERROR
     orderly = (Proof.RELEASED, Proof.NEVER_OWNED)
@@ -70,7 +70,7 @@ def _severity(event: EventRecord) -> Severity:
 
 
 def scope_of(item: Item) -> str:
-    """Return whose trouble it is. A monitor that is well on n2 may still fail on n1."""
+    """Return the scope of a problem. A monitor that is healthy on n2 may still fail on n1."""
     if item.event.name.startswith("fence_test_"):  # each server tests each level by itself
         return f"{item.subject}@{item.event.server}/{item.event.fields.get('level')}"
     if item.event.name.startswith("heartbeat_path_"):

@@ -1,4 +1,4 @@
-"""Applies a plan: stops what must not outlive its spec, then stores one revision.
+"""Applies a plan: stops running objects that the plan removes, then stores one revision.
 
 The stops come first because a renamed group or resource could otherwise start on another server
 while the old one still has the address or the disk.
@@ -55,7 +55,7 @@ async def apply_plan(
 def refuse_unconfirmed(
     plan: Plan, how: str = "correct the change, or confirm it with --yes"
 ) -> None:
-    """Raise `Failure` (5) if the plan needs a confirmation, and nothing else stands in its way."""
+    """Raise `Failure` (5) if a missing confirmation is the only thing that blocks the plan."""
     if plan.holds and plan.refusal is None:
         lines = (clean(f"refused: {hold.text}") for hold in plan.holds)
         raise Failure("\n".join(lines), ExitCode.REFUSED, how)

@@ -1,5 +1,4 @@
-"""Tells what an apply does to groups: the forecast that `diff` shows, and what stays down
-afterwards."""
+"""Predicts an apply's effect on groups: the forecast of `diff`, and what stays down."""
 
 from collections.abc import Iterable
 from dataclasses import replace

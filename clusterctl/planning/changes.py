@@ -1,4 +1,4 @@
-"""Describes a proposed change of the specs, and what of it is still in use."""
+"""Describes a proposed change of the specs, and which affected objects are still in use."""
 
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -23,8 +23,10 @@ Result = TypeVar("Result")
 
 
 async def on_newest(change: Callable[[], Awaitable[Result]]) -> Result:
-    """Run a change that reads the specs, checks them and stores. If somebody else applied in
-    between, run it again, as if it had been typed a moment later."""
+    """Run a read, validate and store cycle on the specs.
+
+    Retry it on the new revision if somebody else applied a change in between.
+    """
     for tries in range(1, TRIES + 1):
         try:
             return await change()
@@ -87,7 +89,7 @@ class Proposal:
         return not set(self.new.eligible_servers(group)) <= set(self.old.eligible_servers(group))
 
     def word(self, ref: ObjectRef) -> str:
-        """Return in one word what happens to an object of the files."""
+        """Return one word for what the change does to an object in the files."""
         if str(ref) not in self.texts:
             return "unchanged"
         if ref not in self.old.objects:
@@ -234,7 +236,7 @@ def change_lines(changes: Sequence[ObjectChange]) -> list[tuple[str, str]]:
 
 
 def _without_secrets(path: str, value: Any) -> Any:
-    """Return a field's value for output, which pipelines keep in their logs."""
+    """Return a field's value with secrets hidden, because pipelines log the output."""
     from clusterctl.text.redact import Redactor
 
     return Redactor().clean(value, "", path.rpartition(".")[2])
@@ -264,7 +266,7 @@ def shown(value: object) -> str:
 
 
 def changes_json(changes: Sequence[ObjectChange]) -> list[dict[str, object]]:
-    """Return the contract of `diff -o json`."""
+    """Return the JSON document of `diff -o json`."""
     return [
         {
             "object": f"{change.ref.kind.lower()}/{change.ref.name}",

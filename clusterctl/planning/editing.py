@@ -49,7 +49,7 @@ async def plan_assignments(
     *,
     stop: bool = False,
 ) -> Plan:
-    """Plan to set fields of the object as it is now. Its other fields stay, whoever wrote them."""
+    """Plan to set fields on the object's current version, keeping all its other fields."""
     stored = await connection.repository.read()
     item = stored_object(stored, ref)
     given = assign(replace(source_of(ref.short, item), stored=False), assignments, types)
@@ -81,7 +81,7 @@ def stored_object(stored: StoredSet, ref: Ref) -> StoredObject:
 
 
 def refuse_followed(ref: Ref, item: StoredObject, records: StoredRecords) -> None:
-    """Raise `Failure` (4) if the object comes from files that the cluster follows."""
+    """Raise `Failure` (4) if the object is managed by `clusterctl sync`."""
     status = records.sync_status
     if status is not None and item.source == status.source:
         text = clean(f"{ref.short} follows {status.origin}: change it there, or override it")

@@ -1,5 +1,7 @@
-"""Describes changes of single objects together with what they were made from, so that the change
-of another person is noticed, and can be merged."""
+"""Describes edits of single objects together with their base versions.
+
+That lets concurrent changes be detected and merged.
+"""
 
 from collections.abc import Iterator, Mapping
 from difflib import SequenceMatcher, unified_diff
@@ -10,7 +12,7 @@ from pydantic import BaseModel, Field
 from reconciler.spec_revisions import StoredObject
 from specs.loading.load import LoadedObject, Source
 
-MOST_COMPARED_LINES = 3000
+MAX_COMPARED_LINES = 3000
 """The cost of a comparison grows with the square of this."""
 
 
@@ -60,7 +62,7 @@ class Edit(BaseModel, frozen=True, defer_build=True):
         before, after = _parts(self.old), _parts(self.new)
         for name in sorted(before.keys() | after.keys()):
             old, new = before.get(name, []), after.get(name, [])
-            if old == new or max(len(old), len(new)) <= MOST_COMPARED_LINES:
+            if old == new or max(len(old), len(new)) <= MAX_COMPARED_LINES:
                 lines = list(unified_diff(old, new))[2:]
             else:
                 lines = ["@@", *(f"-{line}" for line in old), *(f"+{line}" for line in new)]
@@ -69,7 +71,7 @@ class Edit(BaseModel, frozen=True, defer_build=True):
 
 
 Edits = Mapping[str, Edit]
-"""Keyed by "Kind/name"."""
+"""A set of edits, keyed by "Kind/name"."""
 
 
 def _parts(content: Content | None) -> dict[str, list[str]]:
@@ -80,7 +82,7 @@ def _parts(content: Content | None) -> dict[str, list[str]]:
 def _merged(old: list[str], mine: list[str], theirs: list[str]) -> str | None:
     if old in (mine, theirs):
         return "".join(theirs if mine == old else mine)
-    if max(map(len, (old, mine, theirs))) > MOST_COMPARED_LINES:
+    if max(map(len, (old, mine, theirs))) > MAX_COMPARED_LINES:
         return None
     hunks = {
         (start, end, tuple(new[first:last]))

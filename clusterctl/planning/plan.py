@@ -78,7 +78,7 @@ class Plan:
 
     @property
     def is_unforeseeable(self) -> bool:
-        """Return whether groups may be affected, while no agent says where they could run."""
+        """Return whether groups may be affected while no agent reports where they could run."""
         matters = any(one.ref.kind not in _BYSTANDERS for one in self.proposal.changes)
         return matters and bool(self.proposal.old.groups) and not self.records.sessions
 
@@ -104,7 +104,7 @@ class Plan:
 
     @property
     def consequences(self) -> tuple[str, ...]:
-        """Return the lines that follow the effects: what is held, and what stays down."""
+        """Return the lines after the effects: what needs confirmation, and what stays down."""
         return (*(hold.text for hold in self.holds if hold.code != STAYS_DOWN), *self.stays_down)
 
     @property
@@ -122,7 +122,7 @@ class Plan:
 
 
 async def make_plan(connection: Connection, request: Request, types: TypeCatalogue) -> Plan:
-    """Plan to lay the given objects over the current specs.
+    """Plan to merge the given objects into the current specs.
 
     Raises `SpecErrors` if the result is not valid, and `Failure` (4) for a conflict.
     """
@@ -218,7 +218,7 @@ def require_revision(stored: StoredSet, expected: int | None) -> None:
 
 
 def interruptions(effects: Sequence[Impact]) -> set[tuple[str, ...]]:
-    """Return what somebody agrees to with a plan: what stops where, and where it starts again."""
+    """Return the interruptions that a user confirms: what stops where, and where it restarts."""
     return {
         (one.group, str(one.kind), one.stops_on, one.starts_on or "", name)
         for one in effects

@@ -1,4 +1,4 @@
-"""Follows an applied plan until the agents have read it and each of its groups has come to rest."""
+"""Tracks an applied plan until the agents have read it and each of its groups is stable."""
 
 import asyncio
 from collections import defaultdict
@@ -33,7 +33,7 @@ class Result(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """How far a group or a server has followed the change. `subject` is like `group/web`."""
+    """The rollout progress of a group or a server. `subject` is like `group/web`."""
 
     subject: str
     result: Result
@@ -43,8 +43,10 @@ class Outcome:
 
 
 async def store_position(connection: Connection) -> int:
-    """Return the store's own revision. Taken before an apply, it tells its events from older ones,
-    whatever the clocks say."""
+    """Return the store's current revision.
+
+    Read before an apply, it separates the apply's events from older ones without relying on clocks.
+    """
     return (await connection.store.list(connection.keys.head)).revision
 
 
@@ -164,7 +166,10 @@ class Rollout:
         return Result.FAILED if report.retries else Result.DONE
 
     def _in_place(self, effect: Impact, report: GroupStatus) -> Result:
-        """Judge single resources. An owner reports the new revision before it has acted on it."""
+        """Evaluate the rollout of single resources.
+
+        An owner reports the new revision before it has acted on it.
+        """
         before = self._plan.records.group_status.get((report.server, report.group), report)
         if any(r.resource in effect.resources and r not in before.retries for r in report.retries):
             return Result.FAILED

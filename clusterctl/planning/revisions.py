@@ -1,4 +1,4 @@
-"""Tells what revisions changed."""
+"""Computes what each revision of the specs changed."""
 
 from dataclasses import replace
 

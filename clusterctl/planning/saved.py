@@ -1,4 +1,4 @@
-"""Saves a plan as a file, and makes it again from that file unless it has gone stale.
+"""Saves a plan to a file, and rebuilds it from that file unless it is stale.
 
 The file has the objects and their scripts, so it is applied without the files that it came from.
 """
@@ -24,8 +24,11 @@ MAX_PLAN_BYTES = 64 * 2**20
 
 
 class SavedPlan(Model):
-    """`base` is a digest of the specs at `revision`: a restored store uses numbers again.
-    `checksum` finds damage and edits by hand; it is no signature."""
+    """A plan as saved in a file.
+
+    `base` is a digest of the specs at `revision`, because a restored store reuses revision numbers.
+    `checksum` detects damage and manual edits; it is not a signature.
+    """
 
     format: Literal["clusterctl-plan/1"] = "clusterctl-plan/1"
     cluster: str
@@ -46,7 +49,7 @@ class SavedPlan(Model):
 
 
 def save_plan(plan: Plan, cluster: str, path: Path) -> None:
-    """Write the plan, whole or not at all. Raises `OSError`."""
+    """Write the plan atomically. Raises `OSError`."""
     request, given = plan.request, plan.request.given.objects
     saved = SavedPlan(
         cluster=cluster,

@@ -26,7 +26,7 @@ def is_served(argv: Sequence[str]) -> bool:
 
 
 def installation() -> str:
-    """Return a text that differs for another copy of the program, and after an upgrade."""
+    """Return an id of this installation, which differs between copies and after an upgrade."""
     found = os.stat(__file__)  # noqa: PTH116 - pathlib takes long to import
     return f"{found.st_ino}:{found.st_ctime_ns}"
 

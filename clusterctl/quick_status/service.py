@@ -1,7 +1,7 @@
 """`python -m clusterctl.quick_status.service [SOCKET]`: runs `status` for root on this server.
 
-Each request gets a fork, which reads the context file and the store anew. This process itself never
-opens the store, because gRPC's threads do not survive a fork.
+Each request gets a fork, which reads the context file and the store again. This process itself
+never opens the store, because gRPC's threads do not survive a fork.
 """
 
 import gc
@@ -24,7 +24,7 @@ from reconciler.decide.records import Record
 from specs.building import build_models
 
 _PRELOADED = ("clusterctl.cli.commands.status", "reconciler.adapters.etcd", "reconciler.repository")
-_LONGEST_REQUEST = 16 * 1024
+_MAX_REQUEST_LENGTH = 16 * 1024
 _REAP_EVERY_S = 10.0
 
 
@@ -49,7 +49,7 @@ class _Handler(socketserver.StreamRequestHandler):
         # A client that gets no answer runs the command itself.
         with suppress(OSError, ValueError, LookupError, TypeError):
             self.wfile.write(_GREETING)
-            request = json_lines.decode(self.rfile.readline(_LONGEST_REQUEST))
+            request = json_lines.decode(self.rfile.readline(_MAX_REQUEST_LENGTH))
             if client.is_served(request["argv"]):
                 self.wfile.write(json_lines.encode(_answer(request)))
 

@@ -15,7 +15,7 @@ from clusterctl.recipes._facts import Facts
 from clusterctl.recipes._recipe import Basics, RecipeCommand
 from clusterctl.recipes._written import as_yaml
 
-LONGEST_ANSWER = 4096
+MAX_ANSWER_LENGTH = 4096
 
 
 @cache
@@ -29,8 +29,8 @@ def answered(recipe: RecipeCommand, answers: Mapping[str, str], facts: Facts) ->
 
     Raises `Failure` (2).
     """
-    if any(len(text) > LONGEST_ANSWER for text in answers.values()):
-        raise Failure(f"a field holds at most {LONGEST_ANSWER} characters", ExitCode.USAGE)
+    if any(len(text) > MAX_ANSWER_LENGTH for text in answers.values()):
+        raise Failure(f"a field holds at most {MAX_ANSWER_LENGTH} characters", ExitCode.USAGE)
     words = []
     for option in (one for one in recipe.questions if isinstance(one, click.Option)):
         text = answers.get(option.name or "", "").strip()

@@ -1,4 +1,4 @@
-"""Checks a recipe as `apply` would, in a cluster that is made up: none has to be reachable."""
+"""Validates a recipe as `apply` would, against a dummy cluster, so that no real one is needed."""
 
 import ipaddress
 import json

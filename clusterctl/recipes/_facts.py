@@ -1,4 +1,4 @@
-"""Asks the cluster, if there is one, for what the options of a recipe leave open."""
+"""Asks the cluster, if there is one, for values that a recipe's options leave unset."""
 
 import asyncio
 import json
@@ -10,7 +10,7 @@ from clusterctl.client.connection import CliContext, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.settings import Settings
-from clusterctl.planning.rules.readiness_rules import PATIENCE_S, Answers, ask_servers
+from clusterctl.planning.rules.readiness_rules import REPLY_TIMEOUT_S, Answers, ask_servers
 from clusterctl.text.notes import note
 from clusterctl.views.cluster_state import ClusterState, read_cluster_state
 from clusterctl.views.stored import StoredRecords
@@ -119,5 +119,5 @@ async def _read(cli: CliContext, types: TypeCatalogue) -> ClusterState:
 async def _survey(
     cli: CliContext, resources: Sequence[Resource], records: StoredRecords
 ) -> Answers:
-    async with asyncio.timeout(2 * ASK_S + PATIENCE_S), connected(cli) as connection:
+    async with asyncio.timeout(2 * ASK_S + REPLY_TIMEOUT_S), connected(cli) as connection:
         return await ask_servers(connection, resources, records)

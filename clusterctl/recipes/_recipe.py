@@ -24,7 +24,7 @@ class Piece:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """Something that a person does first on each server: a sentence, and lines to type or write."""
+    """A manual preparation step on each server: a sentence, and lines to type or write."""
 
     text: str
     lines: tuple[str, ...] = ()
@@ -41,7 +41,7 @@ class Recipe:
 
 @dataclass(frozen=True, slots=True)
 class Basics:
-    """What every recipe is told: the name of the group, its servers and its address.
+    """The options common to all recipes: the group's name, its servers and its address.
 
     `facts` asks the cluster at its first call.
     """

@@ -1,4 +1,4 @@
-"""Shows what a resource agent says of itself, for `explain`."""
+"""Shows the metadata of an OCF resource agent, for `explain`."""
 
 import textwrap
 from collections.abc import Iterator

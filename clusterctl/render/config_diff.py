@@ -8,14 +8,14 @@ from clusterctl.text.table import clean
 from clusterctl.text.translating import verbatim
 from reconciler.config_sync.manifest import Entry, Manifest, differences, is_within
 
-MOST_LINES = 5000
-"""Comparing takes time by the square of the lines."""
+MAX_LINES = 5000
+"""Line limit for a comparison, whose time grows quadratically."""
 
 
 def diff_lines(
     old: Manifest, new: Manifest, contents: Mapping[str, bytes], *, secrets: bool
 ) -> Iterator[str]:
-    """Yield a line for each entry that differs, and below it how."""
+    """Yield a line for each entry that differs, followed by its differences."""
     private = {entry.path for entry in (*old.entries, *new.entries) if _is_private(entry)}
     for before, after in differences(old.entries, new.entries):
         entry = next(one for one in (after, before) if one is not None)
@@ -45,6 +45,6 @@ def _attributes(before: Entry, after: Entry) -> Iterator[str]:
 
 def _content(before: bytes, after: bytes) -> list[str]:
     old, new = (content.decode(errors="replace").splitlines() for content in (before, after))
-    if b"\0" in before + after or old == new or max(len(old), len(new)) > MOST_LINES:
+    if b"\0" in before + after or old == new or max(len(old), len(new)) > MAX_LINES:
         return [f"other content: {len(before)} → {len(after)} bytes"]
     return list(difflib.unified_diff(old, new, lineterm=""))[2:]

@@ -1,4 +1,4 @@
-"""Shows a plan, and what became of it, as text and as JSON."""
+"""Shows a plan and its result, as text and as JSON."""
 
 import shlex
 from collections.abc import Iterator, Mapping, Sequence
@@ -24,7 +24,7 @@ def painted_changes(changes: Sequence[ObjectChange], style: Style) -> list[str]:
 
 
 def plan_lines(plan: Plan, estimates: Mapping[Impact, Estimate], style: Style) -> list[str]:
-    """Return the changes, their effects, and what stands in their way."""
+    """Return the lines that show the changes, their effects, and what blocks them."""
     lines = [*effect_lines(plan, estimates), *plan.consequences]
     if plan.refusal is not None:
         lines += ["apply would refuse this:"]
@@ -87,7 +87,7 @@ def apply_command(paths: Sequence[str], request: Request, revision: int) -> str:
 
 
 def plan_json(plan: Plan, estimates: Mapping[Impact, Estimate]) -> dict[str, Any]:
-    """Return the contract of `plan -o json`."""
+    """Return the JSON document of `plan -o json`."""
     return {
         "revision": plan.revision,
         "changes": changes_json(plan.proposal.changes),

@@ -1,4 +1,4 @@
-"""Makes the screen of `top`: what needs attention, the servers, and the resources by their use."""
+"""Renders the screen of `top`: problems, servers, and resources sorted by usage."""
 
 from collections.abc import Callable, Mapping
 from typing import Any
@@ -15,11 +15,11 @@ ORDERS: Mapping[str, Callable[[Row], Any]] = {
     "memory": lambda row: -(row["memory"] or 0),
     "name": lambda row: (row["group"], row["name"]),
 }
-_MOST_PROBLEMS = 4
+_MAX_PROBLEMS = 4
 
 
 def top_json(health: Health, usage: Mapping[str, ServerUsage], order: str) -> dict[str, list[Row]]:
-    """Return the contract of `top -o json`. What is not known is None."""
+    """Return the JSON document of `top -o json`. What is not known is None."""
     usage = {
         s.name: usage[s.name] for s in health.servers if s.state == "online" and s.name in usage
     }
@@ -59,10 +59,10 @@ def top_json(health: Health, usage: Mapping[str, ServerUsage], order: str) -> di
 def top_lines(name: str, health: Health, shown: Mapping[str, list[Row]], style: Style) -> list[str]:
     word = WORDS[health.severity]
     lines = [f"Cluster {name}  {style.mark(word, word.upper())}  specs r{health.revision}"]
-    for one in health.attention[:_MOST_PROBLEMS]:
+    for one in health.attention[:_MAX_PROBLEMS]:
         lines += ["  " + style.mark(WORDS[one.severity], clean(f"{one.subject}: {one.text}"))]
-    if len(health.attention) > _MOST_PROBLEMS:
-        lines.append(f"  and {len(health.attention) - _MOST_PROBLEMS} more: clusterctl status")
+    if len(health.attention) > _MAX_PROBLEMS:
+        lines.append(f"  and {len(health.attention) - _MAX_PROBLEMS} more: clusterctl status")
     servers = [
         (
             *(row["name"], style.mark(row["state"]), _cell(row["cpu"]), _cell(row["load"])),

@@ -1,4 +1,4 @@
-"""Gathers the material of a report. What cannot be had is noted, and stops nothing."""
+"""Collects the content of a report. Anything unavailable is noted, and collection continues."""
 
 import json
 import platform
@@ -134,7 +134,10 @@ async def _specs(connection: Connection, cluster: ClusterState, found: Material)
 
 
 def _data(stored: StoredObject) -> Any:
-    """Return an object as data. Its comments are left out: no rule finds a secret in them."""
+    """Return an object as data.
+
+    Comments are dropped, because secrets in them cannot be detected.
+    """
     try:
         data = YAML(typ="base", pure=True).load(stored.text)
     except YAMLError:

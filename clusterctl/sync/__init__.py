@@ -1,4 +1,4 @@
-"""Lets the cluster follow a folder or a branch of git (docs/guides/gitops.md).
+"""Syncs the cluster's specs from a folder or a git branch (docs/guides/gitops.md).
 
 Begin with `syncer.py`, the loop. `folder.py` and `branch.py` are the two origins of files, and
 `origin.py` what they share. `plan.py` decides, without I/O, what is applied and what needs a yes.

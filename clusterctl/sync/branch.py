@@ -99,7 +99,7 @@ class Branch:
         return Reading({}, errors=errors) if errors else reading
 
     def _outside_of_commit(self, entry: str) -> str:
-        """Return why an entry of git's index stands for files that the commit lacks, or ""."""
+        """Return why an entry in git's index refers to files outside the commit, or ""."""
         name = Path(entry.partition("\t")[2])
         if not (name.is_relative_to(self._path) or self._path.is_relative_to(name)):
             return ""

@@ -24,13 +24,13 @@ from reconciler.ports.store import KeyValue, Put, StoreError, Transaction, Uncha
 from specs.errors import SpecError
 from specs.loading.load import TypeCatalogue
 
-PATIENCE_S = 45.0
+REPLY_TIMEOUT_S = 45.0
 _ASK_EVERY_S = 0.1
 _LOOK = "clusterctl sync status"
 
 
 class CommitRequest(Record):
-    """With `edits` a request; with `commit` or `refusal` its answer."""
+    """A commit request (with `edits`), or its response (with `commit` or `refusal`)."""
 
     edits: dict[str, Edit] = Field(default_factory=dict)
     author: str = Field(default="", pattern=r"^[^\x00]*$")
@@ -51,19 +51,24 @@ def committing_syncer(records: StoredRecords) -> str:
 
 
 async def request_commit(connection: Connection, syncer: str, request: CommitRequest) -> str:
-    """Return the commit. Raises `Failure`. To repeat a request makes no second commit."""
+    """Ask the syncer to commit, and return the commit.
+
+    Raises `Failure`. Repeating a request makes no second commit.
+    """
     store, key = connection.store, _prefix(connection, syncer) + secrets.token_hex(8)
     try:
         async with (
-            posted(connection, key, lambda _: request, PATIENCE_S + 5),
-            asyncio.timeout(PATIENCE_S),
+            posted(connection, key, lambda _: request, REPLY_TIMEOUT_S + 5),
+            asyncio.timeout(REPLY_TIMEOUT_S),
         ):
             while not (request.commit or request.refusal):
                 await connection.clock.sleep(_ASK_EVERY_S)
                 if found := await store.get(key):
                     request = CommitRequest.from_bytes(found.value)
     except TimeoutError:
-        text = f"the syncer has not answered within {PATIENCE_S:g} s; it may have made the commit"
+        text = (
+            f"the syncer has not answered within {REPLY_TIMEOUT_S:g} s; it may have made the commit"
+        )
         raise Failure(text, ExitCode.TIMEOUT, _LOOK) from None
     if request.refusal:
         raise Failure(f"the commit has failed: {request.refusal}", ExitCode.CONFLICT, _LOOK)

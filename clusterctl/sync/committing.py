@@ -72,7 +72,7 @@ async def _mail(clone: Path) -> str:
 
 
 def read_folder(directory: Path, types: TypeCatalogue) -> Reading:
-    """Read a folder that is edited. Unlike a followed one, it may have no specs yet."""
+    """Read a folder for editing. Unlike a sync source, it may contain no specs yet."""
     reading = SpecReader(directory, types).read()
     is_empty = not reading.files and not any(directory.rglob("*.y*ml"))
     return Reading({}, SpecSet.of(())) if is_empty else reading

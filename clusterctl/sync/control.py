@@ -1,4 +1,4 @@
-"""Reads the records of sync, and writes what people ask of the syncer."""
+"""Reads the sync records, and stores operators' requests to the syncer."""
 
 import asyncio
 import secrets
@@ -39,7 +39,7 @@ class SyncRecords:
 
     @property
     def status(self) -> SyncStatus:
-        """Return the status. Raises `Failure` (5) if the cluster follows nothing."""
+        """Return the sync status. Raises `Failure` (5) if the cluster has no sync source."""
         if self.records.sync_status is None:
             text = "this cluster follows no folder and no branch"
             raise Failure(text, ExitCode.REFUSED, "clusterctl sync DIR")
@@ -50,7 +50,10 @@ class SyncRecords:
 
 
 async def read_sync(connection: Connection) -> SyncRecords:
-    """Raise `Failure` if a record is unreadable: it may be a suspension."""
+    """Read the sync records.
+
+    Raises `Failure` if one is unreadable, because it may be a suspension.
+    """
     keys = connection.keys
     listing = await connection.store.list(keys.sync, timeout_s=connection.settings.timeout_s)
     records = read_records(keys, ((item.key, item.value) for item in listing.items))
@@ -61,7 +64,7 @@ async def read_sync(connection: Connection) -> SyncRecords:
 
 
 async def synced_specs(connection: Connection, status: SyncStatus, stored: StoredSet) -> StoredSet:
-    """Return the specs as they were when the cluster last had what the files said."""
+    """Return the specs from the last time that the cluster matched the files."""
     if status.baseline is None or status.baseline.revision == stored.revision:
         return stored
     try:
@@ -76,7 +79,7 @@ def put(key: str, record: Record, **changes: Any) -> Put:
 
 
 async def commit(connection: Connection, transaction: Transaction) -> None:
-    """Raise `Conflict` if what the transaction compares has changed."""
+    """Commit the transaction. Raises `Conflict` if a compared key has changed."""
     result = await connection.store.commit(transaction, timeout_s=connection.settings.timeout_s)
     if not result.succeeded:
         raise Conflict("somebody changed the state of sync at the same time")
@@ -104,8 +107,10 @@ async def change_control(
 
 
 async def sync_now(connection: Connection, timeout_s: float, *, yes: bool = False) -> SyncRecords:
-    """Have the syncer read its files, and return the result. `yes` answers the question that is
-    open at this moment, and no later one."""
+    """Trigger a sync, and return the result.
+
+    `yes` confirms the currently pending change, and no later one.
+    """
     seen = await read_sync(connection)
     question = seen.status.question
     if not seen.records.syncers:
@@ -126,7 +131,7 @@ async def sync_now(connection: Connection, timeout_s: float, *, yes: bool = Fals
 
 
 async def begin_override(connection: Connection, ref: Ref, for_s: float, why: str) -> Exemption:
-    """Hold the object off the files, and let a plain `apply` change it."""
+    """Exempt the object from sync, so that a plain `apply` can change it."""
     name = str(ref)
 
     async def attempt() -> Exemption:
@@ -190,7 +195,7 @@ async def _hand_over(
     message: str,
     write: Transaction,
 ) -> None:
-    """Give objects, unchanged, to the source of a plain `apply`, in one step with `write`."""
+    """Reassign objects, unchanged, to the source of a plain `apply`, atomically with `write`."""
     items = {ref: stored.objects[ref] for ref in refs if stored.objects[ref].source != BY_HAND}
     if not items:
         await commit(connection, write)

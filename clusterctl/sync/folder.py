@@ -1,4 +1,4 @@
-"""Reads a folder that people and programs write to, at a moment when it is whole."""
+"""Reads a consistent snapshot of a folder that people and programs write to."""
 
 import asyncio
 import os
@@ -18,7 +18,7 @@ from specs.loading.load import TypeCatalogue
 
 SETTLE_TRIES = 10
 REMOVAL_SETTLES = 5
-"""Settle times to wait when an object has vanished: it may be on its way into another file."""
+"""Settle periods to wait after an object vanishes, since it may be moving to another file."""
 
 READ_TIMEOUT_S = 120.0
 FULL_BELOW_BYTES = 64 * 1024
@@ -33,7 +33,7 @@ GIT_AT_WORK = {
     "BISECT_LOG": "a bisection is under way",
     "index.lock": "git is writing, or has left its index.lock behind",
 }
-"""Files in git's directory while the checkout is between two states that somebody meant."""
+"""Files in git's directory that indicate an unfinished operation, such as a merge."""
 
 _Look = tuple[Reading, tuple[int, ...]]
 """The files, and when each was last changed."""
@@ -51,7 +51,7 @@ class Folder:
         self.name = f"{socket.gethostname()}:{self._path}"
 
     async def read(self) -> Reading:
-        """Return the files once two looks, a settle time apart, have found the same."""
+        """Return the files once two scans, one settle period apart, give the same result."""
         before: _Look | Stalled | None = self._settled
         for _ in range(SETTLE_TRIES):
             wait_s = self._settle_s

@@ -1,4 +1,4 @@
-"""Runs git, without a terminal and with a time-out. Credentials are git's own business."""
+"""Runs git without a terminal and with a timeout. Git handles its own credentials."""
 
 import asyncio
 import os
@@ -14,7 +14,7 @@ SUBMODULE = "160000"
 """The mode of a submodule in git's index."""
 _END_S = 2.0
 _OF_A_HOOK = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE", "GIT_OBJECT_DIRECTORY", "GIT_PREFIX")
-"""Git sets these for its hooks. They would point a `sync --once` in a hook to the wrong place."""
+"""Variables that git sets for hooks; they would misdirect a `sync --once` run in a hook."""
 
 
 class GitError(Exception):
@@ -24,7 +24,7 @@ class GitError(Exception):
 async def git(directory: Path, *arguments: str) -> str:
     """Return what git prints. Raises `GitError`."""
     environment = {name: value for name, value in os.environ.items() if name not in _OF_A_HOOK}
-    # Without optional locks, our `git status` never makes a person's `git commit` fail.
+    # Without optional locks, our `git status` never makes an operator's `git commit` fail.
     environment |= {"GIT_TERMINAL_PROMPT": "0", "GIT_OPTIONAL_LOCKS": "0", "LC_ALL": "C"}
     try:
         process = await asyncio.create_subprocess_exec(

@@ -1,4 +1,4 @@
-"""Defines what an origin of specs offers, and reads the specs of a directory."""
+"""Defines the interface of a sync source, and reads the specs in a directory."""
 
 import hashlib
 import os
@@ -15,7 +15,7 @@ from specs.loading.sources import read_beside
 
 
 class Stalled(Exception):
-    """The files are not applied for now. `problems` say why."""
+    """The files cannot be applied at the moment. `problems` say why."""
 
     def __init__(self, state: SyncState, *problems: str, next_command: str = "") -> None:
         super().__init__(*problems)
@@ -57,13 +57,13 @@ class Origin(Protocol):
     name: str
 
     async def read(self) -> Reading:
-        """Return the files once they are whole. Raises `Stalled`."""
+        """Return a consistent snapshot of the files. Raises `Stalled`."""
         ...
 
     async def descends(self, commit: Commit, ancestor: Commit) -> bool: ...
 
     async def watch(self, changed: Callable[[], None]) -> None:
-        """Report changes for as long as that is possible. The syncer also looks at intervals."""
+        """Report changes for as long as possible. The syncer also polls at intervals."""
         ...
 
 

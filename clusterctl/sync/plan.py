@@ -1,4 +1,4 @@
-"""Decides what the files change in the cluster, and what of that needs a person's yes. No I/O."""
+"""Decides what the files change in the cluster, and which changes need confirmation. No I/O."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
@@ -13,9 +13,9 @@ from reconciler.spec_revisions import StoredSet, digest_of
 from specs.diff import diff
 from specs.loading.load import ObjectRef, SpecSet, TypeCatalogue
 
-MOST_DIFFERENCES = 200
-_MOST_LINES = 12
-_MOST_NAMES = 5
+MAX_DIFFERENCES = 200
+_MAX_LINES = 12
+_MAX_NAMES = 5
 
 
 @dataclass(frozen=True)
@@ -52,8 +52,11 @@ class Situation:
 
 @dataclass(frozen=True)
 class Plan:
-    """What to apply. With `doubts`, only after a yes to `question`, which stands for this change
-    alone. `differences` include the objects under an override."""
+    """The changes to apply.
+
+    If there are `doubts`, an operator must first confirm `question`, which identifies exactly this
+    change. `differences` include the objects under an override.
+    """
 
     proposal: Proposal
     differences: tuple[Difference, ...]
@@ -104,8 +107,11 @@ def make_plan(now: Situation, policy: Policy, types: TypeCatalogue) -> Plan:
 
 
 def with_stops(plan: Plan, change: ApplyPlan, policy: Policy) -> Plan:
-    """Add what the change does to what runs now. To remove any of that always needs a yes, and one
-    that was given while it did not run does not count. The same goes for what admission holds."""
+    """Add the change's effects on running objects to the plan.
+
+    Removing a running object always needs confirmation, and one given while it was stopped does not
+    count. The same applies to whatever the admission rules hold.
+    """
     if change.stops:
         doubt = f"the files remove what runs, and a yes stops it first: {_names(change.stops)}"
         question = digest_of(repr((plan.question, change.stops)).encode())
@@ -121,7 +127,7 @@ def with_stops(plan: Plan, change: ApplyPlan, policy: Policy) -> Plan:
 
 
 def _other_history(now: Situation) -> Iterator[str]:
-    """Doubt files that are not known to be newer than those that were applied last."""
+    """Require confirmation for files not known to be newer than those applied last."""
     last, commit = now.baseline, now.reading.commit
     if last is None or last.digest == now.reading.digest:
         return
@@ -140,7 +146,7 @@ def _is_next_commit(now: Situation, last: Baseline) -> bool:
 
 
 def _cut_short(now: Situation, proposal: Proposal) -> Iterator[str]:
-    """Doubt saved files that are valid, but look as if their writer did not get to the end.
+    """Require confirmation for saved files that are valid, but look truncated.
 
     Some editors never end the last line. So that counts only in a file that used to end it, or
     when objects are missing.
@@ -164,7 +170,7 @@ def _cut_short(now: Situation, proposal: Proposal) -> Iterator[str]:
 
 
 def _broken_off(now: Situation, proposal: Proposal) -> Iterator[str]:
-    """Doubt a saved object that has only lost its end, while other objects are missing."""
+    """Require confirmation for an object that looks truncated while other objects are missing."""
     for change in proposal.changes if proposal.removed else ():
         if change.kind == "changed":
             old, new = proposal.old.objects[change.ref], proposal.new.objects[change.ref]
@@ -183,7 +189,10 @@ def _removes_much(proposal: Proposal, inventory: int, policy: Policy) -> Iterato
 
 
 def _overwrites(now: Situation, proposal: Proposal, policy: Policy) -> Iterator[str]:
-    """Doubt changes of what somebody else has applied. The end of an override is no surprise."""
+    """Require confirmation to overwrite what somebody else has applied.
+
+    The end of an override is expected, and needs none.
+    """
     foreign, by_hand = [], []
     for change in proposal.changes:
         ref = str(change.ref)
@@ -207,8 +216,8 @@ def _content(specs: StoredSet, ref: str) -> object:
 
 def _names(refs: Iterable[ObjectRef]) -> str:
     names = [ref.short for ref in sorted(refs)]
-    more = f" and {len(names) - _MOST_NAMES} more" if len(names) > _MOST_NAMES else ""
-    return ", ".join(names[:_MOST_NAMES]) + more
+    more = f" and {len(names) - _MAX_NAMES} more" if len(names) > _MAX_NAMES else ""
+    return ", ".join(names[:_MAX_NAMES]) + more
 
 
 def _differences(old: SpecSet, new: SpecSet) -> tuple[Difference, ...]:
@@ -216,7 +225,7 @@ def _differences(old: SpecSet, new: SpecSet) -> tuple[Difference, ...]:
         Difference(
             object=_names([change.ref]),
             change=change.kind,
-            lines=tuple(text[:160] for _, text in change_lines([change])[:_MOST_LINES]),
+            lines=tuple(text[:160] for _, text in change_lines([change])[:_MAX_LINES]),
         )
-        for change in diff(old, new)[:MOST_DIFFERENCES]
+        for change in diff(old, new)[:MAX_DIFFERENCES]
     )

@@ -39,7 +39,7 @@ from specs.loading.load import TypeCatalogue
 
 LEASE_S = 15.0
 RETRY_S = 2.0
-MOST_PROBLEMS = 20
+MAX_PROBLEMS = 20
 _MEND = "correct the files, then: clusterctl sync now"
 
 
@@ -235,7 +235,10 @@ class SyncLoop:
         )
 
     async def _plan(self, now: Situation) -> Plan:
-        """Return the plan; the last one if nothing has changed, since checks take their time."""
+        """Return the plan.
+
+        Reuse the last one if nothing has changed, because the checks are slow.
+        """
         overrides = (now.control.overrides, now.control.overridden(now.wall))
         inputs = (now.reading, now.stored, now.baseline, now.descends, overrides)
         if self._planned is None or self._planned[0] != inputs:
@@ -254,7 +257,7 @@ class SyncLoop:
         return change
 
     async def _prepare(self, seen: SyncRecords, change: ApplyPlan) -> None:
-        """Log the warnings, and stop what must not outlive its spec."""
+        """Log the warnings, and stop running objects that the plan removes."""
         connection = self._connection
         for warning in change.warnings:
             self._say(str(warning))
@@ -267,9 +270,9 @@ class SyncLoop:
         return seen.unchanged(keys.sync_status, keys.sync_control, keys.syncer(self._id))
 
     async def _stall(self, seen: SyncRecords, status: SyncStatus, why: Stalled) -> SyncStatus:
-        problems = [_storable(text) for text in why.problems[:MOST_PROBLEMS]]
-        if len(why.problems) > MOST_PROBLEMS:
-            problems.append(f"and {len(why.problems) - MOST_PROBLEMS} more")
+        problems = [_storable(text) for text in why.problems[:MAX_PROBLEMS]]
+        if len(why.problems) > MAX_PROBLEMS:
+            problems.append(f"and {len(why.problems) - MAX_PROBLEMS} more")
         state, next_command = why.state, _storable(why.next_command)
         if seen.control.suspended(self._clock.wall()):
             state, next_command = SyncState.SUSPENDED, "clusterctl sync resume"
@@ -304,7 +307,7 @@ class SyncLoop:
         names = {Ref.parse(ref).short for ref in held}
         left = tuple(one for one in plan.differences if one.object in names)
         update = {"state": SyncState.SYNCED, "baseline": baseline, "differences": left}
-        update["problems"] = tuple(map(_storable, now.reading.left_out[:MOST_PROBLEMS]))
+        update["problems"] = tuple(map(_storable, now.reading.left_out[:MAX_PROBLEMS]))
         status, used_up = status.model_copy(update=update), []
         if seen.control.confirmed or held != seen.control.overrides:
             used_up.append(put(self._keys.sync_control, seen.control, confirmed="", overrides=held))
@@ -337,7 +340,7 @@ class SyncLoop:
         return status
 
     def _write(self, seen: SyncRecords, status: SyncStatus, *more: Put) -> Transaction | None:
-        """Return the transaction that stores the status, or None if that is what is stored."""
+        """Return the transaction that stores the status, or None if the status is unchanged."""
         keys, old = self._keys, seen.records.sync_status
         if old and not more and old.model_copy(update={"nonce": "", "since_wall": 0.0}) == status:
             return None
@@ -358,5 +361,5 @@ class SyncLoop:
 
 
 def _storable(text: str) -> str:
-    """Return a text of bounded length in valid UTF-8, which names of files need not be."""
+    """Truncate the text and make it valid UTF-8, which file names need not be."""
     return text[:500].encode(errors="replace").decode()

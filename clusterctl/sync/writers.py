@@ -9,7 +9,10 @@ from pathlib import Path
 
 
 def being_written(folder: Path, names: Iterable[str]) -> Iterator[str]:
-    """Yield the names of those files. Where the kernel does not tell, look at each process."""
+    """Yield the files that are open for writing.
+
+    If file leases give no answer, scan the processes.
+    """
     unknown = {}
     for name in names:
         written = _refuses_lease(folder / name)
@@ -22,8 +25,10 @@ def being_written(folder: Path, names: Iterable[str]) -> Iterator[str]:
 
 
 def _refuses_lease(path: Path) -> bool | None:
-    """Return whether a writer keeps the kernel from giving a read lease; None where leases are not
-    to be had at all, as for the file of another user."""
+    """Return whether the kernel refuses a read lease because the file has a writer.
+
+    Return None if leases are unavailable, as for another user's file.
+    """
     descriptor = os.open(path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
     try:
         # A writer that arrives right now is announced by a signal, and SIGIO would end us.
@@ -40,8 +45,10 @@ def _refuses_lease(path: Path) -> bool | None:
 
 
 def _written_by_processes(names: Mapping[str, str]) -> Iterator[str]:
-    """Yield the names, given by real path, that a visible process writes. Paths are compared,
-    because a look at the open file itself may hang on a dead mount."""
+    """Yield the files, given by real path, that a visible process has open for writing.
+
+    Paths are compared, because accessing the open file itself may hang on a dead mount.
+    """
     for process in (one for one in Path("/proc").iterdir() if one.name.isdecimal()):
         with suppress(OSError):  # it has ended, or is another user's
             for link in (process / "fd").iterdir():

@@ -1,4 +1,4 @@
-"""Takes secrets out of data and text, and remembers where.
+"""Redacts secrets from data and text, and records where they were.
 
 A secret is known by its name (`password: x`, `--token x`), by its form (a private key, a login in a
 URL), or because a spec refers to its file. Once known, its value is removed everywhere.
@@ -15,8 +15,8 @@ from urllib.parse import quote
 
 REMOVED = "[removed]"
 SHORTEST = 5
-"""A shorter value is removed only beside its name: elsewhere it would be ordinary words."""
-MOST_KNOWN = 1000
+"""Shorter secrets are redacted only next to their name; elsewhere they could be ordinary words."""
+MAX_KNOWN = 1000
 FILE_BYTES = 16 * 1024
 
 _WORD = (
@@ -81,7 +81,7 @@ class Redactor:
 
     def _remember(self, value: str) -> None:
         value = value.strip().rstrip(",;")
-        if len(value) >= SHORTEST and value != "false" and len(self._known) < MOST_KNOWN:
+        if len(value) >= SHORTEST and value != "false" and len(self._known) < MAX_KNOWN:
             self._known |= {value, json.dumps(value)[1:-1], quote(value, "", errors="replace")}
 
     @cached_property

@@ -35,7 +35,7 @@ def _cell(text: str, ours: bool) -> str:
 
 
 def clean(text: str) -> str:
-    """Return a text from elsewhere without control characters, which a terminal would obey."""
+    """Remove control characters from untrusted text, since a terminal would interpret them."""
     return "".join(c if c.isprintable() else " " for c in text)
 
 

@@ -15,7 +15,7 @@ _finished: Counter[str] = Counter()
 
 
 def verbatim(line: str) -> str:
-    """Return a line, and have it printed as it is: it is translated already, or it is not ours."""
+    """Return a line, and mark it to be printed untranslated."""
     if isinstance(sys.stdout, Translating):
         _finished[unstyle(line).strip()] += 1
     return line
@@ -58,7 +58,7 @@ class Translating(io.TextIOBase):
         self._stream.flush()
 
     def close(self) -> None:
-        """Leave the real stream to its owner."""
+        """Do nothing: the owner of the underlying stream closes it."""
 
     def isatty(self) -> bool:
         return self._stream.isatty()

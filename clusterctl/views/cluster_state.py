@@ -49,8 +49,7 @@ class ClusterState:
 
     @cached_property
     def _derived(self) -> dict[str, str]:
-        """Map each group that the cluster derived for the following side of a hybrid disk to its
-        original group."""
+        """Map each group generated for the secondary of a hybrid disk to its original group."""
         return {
             name: record.follows
             for name, record in self.records.groups.items()
@@ -147,7 +146,7 @@ async def follow(
     types: "TypeCatalogue | None" = None,
     on_silence: Callable[[str], None] = tell_silence,
 ) -> AsyncGenerator[ClusterState, None]:
-    """Yield the state now and after each change under spec/head, run/ or status/, for ever.
+    """Yield the state now and after each change under spec/head, run/ or status/, forever.
 
     While the store is silent nothing new is yielded, and `on_silence` receives the reason. The
     iteration ends only by raising the store's error.

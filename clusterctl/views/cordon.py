@@ -8,7 +8,7 @@ from reconciler.decide.records.maintenance import CLUSTER, drain_end_words
 
 
 def cordon_words(server: str, records: StoredRecords) -> str:
-    """Return a clause about this server; "" when it takes groups."""
+    """Return a phrase saying why this server accepts no groups; "" if it accepts them."""
     cordon, session = records.cordons.get(server), records.sessions.get(server)
     if cordon is None:
         return ""

@@ -50,7 +50,7 @@ class StateDrift:
 
 
 def drift_from_sync(records: StoredRecords, wall: float) -> SpecDrift | None:
-    """Return what the syncer found last; None if no files are followed."""
+    """Return the drift that the syncer last found; None if sync is not in use."""
     status, control = records.sync_status, records.sync_control
     if status is None:
         return None
@@ -76,7 +76,10 @@ def lagging(records: StoredRecords, revision: int) -> dict[str, int]:
 
 
 def state_drift(specs: SpecSet, revision: int, records: StoredRecords) -> Iterator[StateDrift]:
-    """Yield the differences. A server that does not report is one, since nothing is known of it."""
+    """Yield the differences between specs and servers.
+
+    A server that does not report counts as one, since its state is unknown.
+    """
     for name in specs.servers:
         if name not in records.sessions:
             why, look = "its agent does not report", f"clusterctl why server/{name}"
@@ -107,7 +110,7 @@ def _of_group(view: GroupView, specs: SpecSet) -> Iterator[StateDrift]:
 
 
 def repairs(specs: SpecSet, records: StoredRecords) -> dict[str, int]:
-    """Count for each resource the changes by hand that its present owner has undone."""
+    """Count, for each resource, the manual changes that its current owner has reverted."""
     owners = {(owned.owner, name, owned.epoch) for name, owned in records.groups.items()}
     return {
         f"resource/{one.name}": one.repairs

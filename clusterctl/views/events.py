@@ -9,7 +9,7 @@ from reconciler.ports.store import KeyValue
 
 
 async def read_events(connection: Connection) -> list[EventRecord]:
-    """Return all events that the store still keeps, in order of time.
+    """Return all events that the store still keeps, in chronological order.
 
     An event that cannot be read is left out.
     """

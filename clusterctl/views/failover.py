@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from itertools import pairwise, takewhile
 
-from clusterctl.views.timeline import BEFORE_S, MOST_STEPS, Step, chain_of_group
+from clusterctl.views.timeline import BEFORE_S, MAX_STEPS, Step, chain_of_group
 from reconciler.decide.records import EventRecord, Ownership
 
 
@@ -53,7 +53,7 @@ class ResourceStart:
 
 @dataclass(frozen=True, slots=True)
 class Failover:
-    """A group's way from one server to another. `grant` is the event of the decision."""
+    """One move of a group to another server. `grant` is the event of the decision."""
 
     grant: EventRecord
     group: str
@@ -71,7 +71,7 @@ class Failover:
         return self.steps[-1].at_wall - self.steps[0].at_wall
 
     def spans(self) -> Iterator[Span]:
-        """Yield the stages in order; not those below a millisecond."""
+        """Yield the stages in order, omitting those shorter than a millisecond."""
         places = {Stage.DECIDE: self.grant.server, Stage.START: self.target}
         was_asked = self.steps[0].event == "operation_started"
         marks = [(Stage.DECIDE if was_asked else Stage.DETECT, 0.0)]
@@ -94,7 +94,7 @@ def changes_of_owner(events: Sequence[EventRecord], group: str = "") -> Iterator
 
 
 def failover_of(grant: EventRecord, events: Sequence[EventRecord]) -> Failover:
-    """Return the story around one result of `changes_of_owner`."""
+    """Return the failover, with its stages, for one result of `changes_of_owner`."""
     group, source, target = (str(grant.fields[k]) for k in ("group", "previous_owner", "server"))
     owned = Ownership(group=group, epoch=1, owner=target, previous_owner=source)
     own = whole = _between_other_grants(grant, events)
@@ -106,7 +106,7 @@ def failover_of(grant: EventRecord, events: Sequence[EventRecord]) -> Failover:
     silent = (e for e in own if e.name in _SUSPICIONS and e.fields.get("server") == source)
     before_s = BEFORE_S + max([0.0, *(grant.at_wall - e.at_wall for e in silent)])
     steps = chain_of_group(group, owned, grant.at_wall, False, own, before_s)
-    if len(steps) == MOST_STEPS:  # many resources or fence attempts have pushed out the beginning
+    if len(steps) == MAX_STEPS:  # many resources or fence attempts have pushed out the beginning
         own = [e for e in own if e.name not in _DETAILS and not _is_retry(e)]
         steps = chain_of_group(group, owned, grant.at_wall, False, own, before_s)
     steps = steps or (Step.of(grant),)

@@ -62,7 +62,7 @@ class ResourceView:
 
 @dataclass(frozen=True, slots=True)
 class GroupView:
-    """A group as shown to people.
+    """A group as shown to users.
 
     `live` means that the owner itself reports this now. `needs_person` means that the phase will
     not improve until somebody acts; `next_command` is what to type then.
@@ -168,16 +168,14 @@ def _next_try(phase: Phase, verdict: Verdict | None, report: GroupStatus | None)
 
 
 def _candidates(ownership: Ownership | None, verdict: Verdict | None) -> tuple[Candidate, ...]:
-    """Return the candidates of the choice that is still open, or else of the choice of the
-    owner."""
+    """Return the candidate servers of the pending placement, or else of the last one."""
     if verdict is not None and verdict.candidates:
         return verdict.candidates
     return ownership.candidates if ownership is not None and ownership.owner is not None else ()
 
 
 def owner_lives(ownership: Ownership, records: StoredRecords) -> bool:
-    """Return whether the owner still runs the boot that was given the group, and nothing casts
-    doubt on that."""
+    """Return whether the owner is known to still run the boot that was granted the group."""
     if ownership.owner is None:
         return False
     session = records.sessions.get(ownership.owner)
@@ -186,7 +184,7 @@ def owner_lives(ownership: Ownership, records: StoredRecords) -> bool:
 
 
 def has_stopped(ownership: Ownership, records: StoredRecords) -> bool:
-    """Return whether nobody runs the group: it has no owner, or that released it or is off."""
+    """Return whether the group is stopped: it has no owner, or the owner released it or is off."""
     release = records.releases.get(ownership.group)
     if ownership.owner is None or (release is not None and release.epoch == ownership.epoch):
         return True
@@ -236,9 +234,11 @@ def _unowned(ownership: Ownership, records: StoredRecords) -> tuple[Phase, tuple
 
 
 def _is_under_way(ownership: Ownership, records: StoredRecords) -> bool:
-    """Return whether the cluster is still dealing with an owner in doubt: it is challenged or
-    fenced, its groups are taken over, or its next boot gives them up. Each of these takes a short
-    time."""
+    """Return whether the cluster is still handling a suspect owner.
+
+    That is so while the owner is challenged or fenced, its groups are taken over, or its next boot
+    releases them. Each of these takes a short time.
+    """
     owner = ownership.owner or ""
     if records.coordinator is None:
         return False
@@ -281,8 +281,10 @@ def _owner_gone(group: str, ownership: Ownership, records: StoredRecords) -> tup
 
 
 def _overrides(verdict: Verdict, phase: Phase, report: GroupStatus | None) -> bool:
-    """Return whether the verdict replaces what a live owner reports. Only bad news does; a verdict
-    never turns a group green."""
+    """Return whether the coordinator's verdict overrides a live owner's report.
+
+    Only a worse state does; a verdict never makes a group healthy.
+    """
     if verdict.phase is Phase.ONLINE:
         return False
     if verdict.phase in (Phase.BLOCKED, Phase.FAILED):

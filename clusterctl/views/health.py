@@ -1,4 +1,4 @@
-"""Judges the whole cluster: what needs attention, worst first. Pure; `status` prints it."""
+"""Evaluates the cluster's health, and lists problems worst first. Pure; `status` prints it."""
 
 from collections.abc import Iterable, Sequence, Set
 from dataclasses import dataclass, field
@@ -39,13 +39,13 @@ _OF_MIRRORS = {
     MirrorState.SPLIT_BRAIN: Severity.CRITICAL,
     MirrorState.WAITING: Severity.CRITICAL,
 }
-MOST_NAMES = 10
+MAX_NAMES = 10
 WORDS = {Severity.OK: "ok", Severity.WARNING: "degraded", Severity.CRITICAL: "critical"}
 
 
 @dataclass(frozen=True, slots=True)
 class Attention:
-    """One problem: what it is, and what to type.
+    """One problem, with the command to run next.
 
     `held_by` is the server whose missing proof blocks this group. `is_aftermath` marks what any
     failover leaves behind: a fenced server, or a mirror with one copy.
@@ -84,8 +84,11 @@ class Health:
 
     @property
     def alarms(self) -> tuple[Attention, ...]:
-        """Return the problems as people read them: a server that blocks several groups is one, and
-        so is a failover with what it has left degraded."""
+        """Return the problems, merged for display.
+
+        A server that blocks several groups counts as one problem, and so does a failover with what
+        it has left degraded.
+        """
         held: dict[str, list[Attention]] = {}
         for item in self.attention:
             held.setdefault(item.held_by, []).append(item)
@@ -103,7 +106,7 @@ class Health:
         return next((member.server for member in self.members if member.is_leader), None)
 
     def to_json(self, cluster: str) -> dict[str, Any]:
-        """Return the contract of `status -o json`."""
+        """Return the JSON document of `status -o json`."""
         return {
             "cluster": cluster,
             "state": WORDS[self.severity],
@@ -170,7 +173,7 @@ def cluster_health(cluster: ClusterState, members: Sequence[MemberHealth]) -> He
 
 
 def _with_incidents(items: Iterable[Attention], incidents: Sequence[Incident]) -> list[Attention]:
-    """Replace the warnings that only follow from a failover by its one sentence."""
+    """Replace the warnings that are mere consequences of a failover with one summary."""
     found = list(items)
     for incident in incidents:
         subjects = {f"resource/{name}" for name in incident.single_copies}
@@ -214,16 +217,16 @@ def _of_cluster(cluster: ClusterState, members: Sequence[MemberHealth]) -> list[
 def _blocking(server: ServerView, groups: Sequence[Attention]) -> Attention:
     """Return the one alarm for a server that is not proven off, and the groups that wait for it."""
     names = [item.subject.removeprefix("group/") for item in groups]
-    more = f" and {len(names) - MOST_NAMES} more" if len(names) > MOST_NAMES else ""
+    more = f" and {len(names) - MAX_NAMES} more" if len(names) > MAX_NAMES else ""
     fence = server.last_fence
     why = fence.detail if fence and not fence.proves_off else "; ".join(server.reasons)
-    text = f"is not proven stopped ({why}); blocked: {', '.join(names[:MOST_NAMES])}{more}"
+    text = f"is not proven stopped ({why}); blocked: {', '.join(names[:MAX_NAMES])}{more}"
     command = f"look at the machine; if its power is off: clusterctl fence confirm {server.name}"
     return Attention(Severity.CRITICAL, f"server/{server.name}", text, command)
 
 
 def _held_by(view: GroupView, records: StoredRecords) -> str:
-    """Return the group's owner if that is lost and nothing proves it stopped, else ""."""
+    """Return the group's owner if it is lost and not proven stopped; otherwise ""."""
     owned = None if pause_for(records, f"group/{view.name}") else records.groups.get(view.name)
     if owned is None or owner_lives(owned, records) or has_stopped(owned, records):
         return ""
@@ -256,7 +259,7 @@ def _of_group(view: GroupView, in_specs: bool, records: StoredRecords) -> list[A
     elif view.phase in (Phase.STARTING, Phase.STOPPING, Phase.RECOVERING):
         found.append(Attention(Severity.WARNING, subject, text))
     elif view.phase is Phase.OFFLINE and view.wanted != "offline" and not view.needs_person:
-        # One that waits for a person here has `startup: manual`, and is as it was specified.
+        # One that waits for an operator here has `startup: manual`, and is as it was specified.
         found.append(Attention(Severity.WARNING, subject, text, view.next_command))
     elif view.phase is Phase.ONLINE and view.reasons:
         found.append(Attention(Severity.WARNING, subject, text, look))
@@ -335,7 +338,7 @@ def _of_mirror(cluster: ClusterState, name: str) -> list[Attention]:
 
 
 def _of_cordons(cluster: ClusterState) -> list[Attention]:
-    """Return the servers that take no groups because somebody asked for that."""
+    """Return a problem for each server that accepts no groups at an operator's request."""
     texts = {name: cordon_words(name, cluster.records) for name in sorted(cluster.records.cordons)}
     return [
         Attention(Severity.WARNING, f"server/{name}", text, undrain(name, cluster.records))
@@ -345,8 +348,11 @@ def _of_cordons(cluster: ClusterState) -> list[Attention]:
 
 
 def _of_server(view: ServerView, away: Set[str], *, is_on: bool) -> list[Attention]:
-    """Return the problems of a server. Peers that are `away` are not reported as unheard: that is
-    reported once, with the peer itself."""
+    """Return the problems of a server.
+
+    Missing heartbeats from peers in `away` are omitted: they are reported once, for the peer
+    itself.
+    """
     subject = f"server/{view.name}"
     look = f"clusterctl describe {subject}"
     found = []

@@ -1,4 +1,4 @@
-"""Shows each recent failover as one sentence, with what it has left behind."""
+"""Summarises each recent failover in one sentence, with what is still degraded."""
 
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -11,7 +11,10 @@ from reconciler.decide.wall_time import CLOCK_SKEW_S, date_and_time
 
 
 def last_run(job: JobRecord, records: StoredRecords) -> JobRun | None:
-    """Return the last run. One whose job was stopped does not run, whatever its record says."""
+    """Return the job's last run.
+
+    If the job was stopped, the run counts as ended even if its record says otherwise.
+    """
     run, owned = job.last, records.groups.get(job.group)
     if run is None or run.outcome is not RunOutcome.RUNNING:
         return run
@@ -50,7 +53,7 @@ def _run_json(run: JobRun) -> dict[str, Any]:
 
 
 def job_notes(records: StoredRecords, wall: float) -> Iterator[tuple[str, str, str]]:
-    """Yield (object, sentence, next command) for each job that did not do its work."""
+    """Yield (object, message, next command) for each job that did not do its work."""
     for name, job in sorted(records.jobs.items()):
         run = last_run(job, records)
         text = _problem(job, run, wall)

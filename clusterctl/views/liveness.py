@@ -25,8 +25,10 @@ def fence_reason(stored: str) -> str:
 
 
 def doubt(server: str, records: StoredRecords) -> str:
-    """Return the rest of a sentence about the server ("has no session"); "" when its reports can be
-    trusted now."""
+    """Return why the server's reports may be stale, as a predicate ("has no session").
+
+    Return "" if they can be trusted.
+    """
     slot = records.fence_slot
     if slot is not None and slot.victim == server:
         why = fence_reason(slot.reason)

@@ -1,4 +1,4 @@
-"""Describes pauses, ways back, and the update, reboot or shutdown in progress."""
+"""Describes pauses, move-backs, and the update, reboot or shutdown in progress."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -40,7 +40,7 @@ _STATES = {
 
 
 def older_agents(records: StoredRecords) -> list[str]:
-    """Return the servers whose agents know nothing of maintenance."""
+    """Return the servers whose agents are too old to support maintenance."""
     return sorted(name for name, one in records.sessions.items() if FEATURE not in one.features)
 
 
@@ -51,14 +51,14 @@ def pause_for(records: StoredRecords, *targets: str) -> Pause | None:
 
 
 def unconfirmed(records: StoredRecords, target: str) -> list[str]:
-    """Return the servers that seem to be there, and have not confirmed the target's pause."""
+    """Return the servers that appear to be up, but have not confirmed the target's pause."""
     pause = records.pauses.get(pause_name(target))
     here = (server for server in records.sessions if not doubt(server, records))
     return sorted(set(here) - set(pause.confirmed)) if pause else []
 
 
 def paused_mark(records: StoredRecords, target: str) -> str:
-    """Return what follows the state of a paused object in a table."""
+    """Return the suffix that a table shows after the state of a paused object."""
     return " (paused)" if pause_for(records, target) else ""
 
 
@@ -104,7 +104,7 @@ def step_words(procedure: Procedure) -> str:
 
 
 def procedure_words(procedure: Procedure) -> str:
-    """Return a sentence about how far the procedure is."""
+    """Return a sentence about the progress of the procedure."""
     text = f"the {procedure.kind} by {procedure.who} {_STATES[procedure.state]}"
     if procedure.kind is ProcedureKind.UPDATE:
         text += f" ({len(procedure.done)} of {len(procedure.servers)} servers)"
@@ -117,7 +117,7 @@ def procedure_words(procedure: Procedure) -> str:
 
 
 def next_for(procedure: Procedure) -> str:
-    """Return the command that helps with a procedure which is not done."""
+    """Return the next command to suggest for an unfinished procedure."""
     is_halted = procedure.state is ProcedureState.HALTED
     if procedure.kind is ProcedureKind.UPDATE:
         return "clusterctl update resume" if is_halted else "clusterctl update status"
@@ -125,7 +125,7 @@ def next_for(procedure: Procedure) -> str:
 
 
 def pause_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
-    """Yield (object, sentence, next command) for each pause, and for agents that pass over it."""
+    """Yield (object, message, next command) for each pause, and for agents that ignore it."""
     for _, pause in sorted(records.pauses.items()):
         yield (
             pause.target,
@@ -137,7 +137,7 @@ def pause_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
 
 
 def maintenance_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
-    """Yield (object, sentence, next command) for all maintenance that has not ended."""
+    """Yield (object, message, next command) for all maintenance that has not ended."""
     yield from pause_notes(records)
     procedure = records.procedures.get(CLUSTER)
     if procedure is not None:

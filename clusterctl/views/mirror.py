@@ -112,7 +112,7 @@ class SideView:
 
 @dataclass(frozen=True, slots=True)
 class MirrorView:
-    """A mirrored disk as shown to people.
+    """A mirrored disk as shown to users.
 
     `sides` follow the server order of the group. `holders` have all acknowledged data. `check` is a
     comparison in progress, `last_check` the findings of the last one.
@@ -136,8 +136,10 @@ class MirrorView:
 
     @property
     def other(self) -> SideView | None:
-        """Return the side that does not serve, if there is exactly one. Among several servers that
-        share its disk, that is the one with the engine."""
+        """Return the secondary, if there is exactly one.
+
+        Among several servers that share its disk, that is the one that runs the engine.
+        """
         idle = [side for side in self.sides if side.word != SERVES]
         running = [side for side in idle if side.word not in NO_ENGINE]
         found = running if len(idle) > 1 else idle
@@ -153,7 +155,7 @@ class MirrorView:
         return max((side.status.size for side in self.sides if side.status), default=0)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the contract of `mirror status -o json`."""
+        """Return the JSON document of `mirror status -o json`."""
         serving, record = self.serving, self.record
         return {
             "name": self.name,
@@ -241,8 +243,10 @@ def _choice(name: str, statuses: Mapping[str, MirrorStatus | None]) -> tuple[tup
 
 
 def _is_unsettled(record: MirrorRecord | None, records: StoredRecords) -> bool:
-    """Return whether the record is from before the store was restored, and so proves nothing
-    (`mirrors.after_restore`)."""
+    """Return whether the record predates a restore of the store, and so cannot be trusted.
+
+    See `mirrors.after_restore`.
+    """
     life = records.store_life
     return (
         record is not None and life is not None and record.epoch < life.generation << COUNTER_BITS
@@ -264,8 +268,10 @@ def _why_unsettled(servers: Mapping[str, str], sides: tuple[SideView, ...]) -> t
 
 
 def _with_idle(servers: Mapping[str, str], sides: tuple[SideView, ...]) -> tuple[SideView, ...]:
-    """Complete the sides that share a disk with the server that uses it. Only that server has an
-    engine, and its data are the data of all of them."""
+    """Fill in the idle servers of a shared disk from the server that uses it.
+
+    Only that server runs an engine, and its data are the data of all of them.
+    """
     current = {servers[s.server]: s for s in sides if s.status is not None and s.status.engine}
     shared = {name for name, number in Counter(servers.values()).items() if number > 1}
 
@@ -285,8 +291,10 @@ def _with_idle(servers: Mapping[str, str], sides: tuple[SideView, ...]) -> tuple
 def _other(
     servers: Mapping[str, str], serving: MirrorStatus | None, sides: tuple[SideView, ...]
 ) -> SideView | None:
-    """Return the side that does not serve. Among several servers that share its disk, that is the
-    one with the engine."""
+    """Return the secondary.
+
+    Among several servers that share its disk, that is the one that runs the engine.
+    """
     here = servers[serving.server] if serving is not None else None
     found = [side for side in sides if servers[side.server] != here]
     running = [side for side in found if side.status is not None and side.status.engine]
@@ -296,15 +304,17 @@ def _other(
 def _serving(
     statuses: Iterable[MirrorStatus | None], record: MirrorRecord | None
 ) -> MirrorStatus | None:
-    """Return the side that serves. A report from before a server was replaced may still be stored,
-    and is skipped."""
+    """Return the primary.
+
+    A report from before a server was replaced may still be stored, and is skipped.
+    """
     floor = record.epoch if record is not None else 0
     found = [s for s in statuses if s is not None and s.serving and not s.over]
     return next((status for status in found if status.epoch >= floor), None)
 
 
 def _present(server: str, name: str, records: StoredRecords) -> MirrorStatus | None:
-    """Return what the present boot of the server reports; None without a session."""
+    """Return the report from the server's current boot; None without a session."""
     status, session = records.mirror_status.get((server, name)), records.sessions.get(server)
     if status is None or session is None or session.boot_id != status.boot_id:
         return None

@@ -23,8 +23,10 @@ _QUIET = (MonitorState.HEALTHY, MonitorState.OFFLINE)
 
 @dataclass(frozen=True, slots=True)
 class MonitorView:
-    """A monitor as shown to people. `on` lists the servers that probe now; `servers` holds the
-    report of each server, by name."""
+    """A monitor as shown to users.
+
+    `on` lists the servers that probe now; `servers` holds the report of each server, by name.
+    """
 
     name: str
     state: MonitorState
@@ -48,7 +50,7 @@ class MonitorView:
 
     @property
     def is_blind(self) -> bool:
-        """Return whether probes run but cannot judge the service, such as without a driver."""
+        """Return whether probes run but give no result, for example because a driver is missing."""
         result = self.worst.result if self.worst else ""
         return bool(result) if self.state is MonitorState.UNKNOWN else result == "misconfigured"
 
@@ -65,8 +67,10 @@ class MonitorView:
 
 
 def monitor_view(name: str, records: StoredRecords) -> MonitorView:
-    """Build the view of a monitor. The report of a server in doubt no longer counts, and does not
-    hide the result of a server that probes now."""
+    """Build the view of a monitor.
+
+    A stale report is ignored, so that it does not hide the result of a server that is probing now.
+    """
     reports = [records.monitor_status[s, name] for s in records.servers_of_monitor.get(name, ())]
     doubts = {status.server: doubt(status.server, records) for status in reports}
     current = {status.state for status in reports if not doubts[status.server]}

@@ -1,4 +1,4 @@
-"""Tells which servers lack something to start a group, and what differs between servers.
+"""Shows which servers lack a prerequisite of a group, and what differs between servers.
 
 Servers find this out without starting anything (`ServerReadiness`). It is a reason to look, never a
 proof.
@@ -35,7 +35,7 @@ _SENTENCES: Mapping[str, str] = MappingProxyType(
     }
 )
 _NOT_TO_HAVE = (LackCode.SUBNET, LackCode.PORT, LackCode.REFUSED, LackCode.OTHER)
-"""Nobody would say of another server that it *has* one of these."""
+"""Kinds of prerequisite for which the wording that another server *has* it makes no sense."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ class Unready:
 
 
 def unready(group: str, records: StoredRecords) -> tuple[Unready, ...]:
-    """Return the servers that lack something to start the group, as they report it now."""
+    """Return the servers that currently report a missing prerequisite of the group."""
     owned = records.groups.get(group)
     owner = owned.owner if owned is not None else None
     found = []
@@ -97,7 +97,7 @@ def merged_warnings(
 
 
 def reports(records: StoredRecords) -> dict[str, ServerReadiness]:
-    """Return what servers report in their present boot, by name."""
+    """Return the readiness reports from each server's current boot, by server name."""
     found = sorted(records.server_readiness.items())
     return {server: said for server, said in found if _is_current(records, server)}
 

@@ -44,8 +44,11 @@ class SelfTestView:
 
 @dataclass(frozen=True, slots=True)
 class ServerView:
-    """A server as shown to people. `heartbeats` is what this server hears, {peer: {network:
-    state}}, and empty without a session. `heard_by` lists the live servers that hear this one."""
+    """A server as shown to users.
+
+    `heartbeats` is what this server hears, {peer: {network: state}}, and empty without a session.
+    `heard_by` lists the live servers that hear this one.
+    """
 
     name: str
     state: str
@@ -217,8 +220,7 @@ def _state(
 
 
 def _seen_after(server: str, fence: FenceRecord, records: StoredRecords) -> bool:
-    """Return whether the server has reported, or owns a group, in a boot that the fence was not
-    for."""
+    """Return whether the server has reported, or owns a group, in a boot that was not fenced."""
     boots = {records.groups[name].boot_id for name in records.groups_on.get(server, [])}
     if (status := records.server_status.get(server)) is not None:
         boots.add(status.boot_id)

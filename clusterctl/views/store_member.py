@@ -5,7 +5,7 @@ from specs.cluster import Timing
 
 
 def outdated(member: MemberFacts, timing: Timing | None) -> list[str]:
-    """Return why the member needs the rolling step; nothing if it does not."""
+    """Return the reasons why the member needs a rolling restart, if any."""
     reasons = []
     timers = member.heartbeat_ms, member.election_ms
     if timing is not None and timers != (timing.etcd_heartbeat_ms, timing.etcd_election_ms):

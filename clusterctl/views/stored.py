@@ -141,7 +141,7 @@ class StoredRecords:
 
     @cached_property
     def lacks_of(self) -> Mapping[str, list[tuple[str, str, Lack]]]:
-        """For each group, (server, resource, lack) as reported in any boot, sorted by server."""
+        """For each group, (server, resource, missing prerequisite) from any boot, by server."""
         return _index(
             (said.checked.get(resource, ""), (server, resource, lack))
             for server, said in sorted(self.server_readiness.items())

@@ -23,8 +23,10 @@ def _strays(records: StoredRecords) -> Iterator[tuple[str, FoundStray, str]]:
 
 
 def stray_notes(records: StoredRecords) -> Iterator[tuple[bool, str, str, str]]:
-    """Yield (whether it is critical, object, sentence, next step) for each stray, failed check
-    and start that is held."""
+    """Yield (is critical, object, message, next step) for each stray-related problem.
+
+    These are strays, failed checks, and starts that are held back.
+    """
     for (server, group), status in sorted(records.group_status.items()):
         owned = records.groups.get(group)
         if status.stray_hold and owned and (owned.owner, owned.epoch) == (server, status.epoch):
@@ -44,8 +46,10 @@ def stray_notes(records: StoredRecords) -> Iterator[tuple[bool, str, str, str]]:
 
 
 def _is_second(records: StoredRecords, name: str, stray: FoundStray) -> bool:
-    """Return whether the stray runs beside the owner's instance. An untrusted check may be seeing
-    that very instance."""
+    """Return whether the stray runs in addition to the owner's instance.
+
+    An untrusted check may be seeing the owner's instance itself.
+    """
     owned = records.groups.get(stray.group)
     if owned is None or owned.owner not in records.sessions or not (stray.certain or stray.named):
         return False

@@ -1,4 +1,4 @@
-"""Tells people how the cluster follows its files, and what keeps it from that."""
+"""Shows the state of `clusterctl sync`, and what blocks it."""
 
 from collections.abc import Iterator
 from typing import Any
@@ -11,7 +11,7 @@ from reconciler.decide.records.sync import Commit, Exemption, SyncControl, SyncS
 CONFIRM = "clusterctl sync status shows the changes; to apply them: clusterctl sync now --yes"
 START = "systemctl start clusterctl-sync; or, to follow nothing: clusterctl sync forget"
 STALLED = (SyncState.UNREADABLE, SyncState.INVALID, SyncState.REFUSED, SyncState.UNCONFIRMED)
-"""States that do not pass without a person."""
+"""Sync states that need an operator to resolve them."""
 
 WAITING_IS_USUAL_S = 60.0
 _VERBS = {
@@ -82,7 +82,7 @@ def circumstances(records: StoredRecords, wall: float) -> Iterator[tuple[str, st
 
 
 def sync_json(records: StoredRecords, status: SyncStatus, wall: float) -> dict[str, Any]:
-    """Return the contract of `sync status -o json`."""
+    """Return the JSON document of `sync status -o json`."""
     control, last = records.sync_control or SyncControl(), status.baseline
     suspension = control.suspended(wall)
     return {

@@ -1,4 +1,4 @@
-"""Tells the events that led to a decision, in order of time, each as a short sentence.
+"""Lists the events that led to a decision, chronologically, each as a short sentence.
 
 Used by `why`. The clocks of different servers are not corrected against each other.
 """
@@ -14,8 +14,8 @@ from reconciler.events import CATALOGUE
 BEFORE_S = 60.0
 """How long before a decision to look for its causes."""
 QUIET_S = 20.0
-"""A pause in the events of a server after which a new story begins."""
-MOST_STEPS = 24
+"""A gap of this length in a server's events starts a new timeline."""
+MAX_STEPS = 24
 
 _TEXTS: Mapping[str, str] = {
     "server_suspected": "{server} misses heartbeats",
@@ -67,7 +67,7 @@ _SAME_FROM_ALL = frozenset(("server_suspected", "server_silent", "server_challen
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One event of the story. `server` is the reporter."""
+    """One event of the timeline. `server` is the server that reported it."""
 
     at_wall: float
     server: str
@@ -88,7 +88,7 @@ class Step:
 
 
 def sentence_of(event: EventRecord) -> str:
-    """Return the event as a sentence: that of the stories, or else its meaning."""
+    """Return the event's timeline sentence, or else the general description of the event."""
     if is_told(event) or event.name not in CATALOGUE:
         return Step.of(event).text
     return CATALOGUE[event.name].meaning
@@ -107,8 +107,10 @@ def chain_of_group(
     events: Sequence[EventRecord],
     before_s: float = BEFORE_S,
 ) -> tuple[Step, ...]:
-    """Return the steps from the first sign before the last decision until the group was online, or
-    until now if it does not run (`troubled`)."""
+    """Return the group's steps from the first symptom before the last decision.
+
+    They end when the group was online, or now if it is not running (`troubled`).
+    """
     if ownership is None:
         victim = None
     elif troubled:
@@ -139,7 +141,7 @@ def chain_of_group(
 
 
 def _is_over(earlier: Sequence[EventRecord], event: EventRecord) -> bool:
-    """Return whether the earlier events are a restart that ended well and did not lead to this."""
+    """Return whether the earlier events belong to an unrelated, successful restart."""
     ends = ("resource_started", "resource_drift_ended", "monitor_recovered")
     if not earlier or earlier[-1].name not in ends:
         return False
@@ -163,7 +165,7 @@ def _is_of_group(event: EventRecord, group: str) -> bool:
 
 
 def chain_of_server(server: str, events: Sequence[EventRecord]) -> tuple[Step, ...]:
-    """Return the last story of this server, with the groups that it lost."""
+    """Return the latest timeline of this server, including the groups that it lost."""
     own = [e for e in _in_order(events) if _is_of_server(e, server, _OF_SERVER | _HELD)]
     if not own:
         return ()
@@ -197,7 +199,7 @@ def _in_order(events: Iterable[EventRecord]) -> list[EventRecord]:
 
 
 def _steps(events: Iterable[EventRecord]) -> tuple[Step, ...]:
-    """Merge events that all servers report alike, and keep the last `MOST_STEPS`."""
+    """Merge events that all servers report alike, and keep the last `MAX_STEPS`."""
     seen: set[tuple[str, object]] = set()
     steps: list[Step] = []
     for event in events:
@@ -208,4 +210,4 @@ def _steps(events: Iterable[EventRecord]) -> tuple[Step, ...]:
             continue
         seen.add(key)
         steps.append(Step.of(event))
-    return tuple(steps[-MOST_STEPS:])
+    return tuple(steps[-MAX_STEPS:])

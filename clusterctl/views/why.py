@@ -49,7 +49,7 @@ class Explanation:
     more: Mapping[str, str] = field(default_factory=dict)
 
     def to_json(self) -> dict[str, Any]:
-        """Return the contract of `why -o json`."""
+        """Return the JSON document of `why -o json`."""
         began = self.steps[0].at_wall if self.steps else 0.0
         return {
             "object": self.subject,

@@ -21,7 +21,7 @@ from specs.listener import ListenerSpec
 
 BODY_BYTES = 16 * 1024
 BODY_S = 5.0
-SHORTEST_TOKEN = 16
+MIN_TOKEN_LENGTH = 16
 POSTS_A_MINUTE = 60
 
 
@@ -52,8 +52,8 @@ class EventsEndpoint:
             token = read_secret(spec.token_from).strip() if spec.token_from else ""
         except SecretUnavailable:
             token = ""
-        if len(token) < SHORTEST_TOKEN:
-            text = f"this server has no token of {SHORTEST_TOKEN} characters or more in tokenFrom"
+        if len(token) < MIN_TOKEN_LENGTH:
+            text = f"this server has no token of {MIN_TOKEN_LENGTH} characters or more in tokenFrom"
             raise HTTPException(503, text)
         scheme, _, given = request.headers.get("Authorization", "").partition(" ")
         if scheme.lower() == "bearer" and hmac.compare_digest(given.encode(), token.encode()):

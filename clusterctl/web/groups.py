@@ -19,11 +19,14 @@ from reconciler.adapters.linux.local_state import FileLocalState
 from specs.listener import ListenerSpec
 
 GATHER_S = 0.005
-LONGEST_NAME = 200
+MAX_NAME_LENGTH = 200
 
 
 class Grant(NamedTuple):
-    """A yes that outlives the agent, until a time of CLOCK_MONOTONIC."""
+    """Permission to report a group as running here, even after the agent has exited.
+
+    It expires at a time on CLOCK_MONOTONIC.
+    """
 
     epoch: int
     until: float
@@ -44,7 +47,10 @@ class GroupsEndpoint:
         self._inherited = dict(grants)
 
     def grants(self) -> dict[str, Grant]:
-        """Return the grants that count now. The next agent notes a release or a stop on disk."""
+        """Return the grants that are still valid.
+
+        The next agent records a release or a stop on disk.
+        """
         now, config = time.monotonic(), self._link.setup.config
         known = self._inherited | (self._granted if self._link.is_gone else {})
         if not (found := {group: one for group, one in known.items() if now < one.until}):
@@ -61,7 +67,7 @@ class GroupsEndpoint:
         }
 
     async def _answer(self, request: Request) -> JSONResponse:
-        group = request.path_params["name"][:LONGEST_NAME]
+        group = request.path_params["name"][:MAX_NAME_LENGTH]
         self._groups.add(group)
         if self._next is None:
             self._next = asyncio.create_task(self._ask())

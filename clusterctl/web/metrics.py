@@ -18,7 +18,10 @@ from specs.listener import ListenerSpec
 
 FRESH_S = 1.0
 STORE_S = 4.0
-"""Well within the 10 s that Prometheus waits, so that it learns why metrics are missing."""
+"""Store timeout.
+
+It is well below Prometheus's 10 s, so that a scrape shows why metrics are missing.
+"""
 
 
 class MetricsEndpoint:

@@ -1,4 +1,4 @@
-"""Serves an application on a socket, tells it who the peer is, and drops clients that dawdle."""
+"""Serves an application on a socket, identifies the peer, and drops slow clients."""
 
 import asyncio
 import socket
@@ -15,24 +15,24 @@ from clusterctl.web.unix_peer import is_own_user
 REQUEST_S = 10.0
 """Time for the TLS handshake, and for the head of each request."""
 UNREAD_S = 30.0
-"""Time for which a client may take nothing of what is sent to it."""
+"""How long a client may go without reading what is sent to it."""
 CLOSING_S = 3.0
-MOST_CONNECTIONS = 1000
-MOST_OF_ONE_ADDRESS = 600
+MAX_CONNECTIONS = 1000
+MAX_PER_ADDRESS = 600
 
 
 class _Impatient(H11Protocol):
-    """Drops a client that stops sending or reading, for which uvicorn would wait for ever."""
+    """Drops a client that stops sending or reading, for which uvicorn would wait forever."""
 
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self._deadline = self.loop.call_later(REQUEST_S, self._check, None)
         self._unread: asyncio.TimerHandle | None = None
         self.app_state = _peer(transport)
-        if self.client and len(self.connections) > MOST_OF_ONE_ADDRESS:
+        if self.client and len(self.connections) > MAX_PER_ADDRESS:
             clients = (one.client for one in self.connections if isinstance(one, H11Protocol))
             addresses = [client[0] for client in clients if client]
-            if addresses.count(self.client[0]) > MOST_OF_ONE_ADDRESS:
+            if addresses.count(self.client[0]) > MAX_PER_ADDRESS:
                 transport.abort()
 
     def connection_lost(self, exc: Exception | None) -> None:
@@ -73,7 +73,10 @@ class Port:
     state: ServerState
 
     def close(self) -> None:
-        """Take no more requests. Those under way get a moment; a stream would never end."""
+        """Stop accepting requests.
+
+        Running ones get only a short time, since a stream never ends.
+        """
         self.server.close()
         for connection in tuple(self.state.connections):
             connection.shutdown()
@@ -96,7 +99,7 @@ async def serve(app: ASGIApp, listening: socket.socket, tls: ssl.SSLContext | No
         log_level="error",
         access_log=False,
         proxy_headers=False,
-        limit_concurrency=MOST_CONNECTIONS,
+        limit_concurrency=MAX_CONNECTIONS,
     )
     config.load()
     state = ServerState()

@@ -31,7 +31,7 @@ from clusterctl.web.events import EventsEndpoint
 from clusterctl.web.groups import GroupsEndpoint
 from clusterctl.web.metrics import MetricsEndpoint
 from clusterctl.web.on_demand import ApiOnDemand
-from clusterctl.web.ports import MOST_CONNECTIONS, Port, listen, serve
+from clusterctl.web.ports import MAX_CONNECTIONS, Port, listen, serve
 from reconciler.decide.records.notices import ListenerStatus
 from specs.listener import ListenerSpec
 
@@ -39,7 +39,7 @@ _GROUP_PATH = re.compile("/groups/[^/]+")
 DRAIN_S = 0.2
 LOOK_S = 5.0
 UNUSED_S = 600.0
-"""After this time without a request to API or console, the process gives their memory back."""
+"""Idle time of the API and the console after which the process frees their memory."""
 
 
 class Endpoint(Protocol):
@@ -50,7 +50,7 @@ class Endpoint(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class _Binding:
-    """All that makes a port be opened anew when it changes; `stamps` for renewed certificates."""
+    """The settings whose change reopens a port; `stamps` detects renewed certificates."""
 
     spec: ListenerSpec
     server: str
@@ -85,7 +85,7 @@ class WebService:
 
     async def run(self) -> None:
         _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
-        resource.setrlimit(resource.RLIMIT_NOFILE, (min(most, 16 * MOST_CONNECTIONS), most))
+        resource.setrlimit(resource.RLIMIT_NOFILE, (min(most, 16 * MAX_CONNECTIONS), most))
         local: list[Port] = []
         if (fd := self._link.setup.api_socket) is not None:
             app = self._api.app("", ListenerSpec(serve=("api",)))
@@ -125,7 +125,10 @@ class WebService:
         await asyncio.sleep(DRAIN_S)
 
     def _only_groups_without_agent(self, app: ASGIApp) -> ASGIApp:
-        """After an upgrade, this process would mix two releases in the API and the console."""
+        """Serve only group checks once the agent is gone.
+
+        After an upgrade, this process would mix two releases in the API and the console.
+        """
 
         async def answer(scope: Scope, receive: Receive, send: Send) -> None:
             is_served = not self._link.is_gone or _GROUP_PATH.fullmatch(scope.get("path", ""))
@@ -134,7 +137,7 @@ class WebService:
         return answer
 
     def _rest(self) -> None:
-        """End if nothing is left to serve. Start anew if only the API is no longer used."""
+        """Exit if nothing is left to serve. Restart if only the API is no longer used."""
         ports, is_loaded = self._ports.values(), self._api.site is not None
         if self._api.unused_s < (UNUSED_S if is_loaded else LOOK_S):
             return

@@ -49,7 +49,7 @@ def paused_ref(text: str) -> Ref | None:
 
 
 async def store_pause(connection: Connection, asked: Pause, patience_s: float) -> None:
-    """Store the pause, but not in the middle of a move: the group would stay down."""
+    """Store the pause. Refuse during a move, because the group would stay down."""
     cluster, target = await read_cluster_state(connection), asked.target
     require_new_agents(cluster.records, "a pause")
     owned = cluster.records.groups.get(target.removeprefix("group/"))
@@ -72,7 +72,7 @@ async def store_pause(connection: Connection, asked: Pause, patience_s: float) -
 
 
 def _overlapping(cluster: ClusterState, target: str) -> list[Pause]:
-    """Return the pauses that may have kept changed specs from this target already."""
+    """Return the existing pauses that may already be withholding spec changes from this target."""
     return [
         pause
         for pause in cluster.records.pauses.values()
@@ -161,7 +161,10 @@ async def plan_resume(
 async def _checked_for_strays(
     connection: Connection, cluster: ClusterState, target: str
 ) -> tuple[ClusterState, list[str]]:
-    """Wait for the checks that the new confirmations have caused. Also return who is late."""
+    """Wait for the stray checks that the new confirmations trigger.
+
+    Also return the servers that are late.
+    """
     stored = await connection.store.get(connection.keys.pause(pause_name(target)))
     silent = unconfirmed(cluster.records, target)
 
@@ -175,7 +178,7 @@ async def _checked_for_strays(
 
 
 async def _confirmed_anew(connection: Connection, target: str) -> ClusterState:
-    """Have the servers confirm the pause once more.
+    """Ask the servers to confirm the pause again.
 
     An agent that was just stopped leaves a session and reports behind that look current.
     """

@@ -50,8 +50,11 @@ Amendment = Callable[[Procedure, StoredRecords], Procedure]
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """What a command asks for. `settings` are fields of `Procedure`; no `servers` means all.
-    `said` must repeat the name of what is shut down."""
+    """The procedure that a command requests.
+
+    `settings` are fields of `Procedure`; empty `servers` means all servers. `said` is the user's
+    confirmation, and must repeat the name of what is shut down.
+    """
 
     kind: ProcedureKind
     settings: dict[str, Any]
@@ -175,8 +178,10 @@ def _plan_of_shutdown(snapshot: Snapshot, procedure: Procedure) -> Iterator[str]
 
 
 def resumed(old: Procedure, records: StoredRecords, *, skip: bool = False) -> Procedure:
-    """Return the procedure at the step with which it goes on. A command that has failed runs again,
-    or is skipped; one that still runs is waited for."""
+    """Return the procedure, set to the step at which it resumes.
+
+    A failed command is run again or skipped; one that is still running is waited for.
+    """
     if old.state is not ProcedureState.HALTED:
         return old
     changes: dict[str, Any] = {"state": ProcedureState.RUNNING, "step_wall": 0.0, "reason": ""}

@@ -33,13 +33,13 @@ if TYPE_CHECKING:
 
 _R = TypeVar("_R", bound=Record)
 TRIES = 20
-LONGEST_REASON = 500
-LONGEST_S = 30 * 86400.0
+MAX_REASON_LENGTH = 500
+MAX_DURATION_S = 30 * 86400.0
 AGENTS = "on each server: systemctl status clusterctl-agent"
 
 
 def require_new_agents(records: StoredRecords, what: str) -> None:
-    """Raise `Failure` (5) if an agent in session would pass over the request."""
+    """Raise `Failure` (5) if a connected agent is too old and would ignore the request."""
     if older := older_agents(records):
         text = f"refused: the agent on {', '.join(older)} is too old for {what}; upgrade it first"
         raise Failure(text, ExitCode.REFUSED, "clusterctl agent status")
@@ -52,9 +52,9 @@ async def change(
     changed: Callable[[_R | None], _R],
     more: Sequence[Put] = (),
 ) -> _R:
-    """Store what `changed` makes of the present record, together with `more`, and return it.
+    """Apply `changed` to the current record, store the result with `more`, and return it.
 
-    A record that cannot be read counts as none, so that a person can get rid of it.
+    A record that cannot be read counts as none, so that an operator can get rid of it.
     """
     timeout_s = connection.settings.timeout_s
     for _ in range(TRIES):
@@ -70,14 +70,14 @@ async def change(
 
 
 def tell_outage(_reason: str) -> None:
-    """Say less than other commands do: during maintenance, members of the store come and go."""
+    """Report a store outage only briefly, because members restart during maintenance."""
     note("  reconnecting to the store")
 
 
 async def until(
     connection: Connection, holds: Callable[[ClusterState], bool], timeout_s: float
 ) -> ClusterState:
-    """Return the cluster as soon as the condition holds, or as it is when the time is over."""
+    """Return the cluster state once the condition holds, or the latest state on timeout."""
     with suppress(TimeoutError):
         async with (
             aclosing(follow(connection, on_silence=tell_outage)) as states,
@@ -98,7 +98,7 @@ def effective(types: "TypeCatalogue", stored: StoredSet) -> Specs:
 
 
 async def snapshot_of(connection: Connection, specs: Specs, records: StoredRecords) -> Snapshot:
-    """Return about what the coordinator sees. Raises `Failure` (5) if no agent is there."""
+    """Approximate the coordinator's snapshot. Raises `Failure` (5) if no agent is running."""
     from clusterctl.forecast.preview import coordinators_view  # slow to import
 
     snapshot = coordinators_view(records, specs, connection.clock.wall())

@@ -32,7 +32,10 @@ async def wait_for_groups(connection: Connection, server: str, idle_s: float) ->
 
 
 def _is_needed(records: StoredRecords, server: str, stopping: set[str]) -> bool:
-    """A server without groups still votes in the store for others that shut down with it."""
+    """Return whether the server must stay up.
+
+    Even without groups, its vote in the store is needed by other servers that shut down with it.
+    """
     leaving = {name for name, cordon in records.cordons.items() if cordon.ending_boot}
     owns = any(not _is_released(records, group) for group in records.groups_on.get(server, ()))
     return owns or bool(records.pending_operations(f"server/{server}") or stopping & leaving)

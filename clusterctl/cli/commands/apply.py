@@ -25,7 +25,10 @@ _AS_KUBECTL = {"--dry-run=client": "--check-only", "--dry-run=server": "--dry-ru
 
 
 class ApplyCommand(ClusterCommand):
-    """Takes kubectl's values of --dry-run. An optional value would swallow the PATH behind it."""
+    """Accepts kubectl's values for --dry-run.
+
+    A plain optional value would consume the PATH that follows it.
+    """
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         return super().parse_args(ctx, [_AS_KUBECTL.get(word, word) for word in args])

@@ -255,7 +255,7 @@ def allow(cli: CliContext) -> ExitCode:
 def _with_archive(
     cli: CliContext, resource: str, work: Callable[[Connection, ConfigArchive], Awaitable[ExitCode]]
 ) -> ExitCode:
-    """Do the work on an archive that has at least one version."""
+    """Run the work on the resource's archive, which must have at least one version."""
 
     async def opened() -> ExitCode:
         async with connected(cli) as connection:

@@ -92,7 +92,7 @@ class Draft:
             raise Failure(message, ExitCode.FAILED, "set TMPDIR to another directory") from None
 
     def open(self, editor: list[str]) -> None:
-        """Run the editor for as long as the person needs. Ctrl-C belongs to it meanwhile."""
+        """Run the editor, without a timeout. Ctrl-C goes to the editor meanwhile."""
         before = signal.signal(signal.SIGINT, lambda *_: None)
         try:
             code = subprocess.run([*editor, self.path], check=False).returncode

@@ -1,4 +1,4 @@
-"""`events`: shows what happened in the cluster, in order of time."""
+"""`events`: shows what happened in the cluster, in chronological order."""
 
 import asyncio
 import json

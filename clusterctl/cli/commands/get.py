@@ -174,7 +174,7 @@ def command(
 def _print_revision(
     cli: CliContext, stored: "StoredSet", selection: Selection, output: str
 ) -> None:
-    """Print specs only: the status of today says nothing about an earlier revision."""
+    """Print an earlier revision's specs, without status: the current one does not apply to them."""
     output = output if output in ("json", "name") else "yaml"
     specs = parse_kinds(stored, selection.kinds_to_parse(output), cli.types())
     cluster = ClusterState(stored, StoredRecords(), 0.0, specs)

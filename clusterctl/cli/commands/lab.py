@@ -1,4 +1,4 @@
-"""`clusterctl lab …`: a cluster of pretend servers on this machine, to learn, break and test.
+"""`clusterctl lab …`: a cluster of simulated servers on this machine, for learning and testing.
 
 Every server is made of namespaces, with its own etcd, agent, addresses, files and BMC.
 """

@@ -1,4 +1,4 @@
-"""`logs`: shows what programs, scripts and units wrote on all servers, in one order of time."""
+"""`logs`: shows the output of programs, scripts and units on all servers, chronologically."""
 
 import asyncio
 import json
@@ -120,7 +120,7 @@ async def _remote(
 
 
 def _has_failed(batch: LogBatch) -> bool:
-    """Return whether a reader has only a problem to tell. That a log is long is none."""
+    """Return whether a log reader returned only an error. A truncated log is not an error."""
     return bool(batch.note) and not batch.lines and not batch.is_read
 
 

@@ -1,4 +1,4 @@
-"""`mirror`: shows, copies and compares mirrored disks, and chooses the side that counts."""
+"""`mirror`: shows, copies and compares mirrored disks, and chooses the authoritative side."""
 
 import asyncio
 import json

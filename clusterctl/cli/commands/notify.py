@@ -21,7 +21,8 @@ from clusterctl.views.cluster_state import ClusterState, read_cluster_state
 from clusterctl.views.events import parse_event
 
 START_S = 30.0
-"""Time beyond a Notifier's own time-out: right after `apply` the servers' processes still start."""
+"""Extra time beyond a Notifier's timeout, since its processes may still be starting after `apply`.
+"""
 
 Results = dict[tuple[str, str], dict[str, Any]]
 """The answers by notifier and server."""

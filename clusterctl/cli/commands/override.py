@@ -1,11 +1,11 @@
-"""`override`: holds one object off the followed files for a time."""
+"""`override`: temporarily exempts one object from sync."""
 
 import asyncio
 import json
 
 import click
 
-from clusterctl.cli.commands.sync import LONGEST_EXEMPTION_S, duration_option, show_next_sync
+from clusterctl.cli.commands.sync import MAX_EXEMPTION_S, duration_option, show_next_sync
 from clusterctl.cli.global_options import ClusterCommand, output_option
 from clusterctl.cli.grammar import OBJECT, operands, reason_option
 from clusterctl.cli.lookup import any_object
@@ -32,7 +32,7 @@ class _OverrideCommand(ClusterCommand):
     "--for",
     "for_s",
     least_s=1,
-    most_s=LONGEST_EXEMPTION_S,
+    most_s=MAX_EXEMPTION_S,
     default="1h",
     help="Duration of the override.",
 )

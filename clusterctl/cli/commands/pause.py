@@ -1,4 +1,4 @@
-"""`pause`: keeps the cluster's hands off everything, a group or a monitor, for a time."""
+"""`pause`: temporarily suspends automatic actions for the cluster, a group or a monitor."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""`replay`: makes a stored decision again, from the inputs that it had."""
+"""`replay`: repeats a recorded decision from its original inputs."""
 
 import asyncio
 import json

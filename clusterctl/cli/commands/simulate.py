@@ -1,4 +1,4 @@
-"""`simulate`: tells what faults would do, by the rules that decide in the cluster."""
+"""`simulate`: predicts the effects of faults, using the cluster's own decision rules."""
 
 import json
 

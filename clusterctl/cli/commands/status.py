@@ -145,7 +145,7 @@ def _attention(found: Health, style: Style) -> list[str]:
 
 
 def _incidents(cluster: ClusterState, found: Health) -> list[str]:
-    """Return the recent failovers that no warning tells."""
+    """Return the recent failovers that no warning already mentions."""
     told = {item.text for item in found.alarms}
     return [
         f"  {since(one.report.at_wall, cluster.wall)} ago: {clean(one.text)}"

@@ -1,4 +1,4 @@
-"""`sync`: lets the cluster follow a folder or a branch of git, and steers the syncer."""
+"""`sync`: syncs the specs from a folder or a git branch, and controls the syncer."""
 
 import asyncio
 import json
@@ -31,7 +31,7 @@ from specs.scalars import format_duration
 
 F = TypeVar("F", bound=Callable[..., Any])
 
-LONGEST_EXEMPTION_S = 30 * 86400.0
+MAX_EXEMPTION_S = 30 * 86400.0
 _EXIT_CODES = {
     SyncState.SYNCED: ExitCode.DONE,
     SyncState.INVALID: ExitCode.USAGE,
@@ -40,7 +40,7 @@ _EXIT_CODES = {
 
 
 class _FollowByDefault(click.Group):
-    """Takes `sync DIR` and `sync --git URL` for `sync follow ...`."""
+    """Treats `sync DIR` and `sync --git URL` as `sync follow ...`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         if args and args[0] not in (*self.commands, *ctx.help_option_names):
@@ -249,7 +249,7 @@ def now(cli: CliContext, yes: bool, timeout_s: float, output: str) -> ExitCode:
     "--for",
     "for_s",
     least_s=1,
-    most_s=LONGEST_EXEMPTION_S,
+    most_s=MAX_EXEMPTION_S,
     help="Resume automatically after this duration.",
 )
 @reason_option("reason", "Reason, shown in the status.")
@@ -302,7 +302,7 @@ def forget(cli: CliContext) -> None:
 
 
 async def show_next_sync(cli: CliContext, connection: Connection) -> None:
-    """Print what the syncer makes of a change of its control record, if one runs."""
+    """Print the syncer's reaction to a change of its control record, if a syncer is running."""
     if (await control.read_sync(connection)).records.syncers:
         show_result(cli, await control.sync_now(connection, DEFAULT_WAIT_S), "text")
 

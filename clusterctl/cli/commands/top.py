@@ -102,7 +102,7 @@ class _Screen:
                 await self._connection.clock.sleep(REFRESH_S)
 
     async def _ask_newcomers(self, inquiries: AsyncExitStack) -> None:
-        """Give servers that have joined an inquiry of their own, since each names its servers."""
+        """Send a separate request to newly joined servers, since each request names its servers."""
         if new := set(self._cluster.refs("Server")) - self._asked:
             query = LogQuery(topic="usage", follow=True)
             inquiry = asking(self._connection, (ref.name for ref in new), query, lambda _: None)
@@ -134,7 +134,7 @@ class _Screen:
 
 @contextmanager
 def _terminal(pressed: Callable[[bytes], None]) -> Iterator[None]:
-    """Take the whole terminal and single keys, and leave it as it was."""
+    """Switch the terminal to full screen and single-key input, and restore it afterwards."""
     keyboard, loop = sys.stdin.fileno(), asyncio.get_running_loop()
     before = termios.tcgetattr(keyboard)
     tty.setcbreak(keyboard)

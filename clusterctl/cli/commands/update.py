@@ -1,4 +1,4 @@
-"""`update`: runs a command on one server after the other, each without its groups."""
+"""`update`: runs a command on one server at a time, after evacuating its groups."""
 
 import asyncio
 import json
@@ -19,7 +19,7 @@ from clusterctl.views.cluster_state import read_run
 from clusterctl.views.maintenance import next_for, procedure_json, procedure_words
 from reconciler.decide.records.maintenance import CLUSTER, Procedure, ProcedureKind, ProcedureState
 
-LONGEST_COMMAND = 16 * 1024
+MAX_COMMAND_LENGTH = 16 * 1024
 
 
 @click.group()
@@ -29,8 +29,8 @@ def command() -> None:
 
 def _words(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[str, ...]:
     """Split the command into words. Refuse what only a shell would understand."""
-    if len(text) > LONGEST_COMMAND:
-        raise click.BadParameter(f"it is longer than {LONGEST_COMMAND} characters; use a script")
+    if len(text) > MAX_COMMAND_LENGTH:
+        raise click.BadParameter(f"it is longer than {MAX_COMMAND_LENGTH} characters; use a script")
     try:
         words = shlex.split(text)
     except ValueError as error:

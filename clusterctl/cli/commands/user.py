@@ -5,7 +5,7 @@ from typing import Any, get_args
 
 import click
 
-from clusterctl.access.accounts import LONGEST_PASSWORD, Login, NewUser, UserChange
+from clusterctl.access.accounts import MAX_PASSWORD_LENGTH, Login, NewUser, UserChange
 from clusterctl.access.roles import Role
 from clusterctl.cli.access_options import group_option, print_accounts, role_option, with_accounts
 from clusterctl.cli.global_options import ClusterCommand, output_option
@@ -22,7 +22,7 @@ def _password() -> str:
     if sys.stdin.isatty():
         return str(click.prompt("Password", hide_input=True, confirmation_prompt=True, err=True))
     try:
-        return sys.stdin.buffer.readline(8 * LONGEST_PASSWORD).decode().rstrip("\r\n")
+        return sys.stdin.buffer.readline(8 * MAX_PASSWORD_LENGTH).decode().rstrip("\r\n")
     except UnicodeDecodeError:
         raise click.UsageError("the password is not text in UTF-8") from None
 

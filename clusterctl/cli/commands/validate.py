@@ -1,4 +1,4 @@
-"""`validate`: the name that other tools have for `check`."""
+"""`validate`: an alias of `check`, under the name that other tools use."""
 
 from clusterctl.cli.commands.check import command
 

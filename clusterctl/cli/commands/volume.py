@@ -1,4 +1,4 @@
-"""`volume`: keeps the system from using the cluster's disks, and lends one to a person."""
+"""`volume`: keeps the OS from using the cluster's disks, and unlocks one for an operator."""
 
 import asyncio
 import shutil
@@ -28,7 +28,7 @@ from clusterctl.views.cluster_state import read_cluster_state
 from reconciler.files import replace_file
 
 RELOAD_TIMEOUT_S = 30.0
-LONGEST_S = 24 * 3600.0
+MAX_DURATION_S = 24 * 3600.0
 
 
 @click.group()
@@ -198,7 +198,7 @@ def unlock(cli: CliContext, resource: str, ttl: float, why: str, this_server: bo
     """
     from clusterctl.actions.volume_unlock import hold_open
 
-    if not 1 <= ttl <= LONGEST_S:
+    if not 1 <= ttl <= MAX_DURATION_S:
         raise click.UsageError("--for must be between 1s and 24h")
     if this_server:
         myself(cli)

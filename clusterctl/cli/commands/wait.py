@@ -1,4 +1,4 @@
-"""`wait`: waits until an object is in a state, or cannot reach it without a person."""
+"""`wait`: waits until an object is in a state, or cannot reach it without an operator."""
 
 import asyncio
 import json
@@ -108,7 +108,7 @@ class Watched:
     async def until_met(self, states: AsyncGenerator[ClusterState, None]) -> ClusterState:
         """Return the first state of the cluster in which all objects are as wanted.
 
-        Raises `Failure` (6) if that needs a person.
+        Raises `Failure` (6) if that needs an operator.
         """
         final: Failure | None = None
         upcoming: asyncio.Future[ClusterState] | None = None
@@ -156,7 +156,7 @@ def _state(cluster: ClusterState, ref: Ref) -> tuple[str, str]:
 
 
 def _hopeless(cluster: ClusterState, ref: Ref, text: str) -> Failure | None:
-    """Return the failure (6) to report if only a person can change the state, or None."""
+    """Return the failure (6) to report if only an operator can change the state, or None."""
     if not cluster.exists(ref):
         return None
     if ref.kind == "Operation":

@@ -73,7 +73,7 @@ class RowClient(LabProgram):
             self.missing = said.get("missing", self.missing)
 
     async def next_outage(self, seen: int) -> RowOutage:
-        """Wait for the next outage after the `seen` ones. Raises `Failure` at the time-out."""
+        """Wait for the next outage after the `seen` ones. Raises `Failure` at the timeout."""
         await self.until(lambda: len(self.outages) > seen, "no row was acknowledged again")
         return self.outages[seen]
 

@@ -34,7 +34,7 @@ class LabProgram:
         self._is_ready = False
 
     async def __aenter__(self) -> Self:
-        """Start the program, and wait until it is ready. Raises `Failure` at the time-out."""
+        """Start the program, and wait until it is ready. Raises `Failure` at the timeout."""
         self._process = await asyncio.create_subprocess_exec(
             *self._argv,
             stdin=subprocess.PIPE,
@@ -59,7 +59,7 @@ class LabProgram:
     async def until(
         self, holds: Callable[[], bool], otherwise: str, limit_s: float | None = None
     ) -> None:
-        """Wait until `holds()`, which each report may change. Raises `Failure` at the time-out."""
+        """Wait until `holds()`, which each report may change. Raises `Failure` at the timeout."""
         seconds = limit_s or self._limit_s
         try:
             async with asyncio.timeout(seconds):

@@ -66,13 +66,13 @@ async def _show(cli: CliContext, kinds: Sequence[str], screen: "_Screen") -> Non
                 async for cluster in states:
                     screen.update(cluster)
         except StoreError as error:
-            # Go on, because outages of the store are a part of the demo.
+            # Continue, because outages of the store are a part of the demo.
             screen.print(f"  the store does not answer: {error}", err=True)
             await asyncio.sleep(0.2)
 
 
 class _Screen:
-    """Prints one line for each change, and on a terminal the present state below them.
+    """Prints one line for each change, and on a terminal the current state below them.
 
     The first line has all cells, and each other line the cells that changed.
     """

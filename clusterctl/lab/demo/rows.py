@@ -146,7 +146,7 @@ class Writer:
         return session
 
     def _look(self, session: Session) -> None:
-        """Count the acknowledged rows that the database has, before the first write."""
+        """Count the acknowledged rows in the database, before the first write."""
         if not self._began:
             session.query(TABLE)
         highest, missing = self._found(session)

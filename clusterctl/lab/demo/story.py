@@ -132,7 +132,7 @@ class Client(LabProgram):
     ) -> Outage:
         """Wait for the next outage after the `seen` ones that ends at another server.
 
-        With `same_server` it must end at the same one. Raises `Failure` at the time-out.
+        With `same_server` it must end at the same one. Raises `Failure` at the timeout.
         """
 
         def found() -> list[Outage]:
@@ -146,7 +146,7 @@ ENDS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 def hear_no_more() -> None:
-    """Ignore further signals, so that they do not interrupt the clean-up."""
+    """Ignore further signals, so that they do not interrupt the cleanup."""
     for number in ENDS:
         signal.signal(number, signal.SIG_IGN)
 

@@ -33,10 +33,10 @@ from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records import OperationKind
 from reconciler.ports.store import StoreError
 
-MOST_RESOURCES = 300
+MAX_RESOURCES = 300
 START_S = 90.0
 CALM_S = 3.0
-LONGEST_S = 600.0
+MAX_DURATION_S = 600.0
 _ENDINGS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
@@ -63,14 +63,14 @@ class _Client(LabProgram):
 
 
 class Rehearsal:
-    """One run. Without `watch_s` it watches until nothing is left to happen."""
+    """One rehearsal. Without `watch_s`, it watches until no further change is expected."""
 
     def __init__(
         self, subject: Subject, faults: Faults, watch_s: float | None, say: Callable[[str], None]
     ) -> None:
         specs = subject.specs
-        if len(specs.servers) > plan.SERVER_LIMIT or len(specs.resources) > MOST_RESOURCES:
-            text = f"a lab takes {plan.SERVER_LIMIT} servers and {MOST_RESOURCES} resources at most"
+        if len(specs.servers) > plan.SERVER_LIMIT or len(specs.resources) > MAX_RESOURCES:
+            text = f"a lab takes {plan.SERVER_LIMIT} servers and {MAX_RESOURCES} resources at most"
             raise Failure(text, ExitCode.USAGE, "clusterctl simulate")
         self._subject, self._faults, self._watch_s, self._say = subject, faults, watch_s, say
         self._stand_ins = StandIns(specs)
@@ -137,7 +137,10 @@ class Rehearsal:
         await asyncio.sleep(CALM_S)  # for the agents' first tests of their fence devices
 
     def _break(self, lab: plan.Plan) -> float:
-        """Make the faults, and return when they began. Servers that are off in reality die too."""
+        """Inject the faults, and return when they began.
+
+        Servers that are off in the real cluster are powered off too.
+        """
         for name in self._faults.unfenceable:
             inside.ask_daemon(lab, {"do": "bmc", "server": self._names[name], "mode": "dead"})
         dead, began = self._faults.killed | Wiring.of(self._subject).off, time.time()
@@ -162,7 +165,7 @@ class Rehearsal:
         patience_s = longest_silence_s(self._subject.specs.timing) + max(slowest, default=0.0)
         # Where a server may have lost the store, a group that serves now may still be stopped.
         is_simple = not self._cuts and self._forecast.has_quorum
-        while time.time() - began < LONGEST_S:
+        while time.time() - began < MAX_DURATION_S:
             is_over = is_simple and self._places.keys() <= client.serving
             if time.time() - max(began, client.changed_wall) > (CALM_S if is_over else patience_s):
                 return

@@ -45,7 +45,7 @@ class StandIns:
         self.pings = {n: m.spec for n, m in specs.monitors.items() if m.spec.type == "ping"}
 
     def in_own_words(self, text: str) -> str:
-        """Put the names of the real servers into a text of the lab."""
+        """Replace the names of lab servers in a text with those of the real servers."""
         real = {there: name for name, there in self.names.items()}
         return re.sub(r"(?<![\w-])n\d+(?![\w-])", lambda found: real.get(found[0], found[0]), text)
 
@@ -167,7 +167,7 @@ class StandIns:
         return spec | {"recovery": _only(given["recovery"], *_OF_RECOVERIES)}
 
     def notes(self) -> Iterator[str]:
-        """Yield what the lab lacks of this cluster."""
+        """Yield the features of this cluster that the lab does not reproduce."""
         specs = self._specs
         lacking = {
             "monitors": specs.monitors.keys() - self.pings.keys(),

@@ -1,7 +1,7 @@
-"""The ways that a notice can take: one file for each, named as its field in a Notifier.
+"""The notification channels: one file for each, named after its field in a Notifier.
 
 Each has `async def send(channel, notice) -> str`, which returns what the receiver said. It is
-imported only if a Notifier uses it, and its time-out comes from outside.
+imported only if a Notifier uses it, and its timeout comes from outside.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ from specs.notifier_channels import TlsClient
 
 
 class SendError(Exception):
-    """The notice may not have arrived. The message holds no secret."""
+    """The notification may not have arrived. The message holds no secret."""
 
 
 class LoginRefused(SendError):
@@ -43,7 +43,7 @@ async def send(spec: NotifierSpec, notice: Notice) -> str:
 
 
 async def bounded(sending: Awaitable[str], timeout_s: float) -> str:
-    """Return what the receiver said, as one short line. Raises only `SendError`."""
+    """Return the receiver's response as one short line. Raises only `SendError`."""
     try:
         async with asyncio.timeout(timeout_s):
             return clean(await sending)[:300]

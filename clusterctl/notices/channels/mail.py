@@ -1,4 +1,4 @@
-"""Sends a notice as mail."""
+"""Sends a notification as mail."""
 
 import socket
 from collections.abc import Mapping, Sequence
@@ -56,7 +56,7 @@ def _partly(
     answers: Mapping[str, aiosmtplib.SMTPResponse | aiosmtplib.SMTPRecipientRefused],
 ) -> PartlySent:
     deferred = tuple(to for to, said in answers.items() if said.code < 500)
-    # Those that are refused for good come first, because the text may be cut.
+    # Those that are refused permanently come first, because the text may be cut.
     ordered = sorted(answers.items(), key=lambda pair: pair[0] in deferred)
     text = "; ".join(f"{to}: {said.code} {said.message}" for to, said in ordered)
     return PartlySent(text, deferred, refused=len(deferred) < len(answers))

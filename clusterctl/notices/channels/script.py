@@ -1,4 +1,4 @@
-"""Runs a script with the notice as JSON on its standard input."""
+"""Runs a script with the notification as JSON on its standard input."""
 
 import asyncio
 import json
@@ -70,7 +70,7 @@ async def send(channel: Script, notice: Notice) -> str:
 
 
 def _in_memory(text: str) -> BinaryIO:
-    """Return a file that needs no disk: a full disk may be what the notice is about."""
+    """Return an in-memory file, because the notification may be about a full disk."""
     file = os.fdopen(os.memfd_create("notice"), "w+b")
     file.write(text.encode())
     file.seek(0)

@@ -16,7 +16,7 @@ ROOT = "1.3.6.1.4.1.8072.9999.9999.7480"
 UPTIME_OID = "1.3.6.1.2.1.1.3.0"
 TRAP_OID = "1.3.6.1.6.3.1.1.4.1.0"
 TEXT_BYTES = 255
-SHORTEST_PASS_PHRASE = 8
+MIN_PASS_PHRASE_LENGTH = 8
 
 
 async def send(channel: SnmpChannel, notice: Notice) -> str:
@@ -46,8 +46,8 @@ def _login(channel: SnmpChannel) -> Any:
         return snmp.CommunityData("clusterctl", read_secret(channel.community_from).encode())
     places = filter(None, (channel.password_from, channel.privacy_from))
     phrases = [read_secret(place).encode() for place in places]
-    if min(map(len, phrases)) < SHORTEST_PASS_PHRASE:
-        raise SendError(f"a pass phrase of SNMP has at least {SHORTEST_PASS_PHRASE} characters")
+    if min(map(len, phrases)) < MIN_PASS_PHRASE_LENGTH:
+        raise SendError(f"a pass phrase of SNMP has at least {MIN_PASS_PHRASE_LENGTH} characters")
     return snmp.UsmUserData(
         channel.user,
         phrases[0],

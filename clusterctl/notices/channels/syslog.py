@@ -1,4 +1,4 @@
-"""Sends each event of a notice as a syslog message."""
+"""Sends each event of a notification as a syslog message."""
 
 import asyncio
 import socket

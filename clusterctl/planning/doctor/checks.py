@@ -95,7 +95,7 @@ class CheckContext:
 
     @property
     def facts(self) -> Mapping[str, ServerFacts]:
-        """Return the facts reported by live servers, for their present boot only."""
+        """Return the facts that live servers have reported since their last boot."""
         sessions = self.records.sessions
         found = self.records.server_facts
         return {s: found[s] for s in self.live if s in found and _same_boot(found[s], sessions[s])}
@@ -161,7 +161,7 @@ def _store_size(context: CheckContext) -> Iterator[Check]:
 
 
 def _store_members(context: CheckContext) -> Iterator[Check]:
-    """Name the members that need the rolling step, or that a network or a Listener can stop."""
+    """Report store members that need a rolling restart, or that a network or Listener can stop."""
     voters = {member.server for member in context.members}
     for name, facts in context.facts.items():
         member, refresh = facts.store_member, f"on {name}: clusterctl cluster refresh"
@@ -215,7 +215,7 @@ def _coordinator(context: CheckContext) -> Iterator[Check]:
 
 
 def _cordons(context: CheckContext) -> Iterator[Check]:
-    """Check which servers take groups. Each one that does not is missing at the next failover."""
+    """Check for servers that accept no groups, because they cannot take over in a failover."""
     for name in sorted(context.specs.servers):
         if text := cordon_words(name, context.records):
             yield Check("takes-groups", name, Result.WARN, text, undrain(name, context.records))
@@ -358,8 +358,10 @@ def _stalls(context: CheckContext) -> Iterator[Check]:
 
 
 def _against_fsync(name: str, fsync_ms: float, limit: int) -> Check:
-    """Compare with etcd's election time-out, within which its leader must store. A tenth of it
-    leaves room for a burst."""
+    """Compare fsync latency with etcd's election timeout, within which the leader must write.
+
+    A tenth of the timeout leaves room for a burst.
+    """
     text = f"slowest durable write {fsync_ms:g} ms; the store's election time-out is {limit} ms"
     if fsync_ms >= limit:
         return Check("fsync", name, Result.FAIL, f"{text}: use a faster disk or profile wan")
@@ -367,8 +369,10 @@ def _against_fsync(name: str, fsync_ms: float, limit: int) -> Check:
 
 
 def _against_round_trip(name: str, store_ms: float, timing: Timing) -> Check:
-    """Compare with the challenge time-out, within which a healthy server must answer. An answer
-    takes two round trips to the store."""
+    """Compare the round-trip time with the challenge timeout.
+
+    A healthy server must answer within it, which takes two round trips to the store.
+    """
     limit = timing.challenge_timeout * 1000
     text = f"slowest quorum read {store_ms:g} ms; a challenge allows {limit:g} ms for two of them"
     if 2 * store_ms >= limit:
@@ -409,8 +413,11 @@ def _interfaces(context: CheckContext, name: str, networks: list[str]) -> Iterat
 
 
 def _reach(context: CheckContext, name: str) -> Check:
-    """Check the heartbeats. Those that arrive prove the UDP port; sessions and members prove the
-    ports of the store."""
+    """Check connectivity between the servers.
+
+    Received heartbeats prove that the UDP port is open; sessions and members prove the store's
+    ports.
+    """
     status = context.records.server_status.get(name)
     heartbeats = status.heartbeats if status else {}
     lost = sorted(
@@ -472,7 +479,7 @@ def _certificates(context: CheckContext) -> Iterator[Check]:
 
 
 def _ca_key(context: CheckContext) -> Iterator[Check]:
-    """Check that no single loss takes the CA key away, and that no rotation was left unfinished."""
+    """Check that the CA key survives the loss of any one server, and no rotation is unfinished."""
     reports = context.records.server_keys
     holders = [name for name, report in sorted(reports.items()) if report.can_sign]
     holders = [name for name in holders if name in context.records.sessions]
@@ -492,7 +499,7 @@ def _ca_key(context: CheckContext) -> Iterator[Check]:
 
 
 def _watchdogs(context: CheckContext) -> Iterator[Check]:
-    """Check the watchdogs that specs name. A server without one is no mistake."""
+    """Check the watchdogs that the specs name. A server without a watchdog is not an error."""
     for name in context.live:
         spec = context.specs.servers[name].spec.watchdog
         if spec is None:
@@ -564,8 +571,7 @@ def _mirrors(context: CheckContext) -> Iterator[Check]:
 
 
 def _relations(context: CheckContext) -> Iterator[Check]:
-    """Check whether each group that must be with or apart from others has somewhere to go when its
-    server fails."""
+    """Check that each group with colocation or anti-affinity rules has a failover target."""
     specs, relations = context.specs, relations_of(context.specs.groups)
     owners = {name: record.owner for name, record in context.records.groups.items()}
     for name in sorted({*relations.leader, *relations.apart}):
@@ -586,7 +592,7 @@ def _relations(context: CheckContext) -> Iterator[Check]:
 
 
 def _readiness(context: CheckContext) -> Iterator[Check]:
-    """Check whether each server could start the groups that may come to it."""
+    """Check whether each server could start the groups that may fail over to it."""
     records = context.records
     found = [one for group in sorted(context.specs.groups) for one in unready(group, records)]
     for name in reports(records):
@@ -602,7 +608,7 @@ def _readiness(context: CheckContext) -> Iterator[Check]:
 
 
 def _stray_checks(context: CheckContext) -> Iterator[Check]:
-    """Name the standbys on which nobody would notice a second instance."""
+    """Report the standbys on which a second instance would go undetected."""
     specs, owned = context.specs, context.records.groups
     standbys = {
         server

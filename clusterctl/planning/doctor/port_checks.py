@@ -13,13 +13,16 @@ from clusterctl.planning.doctor.checks import Check, CheckContext, Result
 from reconciler.decide.records.port_tests import FEATURE, PortAnswer, PortState, PortTest
 from reconciler.decide.records.readiness import Inquiry
 
-PATIENCE_S = 15.0
+REPLY_TIMEOUT_S = 15.0
 CHECK = "tcp-ports"
 
 
 @dataclass(frozen=True, slots=True)
 class Need:
-    """One port on one network. A failover is in danger if a `vital` one is blocked on all."""
+    """A port that must be reachable on one network.
+
+    A failover is at risk if a `vital` port is blocked on all networks.
+    """
 
     purpose: str
     test: PortTest
@@ -121,11 +124,11 @@ async def check_ports(connection: Connection, context: CheckContext) -> tuple[Ch
 
 
 async def _ask(connection: Connection, tests: Sequence[PortTest]) -> dict[str, PortAnswer]:
-    """Return the answers by server, without those that are silent."""
+    """Return the responses by server, omitting servers that did not respond."""
     return await inquire(
         connection,
         lambda lease: Inquiry(ports=tuple(tests), lease=lease),
         (source for test in tests for source in test.sources),
         agent_answer(connection, PortAnswer),
-        PATIENCE_S,
+        REPLY_TIMEOUT_S,
     )

@@ -1,5 +1,7 @@
-"""Says what the cluster's `stallTolerance` is good for, and what it should be. Pure; `doctor` makes
-checks of it."""
+"""Evaluates the cluster's `stallTolerance`, and recommends a value.
+
+Pure; `doctor` reports the results as checks.
+"""
 
 import math
 from collections.abc import Iterable, Iterator, Mapping
@@ -9,12 +11,12 @@ from reconciler.decide.records import EventRecord, ServerFacts
 from specs.cluster import PROFILES, TimingSpec
 
 SET = "clusterctl set cluster/{name} timing.{assignment}"
-LONGEST_TOLERANCE_S = 120
+MAX_TOLERANCE_S = 120
 
 
 @dataclass(frozen=True, slots=True)
 class Finding:
-    """With a `command` it is a warning."""
+    """One finding about the timing. It is a warning if it has a `command`."""
 
     id: str
     subject: str
@@ -35,7 +37,7 @@ def longest_stalls(events: Iterable[EventRecord]) -> dict[str, float]:
 def findings(
     name: str, spec: TimingSpec, facts: Mapping[str, ServerFacts], stalls: Mapping[str, float]
 ) -> Iterator[Finding]:
-    """Judge the timing of the Cluster `name`."""
+    """Evaluate the timing settings of the Cluster `name`."""
     timing = spec.resolved()
     tolerance = timing.stall_tolerance
 
@@ -62,6 +64,6 @@ def findings(
     survived_s = max(tolerance, timing.silence + timing.challenge_timeout)
     for server, stall_s in sorted(stalls.items()):
         text = f"longest stall seen: {stall_s:.2f} s; an owner is fenced after {survived_s:g} s"
-        wanted = min(LONGEST_TOLERANCE_S, math.ceil(2 * stall_s))
+        wanted = min(MAX_TOLERANCE_S, math.ceil(2 * stall_s))
         is_close = 2 * stall_s > survived_s and wanted > tolerance
         yield Finding("stalls", server, text, command(f"stallTolerance={wanted}s") * is_close)

@@ -21,7 +21,7 @@ from specs.spec_set import LoadedObject, ObjectRef
 PARAMETERS = ("spec", "parameters")
 
 _ALWAYS_KNOWN = ("trace_ra", "trace_dir", "trace_file")
-"""All agents of Debian's package take these, and none names them."""
+"""Parameters that all agents in Debian's package accept, although none declares them."""
 
 _TRUTHS = ("yes", "true", "1", "on", "no", "false", "0", "off")
 _SECRET = re.compile(r"(^|_)(pass|passwd|password|passphrase|secret|token|pwd)$")
@@ -59,8 +59,11 @@ async def check_agents(
 def _problems(
     item: LoadedObject, spec: Ocf, said: Mapping[str, AgentAnswer]
 ) -> Iterator[SpecProblem]:
-    """Yield what is wrong with one resource. A server without the agent is reported with all else
-    that it lacks, unless no server has it."""
+    """Yield the problems of one resource.
+
+    If only some servers lack the agent, that is reported with their other missing prerequisites
+    instead.
+    """
     for name, value in spec.parameters.items():
         if _SECRET.search(name.lower()) and isinstance(value, str):
             text = "everybody who may read the specs can read it; put it into a file of mode 0600"
@@ -83,7 +86,7 @@ def _problems(
 def check_parameters(
     item: LoadedObject, spec: Ocf, metadata: AgentMetadata
 ) -> Iterator[SpecProblem]:
-    """Yield parameters that the agent does not have, needs, or cannot understand."""
+    """Yield the parameters that are unknown to the agent, missing, or invalid."""
     names = [parameter.name for parameter in metadata.parameters]
     for name, value in spec.parameters.items():
         parameter = metadata.parameter(name)

@@ -57,8 +57,10 @@ def check_devices(
 
 
 def _watchdogs(proposal: Proposal, facts: Mapping[str, ServerFacts]) -> Iterator[SpecProblem]:
-    """Warn of time-outs that a watchdog does not support. It then runs with a longer one, which
-    must fit the timing rules, too."""
+    """Warn of timeouts that a watchdog does not support.
+
+    It then runs with a longer one, which must fit the timing rules, too.
+    """
     for name, server in proposal.new.servers.items():
         ref, watchdog = ObjectRef("Server", name), server.spec.watchdog
         if str(ref) not in proposal.texts or watchdog is None or name not in facts:

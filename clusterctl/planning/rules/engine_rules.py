@@ -1,5 +1,8 @@
-"""Keeps a mirror with the engine that built it: the other one cannot read its metadata, and would
-not serve it. Called for each plan, and by the recipes."""
+"""Keeps a mirror on the engine that created it.
+
+The other engine cannot read its metadata, and would not serve it. Called for each plan, and by the
+recipes.
+"""
 
 from collections.abc import Mapping
 
@@ -38,8 +41,11 @@ def _uses(specs: SpecSet, record: MirrorRecord) -> bool:
 def check_engines(
     proposal: Proposal, mirrors: Mapping[str, MirrorRecord]
 ) -> tuple[SpecProblem, ...]:
-    """Warn if a mirror that was served, even a deleted one, gets another engine. Raise `SpecErrors`
-    if nobody has written that engine, as when `create` could not ask the cluster."""
+    """Warn if a mirror that has been in use, even a deleted one, gets another engine.
+
+    Raise `SpecErrors` if that engine is not set explicitly, as when `create` could not ask the
+    cluster.
+    """
     found = []
     for name in sorted(mirrors):
         ref = ObjectRef("Resource", name)

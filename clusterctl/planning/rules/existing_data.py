@@ -1,4 +1,4 @@
-"""Says what a change does to data on the servers: which side is overwritten, what a mount hides.
+"""Reports a change's effect on existing data: which side is overwritten, what a mount hides.
 
 These are forecasts. The guards are in the agents, right before each write.
 """
@@ -74,7 +74,10 @@ def check_existing_data(change: Change) -> Iterator[SpecProblem | Hold]:
 
 
 def _unguarded(change: Change, engine: str, servers: list[str]) -> list[str]:
-    """Return the servers whose data no agent protects. One new own engine protects both sides."""
+    """Return the servers whose data no agent protects.
+
+    One up-to-date built-in engine protects both sides.
+    """
     sessions = change.records.sessions
     # Both releases without the guard report this version.
     older = [one for one in servers if one in sessions and sessions[one].version == "0.1.0"]
@@ -120,7 +123,7 @@ def _first_copy(change: Change, name: str, found: Mapping[str, ExistingData | No
 
 
 def _left_behind(change: Change, name: str) -> str:
-    """Notice a rename that has also changed the path of the disk, as search and replace does."""
+    """Detect a rename that also changed the disk's path, as a search and replace would."""
     old, new = change.proposal.old, change.proposal.new
     gone = [
         one for one in change.records.mirrors if disks_in(old, one) and one not in new.resources

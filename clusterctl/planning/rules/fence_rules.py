@@ -74,8 +74,10 @@ def mistakes(
     types: TypeCatalogue,
     changed: Collection[str] | None = None,
 ) -> Iterator[Mistake]:
-    """Yield levels that belong to another server, or share a switch with one. With `changed`, yield
-    only mistakes that involve one of these servers, and report them there."""
+    """Yield fence levels that point at another server, or share a power switch with one.
+
+    With `changed`, yield only mistakes that involve one of these servers, and report them there.
+    """
     devices = {name: devices_of(specs, types, name) for name in specs.servers}
     names = sorted(specs.servers)
     marks = {name: _marks(specs, records, devices[name], name) for name in names}
@@ -97,7 +99,7 @@ def mistakes(
 def _marks(
     specs: SpecSet, records: StoredRecords, devices: tuple[FenceType | None, ...], name: str
 ) -> set[str]:
-    """Return what another server must share to be compared: an outlet, or a GUID's digits."""
+    """Return the identifiers by which fence devices are compared: an outlet, or a GUID's digits."""
     uuid = records.identities.get(name, Identity(server=name)).uuid
     guids = {
         "".join(sorted(digits(one))) for one in (*typed_guids(specs.servers[name]), uuid) if one
@@ -157,14 +159,16 @@ def without_a_switch(specs: SpecSet, types: TypeCatalogue, name: str) -> str:
 
 
 def dies_with_its_fencing(specs: SpecSet, types: TypeCatalogue, name: str) -> bool:
-    """Return whether a pulled plug silences every device that could prove it."""
+    """Return whether the server's fence devices all lose power together with the server."""
     devices = devices_of(specs, types, name)
     return bool(devices) and all(one is not None and one.dies_with_the_server for one in devices)
 
 
 def advice_without_fence(specs: SpecSet, records: StoredRecords, name: str) -> str:
-    """Return what to do so that the server's groups fail over without a fence device; "" if they
-    do. Unlike `apply`, this goes by what the server has promised."""
+    """Return advice on how the server's groups can fail over without a fence device.
+
+    Return "" if they already can. Unlike `apply`, this uses what the server has promised.
+    """
     session, promise = records.sessions.get(name), records.promises.get(name)
     if session is None:
         return advice_without_bmc(specs, name)

@@ -1,5 +1,6 @@
-"""Checks mirrored disks that an apply would enlarge against what their servers report. Nothing is
-applied that one side could not follow. Called by `device_rules`.
+"""Checks the planned growth of mirrored disks against what their servers report.
+
+A size that does not fit on one side is refused. Called by `device_rules`.
 
 `specs.rules.volume_rules` has already refused disks that shrink or move by the specs alone.
 """
@@ -32,7 +33,7 @@ def room_of(server: str, name: str, device: str, facts: Facts, sides: Sides) -> 
 
 
 def largest(rooms: Mapping[str, int | None]) -> str:
-    """Return a clause with the size that fits on all of them; "" if that is not known."""
+    """Return a phrase with the largest size that fits on all sides; "" if it is unknown."""
     known = [room for room in rooms.values() if room is not None]
     if not known or len(known) < len(rooms):
         return ""

@@ -1,4 +1,6 @@
-"""Refuses to let others take over what a held server keeps while it is cut off.
+"""Refuses changes that would let other servers take over a held server's groups.
+
+A held server keeps its groups running while it is disconnected.
 
 Such a server does not hear of the change, so it would run the group until its hold ends.
 """

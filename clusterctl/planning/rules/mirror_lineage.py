@@ -17,7 +17,7 @@ Disks = Mapping[str, str]
 
 @dataclass(frozen=True)
 class _Former:
-    """A mirror that was served. `spec` is None if it has been deleted since."""
+    """A mirror that has been in use. `spec` is None if it has been deleted since."""
 
     name: str
     record: MirrorRecord
@@ -26,7 +26,7 @@ class _Former:
 
 
 def check_lineage(change: Change) -> Iterator[SpecProblem | Hold]:
-    """Yield the problems of each changed mirror with the earlier users of its disks or name."""
+    """Yield each changed mirror's conflicts with earlier mirrors that used its disks or name."""
     proposal = change.proposal
     formers = [_former(change, name) for name in sorted(change.records.mirrors)]
     for name, resource in proposal.new.resources.items() if formers else ():
@@ -137,7 +137,7 @@ def _unsafe_step(change: Change, former: _Former, name: str, kept: set[str]) -> 
 def _needs_upgrade(
     change: Change, former: _Former, servers: set[str], *, must_report: bool = False
 ) -> str:
-    """Older agents find metadata by the mirror's name, and would apply it to the wrong disk."""
+    """Check for older agents: they find metadata by mirror name, and would use the wrong disk."""
     for server in sorted(servers):
         status = change.records.mirror_status.get((server, former.name))
         if status.disk is None if status is not None else must_report:

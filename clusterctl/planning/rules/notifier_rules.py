@@ -15,7 +15,7 @@ from specs.spec_set import LoadedObject, ObjectRef, SpecSet
 
 
 def check_notifiers(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield names that refer to nothing, and ports that two Listeners want."""
+    """Yield problems: references to unknown names, and ports used by two Listeners."""
     yield from _listeners(specs)
     for name, notifier in specs.notifiers.items():
         item = specs.objects[ObjectRef("Notifier", name)]

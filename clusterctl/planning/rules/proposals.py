@@ -27,7 +27,7 @@ def propose(
     remove: Collection[ObjectRef] = (),
     entrance: Entrance = Entrance.APPLY,
 ) -> Proposal:
-    """Return the result of laying `given` over the stored specs.
+    """Return the proposal that results from merging `given` into the stored specs.
 
     Raises `SpecErrors` with all problems of the resulting set, and `Failure` (4) if another source
     owns an object.

@@ -1,4 +1,4 @@
-"""Asks the servers what they lack for resources before these are applied.
+"""Asks the servers for missing prerequisites of resources, before these are applied.
 
 This only warns: a report may be wrong, and somebody may install what is missing a moment later.
 """
@@ -18,19 +18,22 @@ from specs.errors import SpecProblem
 from specs.resource import Resource
 from specs.spec_set import ObjectRef, SpecSet
 
-PATIENCE_S = 3.0
+REPLY_TIMEOUT_S = 3.0
 """Servers that have not answered by then are named. A healthy one takes about 0.1 s."""
 
 LARGEST = 1 << 20
-"""The store refuses larger records. So many scripts at once are checked after the apply only."""
+"""Size limit of a request, set by the store.
+
+Larger sets of scripts are checked only after the apply.
+"""
 
 Answers = Mapping[str, Mapping[str, Sequence[Lack]]]
-"""What each server lacks, by resource."""
+"""The missing prerequisites of each server, by resource."""
 
 
 @dataclass(frozen=True)
 class Survey:
-    """The resources that the servers were asked about, their answers, and who gave none."""
+    """The resources that the servers were asked about, the responses, and who did not respond."""
 
     resources: Sequence[Resource]
     answers: Answers
@@ -41,7 +44,7 @@ class Survey:
 async def survey_servers(
     connection: Connection, proposal: Proposal, records: StoredRecords
 ) -> Survey:
-    """Ask the servers what they lack for the resources that the proposal concerns."""
+    """Ask the servers for missing prerequisites of the resources that the proposal affects."""
     changed = [
         resource
         for name, resource in proposal.new.resources.items()
@@ -53,7 +56,7 @@ async def survey_servers(
 async def ask_servers(
     connection: Connection, resources: Sequence[Resource], records: StoredRecords
 ) -> Answers:
-    """Ask the servers what they lack for resources that need not belong to any group."""
+    """Ask the servers for missing prerequisites of resources, which need not be in a group."""
     return (await _ask(connection, resources, records)).answers
 
 
@@ -76,7 +79,7 @@ def reports_after(
 def check_readiness(
     proposal: Proposal, records: StoredRecords, survey: Survey
 ) -> tuple[SpecProblem, ...]:
-    """Return a warning for each server that lacks something for a changed resource.
+    """Return a warning for each server that lacks a prerequisite of a changed resource.
 
     One more names the servers that did not answer, else people would take silence for a yes.
     """
@@ -100,13 +103,13 @@ def check_readiness(
 def _unanswered(
     specs: SpecSet, changed: Sequence[Resource], silent: Iterable[str]
 ) -> list[SpecProblem]:
-    """Return a warning, at the first resource that a silent server may have to start."""
+    """Return a warning about an unresponsive server, at the first resource it may have to start."""
     for resource in changed:
         servers = [s for s in silent if s in specs.eligible_servers(resource.spec.group)]
         if servers:
             item = specs.objects[ObjectRef("Resource", resource.metadata.name)]
             text = (
-                f"{' and '.join(servers)} did not say within {PATIENCE_S:g} s what is missing "
+                f"{' and '.join(servers)} did not say within {REPLY_TIMEOUT_S:g} s what is missing "
                 "there; clusterctl status shows it later"
             )
             return [item.problem(("spec",), text, "W0629", at="key")]
@@ -127,7 +130,10 @@ def _freed_ports(proposal: Proposal, records: StoredRecords) -> defaultdict[str,
 def _as_report(
     resource: Resource, session: Session, lacks: Sequence[Lack], freed: set[Lack]
 ) -> ServerReadiness:
-    """Return the answer as if the resource were applied, without what `device_rules` warns of."""
+    """Convert a response to a readiness report, as if the resource were applied.
+
+    Problems that `device_rules` warns about are omitted.
+    """
     name, disks = resource.metadata.name, {use.name for use in resource.spec.uses()}
     return ServerReadiness(
         server=session.server,
@@ -164,5 +170,5 @@ async def _ask(
         findings[server] = report.findings.get(name, {}) if report else {}
         return report.answers[name] if report else {}
 
-    answers = await inquire(connection, lambda _: inquiry, asked, read, PATIENCE_S)
+    answers = await inquire(connection, lambda _: inquiry, asked, read, REPLY_TIMEOUT_S)
     return Survey(resources, answers, [name for name in asked if name not in answers], findings)

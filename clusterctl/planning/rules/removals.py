@@ -1,4 +1,4 @@
-"""Refuses to remove what runs, unless it can be stopped first."""
+"""Refuses to remove running objects, unless they can be stopped first."""
 
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
@@ -8,7 +8,7 @@ from clusterctl.views.maintenance import pause_for
 
 
 def refuse_removals(change: Change) -> None:
-    """Raise `Failure` (5) if something would outlive its spec."""
+    """Raise `Failure` (5) if an object would keep running after its spec is removed."""
     proposal, records = change.proposal, change.records
     _refuse_unknown_owners(change)
     stops = stops_needed(proposal, records)

@@ -15,7 +15,7 @@ from specs.errors import SpecProblem
 
 
 class Entrance(StrEnum):
-    """The ways in which a change arrives, as far as any rule tells them apart."""
+    """The entry points through which a change arrives, as far as the rules distinguish them."""
 
     APPLY = "apply"  # also plan, diff, saved plans, edit, set, the API and the console
     ROLLBACK = "rollback"
@@ -26,7 +26,10 @@ class Entrance(StrEnum):
 
 @dataclass(frozen=True)
 class Change:
-    """A proposal in the cluster as it is now. With `stop`, what it removes is stopped first."""
+    """A proposal together with the current cluster state.
+
+    With `stop`, the objects that it removes are stopped first.
+    """
 
     entrance: Entrance
     proposal: Proposal
@@ -41,7 +44,7 @@ class Change:
 
 @dataclass(frozen=True)
 class Hold:
-    """A consequence that a person must confirm before the change is stored.
+    """A consequence that an operator must confirm before the change is stored.
 
     A confirmation is bound to `code` and `subject` (such as `group/web`), not to the wording.
     """
@@ -59,7 +62,7 @@ Check = TypeVar("Check")
 
 @dataclass(frozen=True)
 class Rule(Generic[Check]):
-    """One row of the table.
+    """One admission rule: a row of the rule table.
 
     `check` returns its findings, or raises `SpecErrors`. A `ClusterCheck` raises `Failure` if the
     change is valid but cannot be made now. `exempt` maps the entrances that skip the rule to the

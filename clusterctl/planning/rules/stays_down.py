@@ -1,4 +1,4 @@
-"""Holds a change after which a running group could start on no server.
+"""Requires confirmation for a change after which a running group could start on no server.
 
 It is not refused: a report may be wrong, and somebody may be about to install what is missing.
 """
@@ -71,7 +71,7 @@ def _successors(records: StoredRecords, old: Specs, new: Specs) -> list[str]:
 
 
 def _distrusts_silence(change: Change, *, restarts: bool, suspect: bool) -> bool:
-    """Return whether a server that did not answer counts as unable.
+    """Return whether a server that did not respond is assumed unable to start the group.
 
     The syncer asks again at every interval, so one late answer must not release a held change.
     """

@@ -1,4 +1,6 @@
-"""Lists the admission rules. Every entrance runs every rule, unless its row gives a reason.
+"""Lists the admission rules.
+
+Every entry point runs every rule, unless the rule's row gives a reason to skip it.
 
 A new rule also gets a bad spec in `tests/clusterctl/web/configure/test_admission.py`.
 """
@@ -37,7 +39,7 @@ SPEC_RULES: tuple[Rule[SpecCheck], ...] = (
     ),
     Rule("notifiers", lambda p: check_notifiers(p.new)),
 )
-"""These need only the old and the new specs. They run first."""
+"""Rules that need only the old and the new specs. They run first."""
 
 CLUSTER_RULES: tuple[Rule[ClusterCheck], ...] = (
     Rule("engines", lambda c: check_engines(c.proposal, c.records.mirrors)),
@@ -56,4 +58,4 @@ CLUSTER_RULES: tuple[Rule[ClusterCheck], ...] = (
     Rule("removals", refuse_removals),
     Rule("stays-down", check_stays_down),
 )
-"""These compare specs that have passed the rules above with what the servers report."""
+"""Rules that compare the specs with the servers' reports, after `SPEC_RULES` have passed."""

@@ -50,8 +50,10 @@ def refuse_beside_older_agents(
 
 
 def check_absent_agents(change: Change) -> Iterator[Hold]:
-    """Hold what the last agent of an offline server could not read. This is no refusal, because
-    that server may be upgraded meanwhile, or never return."""
+    """Require confirmation for specs that an offline server's last agent could not read.
+
+    They are not refused, because that server may be upgraded meanwhile, or never return.
+    """
     proposal, records = change.proposal, change.records
     for server in sorted(proposal.new.servers.keys() - records.sessions.keys()):
         if (known := _last_known(server, records)) is None:
@@ -92,7 +94,10 @@ def _published(session: Session, records: StoredRecords) -> Vocabulary | None:
 
 
 def _assumed(session: Session) -> Vocabulary:
-    """Return the least that an agent reads. Both releases report 0.1.0; their features differ."""
+    """Return the minimum that an agent is assumed to support.
+
+    Both releases report version 0.1.0, but their features differ.
+    """
     if FEATURE not in session.features:
         return _released("0.1.0")
     terms = _released("0.2.0")
@@ -141,8 +146,10 @@ def _refusal(
 
 
 def _refuse_newer_forms(proposal: Proposal, records: StoredRecords) -> None:
-    """Raise `Failure` (5) for a text at which an agent of the first release would stay on its last
-    revision, while the others act on the new one."""
+    """Raise `Failure` (5) for a spec that an agent of the first release cannot read.
+
+    It would stay on its last revision while the other agents act on the new one.
+    """
     older = older_agents(records)
     for name, text in proposal.texts.items() if older else ():
         if form := newer_form(text):

@@ -58,7 +58,10 @@ async def plan_action(visit: Visit, action: Action) -> ActionPlan:
 
 
 async def submit(visit: Visit, action: Action, *, key: str = "", agreed: str = "") -> Submitted:
-    """Ask for the action, once for this key. `agreed` is the digest of the plan that was shown."""
+    """Submit the action once per idempotency key.
+
+    `agreed` is the digest of the plan that was shown.
+    """
     visit.require(Role.OPERATOR, ANY_GROUP)
 
     async def work(attempt: Attempt) -> str:
@@ -118,7 +121,7 @@ async def _plan(visit: Visit, call: Call) -> ActionPlan:
 
 
 def _digest(call: Call, plan: ActionPlan) -> str:
-    """Return what somebody agrees to, without durations and reasons, which keep changing."""
+    """Return the digest of a plan, excluding durations and reasons, which keep changing."""
     action, cluster = call.action, call.cluster
     parts: list[object] = [bool(plan.refusal), plan.is_known, _under_way(action, cluster)]
     parts += [(one.group, one.stops_on, one.starts_on) for one in plan.effects]
@@ -131,7 +134,7 @@ def _digest(call: Call, plan: ActionPlan) -> str:
 
 
 async def _as_planned(visit: Visit, call: Call, agreed: str) -> Action:
-    """Return the action, bound to the destination of its plan. Raises if that plan will not do."""
+    """Return the action, pinned to its plan's destination. Raises if the plan is not acceptable."""
     action, cluster, plan = call.action, call.cluster, await _plan(visit, call)
     if agreed not in ("", plan.digest):
         why = next(iter(_under_way(action, cluster)), "the cluster has changed")

@@ -27,7 +27,10 @@ def needs_password(proposal: Proposal) -> bool:
 
 
 async def plan_specs(visit: Visit, request: Request) -> Plan:
-    """Make a plan. Rights come first, since servers run programs of the specs to check them."""
+    """Make a plan.
+
+    Permissions are checked first, because servers run programs from the specs to validate them.
+    """
     visit.require(Role.ADMIN if request.force else Role.EDITOR, ANY_GROUP)
     if not visit.may(Role.ADMIN):
         stored = await visit.connection.repository.read()

@@ -20,7 +20,7 @@ from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
 from clusterctl.client.objects import KINDS
 from clusterctl.web.api.gate import PUBLIC
-from clusterctl.web.api.once import LONGEST_KEY
+from clusterctl.web.api.once import MAX_KEY_LENGTH
 from clusterctl.web.api.problems import Problem
 from clusterctl.web.api.visit import visit_of
 from specs.errors import suggestion
@@ -88,7 +88,7 @@ class Endpoint:
             fields = self.hints["query"].model_json_schema()["properties"]
             found += [{"name": name, "in": "query", "schema": one} for name, one in fields.items()]
         if "key" in self.hints:
-            schema = {"type": "string", "maxLength": LONGEST_KEY}
+            schema = {"type": "string", "maxLength": MAX_KEY_LENGTH}
             found.append({"name": "Idempotency-Key", "in": "header", "schema": schema})
         return found
 

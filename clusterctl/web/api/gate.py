@@ -1,4 +1,4 @@
-"""Lets a request in: within limits, from a known caller, and not forged by another site.
+"""Admits a request after checking limits, authentication and cross-site request forgery.
 
 Everything needs a login unless it is listed as public, so a new page cannot forget to ask.
 """
@@ -30,9 +30,9 @@ from specs.listener import ListenerSpec
 
 BODY_BYTES, SPECS_BYTES = 64 * 1024, 4 * 2**20
 BODY_S = 30.0
-MOST_FIELDS = 5000
-MOST_OPEN, FEW_OPEN, CROWDED = 400, 10, 600
-"""Requests of one caller at a time. Streams stay open, and must leave room for others."""
+MAX_FIELDS = 5000
+MAX_OPEN, FEW_OPEN, CROWDED = 400, 10, 600
+"""Limits on one caller's concurrent requests. Streams stay open, and must leave room for others."""
 
 PUBLIC = ("/login", "/handover", "/api/v1/login", "/api/v1/openapi.json")
 _PUBLIC_FOLDERS = ("/static/", "/login/")
@@ -110,7 +110,7 @@ class Gate:
             return unread.pop() if unread else await receive()
 
         name, counts = visit.caller.name or visit.client, self.site.open_requests
-        if counts[name] >= (MOST_OPEN if counts.total() < CROWDED else FEW_OPEN):
+        if counts[name] >= (MAX_OPEN if counts.total() < CROWDED else FEW_OPEN):
             raise TooOften(5)
         counts[name] += 1
         before = ACTING_FOR.set(name)
@@ -134,8 +134,8 @@ async def _admit(visit: Visit, request: Request) -> bytes:
     )
     is_form = request.headers.get("content-type", "").startswith("application/x-www-form")
     if is_form and not path.startswith("/api/"):
-        if body.count(b"&") >= MOST_FIELDS:
-            raise HTTPException(413, f"a form has at most {MOST_FIELDS} fields")
+        if body.count(b"&") >= MAX_FIELDS:
+            raise HTTPException(413, f"a form has at most {MAX_FIELDS} fields")
         visit.form = FormData([*parse_qsl(body.decode(errors="replace"), keep_blank_values=True)])
     given = request.headers.get("x-csrf-token") or visit.text("csrf")
     if visit.cookie and not hmac.compare_digest(given.encode(), visit.csrf.encode()):
@@ -144,7 +144,7 @@ async def _admit(visit: Visit, request: Request) -> bytes:
 
 
 async def _check_origin(visit: Visit, request: Request) -> None:
-    """Refuse what another site makes a browser send. Logins and certificates have only this."""
+    """Refuse cross-site requests. This is the only CSRF defence for logins and certificates."""
     origin, site = request.headers.get("origin"), request.headers.get("sec-fetch-site")
     if site == "same-origin" or (site in (None, "none") and origin in (None, visit.origin)):
         return

@@ -35,7 +35,7 @@ MEMBERS_EVERY_S = 2.0
 FIRST_VIEW_S = 20.0
 GATHER_S = 0.02
 AGE_S = 10.0
-"""A view is made anew after this long, since it says how old things are."""
+"""Maximum age of a view, which must be rebuilt because it contains ages."""
 
 _T = TypeVar("_T")
 
@@ -61,7 +61,7 @@ class View:
         return cluster_health(self.cluster, self.members)
 
     def memo(self, key: Hashable, make: Callable[[], _T]) -> _T:
-        """Make something of this view once, for all clients that have it."""
+        """Compute a value from this view once, and cache it for all clients."""
         if key not in self._memos:
             self._memos[key] = make()
         return cast(_T, self._memos[key])
@@ -208,7 +208,7 @@ class _Follower:
 
 
 class Live:
-    """The newest view. `on_silence` hears whether the store has stopped answering."""
+    """Provides the newest view. `on_silence` is told whether the store has stopped responding."""
 
     def __init__(
         self, connection: Connection, types: TypeCatalogue, on_silence: Callable[[bool], None]
@@ -225,7 +225,7 @@ class Live:
         return await self.until(lambda _: True, FIRST_VIEW_S)
 
     async def until(self, holds: Callable[[View], bool], timeout_s: float) -> View:
-        """Return the first view for which this holds, or the newest when the time is over."""
+        """Return the first view that meets the condition, or the newest one on timeout."""
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout_s):
                 while (follower := self._following()).view is None or not holds(follower.view):

@@ -1,4 +1,4 @@
-"""Makes a change happen once, however often and to whichever servers its request is sent.
+"""Makes a change idempotent, however often and to whichever servers its request is sent.
 
 The functions of the commands do the work, on a store that adds a receipt and the audit's entry to
 their decisive write. So a server that dies leaves either all three or none. What happens outside
@@ -20,12 +20,12 @@ from reconciler.ports.store import CommitResult, Put, Store, StoreError, Transac
 from reconciler.spec_revisions import Conflict
 
 KEEP_S = 24 * 3600.0
-LONGEST_KEY = 200
+MAX_KEY_LENGTH = 200
 TURNS = 5
 
 
 class Receipt(Kept):
-    """access/receipts/<digest of caller and key>: what was asked, and what came of it."""
+    """access/receipts/<digest of caller and key>: the request and its result."""
 
     asked: str
     result: str
@@ -37,7 +37,7 @@ class _Overtaken(Exception):
 
 
 class Attempt:
-    """One try at a change. What it has read counts only if nobody else had a `turn` since."""
+    """One attempt at a change. Its reads are valid only if nobody else has had a `turn` since."""
 
     def __init__(self, visit: Visit, key: str, asked: str, turn: Unchanged) -> None:
         self._visit, self._key, self._asked, self._turn = visit, key, asked, turn
@@ -48,7 +48,7 @@ class Attempt:
         self._compares: tuple[Unchanged, ...] = (Unchanged(key, 0), turn)
 
     async def begin(self) -> None:
-        """Use the key up before a step outside the store, which no failed compare can take back."""
+        """Consume the idempotency key before an irreversible step outside the store."""
         connection = self._visit.connection
         record = Receipt(asked=self._asked, result="", is_done=False)
         receipt = await self._visit.site.vault.leased(self._key, record, KEEP_S)
@@ -101,8 +101,8 @@ async def once(
 
     `asked` is the whole request as text. Without a key, each request is a new one.
     """
-    if len(key) > LONGEST_KEY:
-        raise Failure(f"an idempotency key has at most {LONGEST_KEY} characters", ExitCode.USAGE)
+    if len(key) > MAX_KEY_LENGTH:
+        raise Failure(f"an idempotency key has at most {MAX_KEY_LENGTH} characters", ExitCode.USAGE)
     vault, asked = visit.site.vault, digest(asked)
     key = vault.key("receipts", digest(visit.caller.name, key or secrets.token_hex(16)))
     turn_key = vault.key("turns", digest(target))

@@ -51,7 +51,10 @@ def opens_page(request: HTTPConnection) -> bool:
 
 
 def is_browser(request: HTTPConnection) -> bool:
-    """Another page can have a browser log in at a provider by an image, which is no navigation."""
+    """Return whether a browser sent the request, even without navigating.
+
+    Another page can make a browser log in at a provider through an image.
+    """
     return opens_page(request) or request.headers.get("user-agent", "").startswith("Mozilla/")
 
 

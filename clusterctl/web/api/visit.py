@@ -43,7 +43,9 @@ KNOWN_S = 365 * 86400
 
 @dataclass
 class Visit:
-    """One request. `cookie` is empty unless a session is what the caller was recognised by.
+    """The context of one request.
+
+    `cookie` is empty unless the caller was authenticated by a session.
 
     It is the whole secret. A browser has it in two halves, and `key` is the second one.
     `in_address` is what the query had for it: a pass, or the key itself.
@@ -109,7 +111,7 @@ class Visit:
         await self.auditor.note(action, target, detail)
 
     async def note_refusal(self, reason: str, name: str = "") -> None:
-        """Audit that this request was refused, unless its client is refused all the time."""
+        """Audit that this request was refused, unless its client has too many refusals."""
         with suppress(TooOften):
             self.site.refusals.take(f"{self.caller.name} {self.client}")
             caller, scope = replace(self.caller, name=name or self.caller.name), self.http.scope
@@ -138,12 +140,12 @@ class Visit:
                     await self.recognise(or_old=True)
 
     def other_consoles(self, view: View) -> dict[str, str]:
-        """Return the URL of this Listener on each other server, dead or alive."""
+        """Return the URL of this Listener on each other server, even if it is down."""
         found = consoles_of(view.cluster, self.listener_name, self.listener)
         return {server: url for server, url in found.items() if server != self.site.server}
 
     async def recognise(self, *, or_old: bool) -> None:
-        """Find out who calls. Raises `NotLoggedIn`. `or_old` is for requests that only read."""
+        """Authenticate the caller. Raises `NotLoggedIn`. `or_old` is for read-only requests."""
         site, peer = self.site, self.http.scope.get("state", {})
         scheme, _, token = self.http.headers.get("authorization", "").partition(" ")
         if scheme.lower() == "bearer":
@@ -212,7 +214,10 @@ class Visit:
         return f"{prefix}{purpose}-{self.connection.settings.cluster}-{self.listener.port}"
 
     def set_cookie(self, response: Response, value: str, purpose: str = "session") -> Response:
-        """Set a cookie, or delete it by "". It has no date, which a wrong clock would spoil."""
+        """Set a cookie, or delete it with "".
+
+        It has no expiry date, because clocks may be wrong.
+        """
         secure, age = self.http.scope["scheme"] == "https", None if value else 0
         response.set_cookie(self.cookie_name(purpose), value, age, secure=secure, httponly=True)
         return response
@@ -226,7 +231,10 @@ class Visit:
         return self.has_password and not await self.site.sessions.is_confirmed(self.cookie)
 
     async def confirm(self, password: str) -> None:
-        """Check the caller's password once more; who came by a link gives a new link instead."""
+        """Check the caller's password again.
+
+        A caller who logged in by link gives a new link instead.
+        """
         try:
             if self.has_password:
                 await self.check_password(self.caller.name, password)
@@ -243,7 +251,7 @@ class Visit:
         await self.site.sessions.confirm(self.cookie)
 
     async def require_password(self) -> None:
-        """Raise `PasswordNeeded` unless a session's user has lately proven who they are."""
+        """Raise `PasswordNeeded` unless the session's user has authenticated recently."""
         if password := self.text("current_password"):
             await self.confirm(password)
         elif self.cookie and not await self.site.sessions.is_confirmed(self.cookie):

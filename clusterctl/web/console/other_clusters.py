@@ -1,4 +1,4 @@
-"""Asks other clusters for their status: only while somebody looks, and once for all who do."""
+"""Fetches the status of other clusters on demand, sharing the result among all viewers."""
 
 import asyncio
 import ssl
@@ -16,7 +16,7 @@ ASK_EVERY_S = 2.0
 ANSWER_S = 4.0
 HEAD_START_S = 0.5
 FRESH_S = 10.0
-MOST_BYTES = 8 * 2**20
+MAX_BYTES = 8 * 2**20
 
 
 class _Object(BaseModel):
@@ -76,7 +76,10 @@ class OtherCluster:
         self.asking: asyncio.Task[None] | None = None
 
     def report(self) -> Report:
-        """Return what is known at once, and ask again if that is due. Old news count as none."""
+        """Return the cached report, and refresh it if due.
+
+        An outdated status is treated as unknown.
+        """
         age_s = self._clock.now() - self._reported_at
         if age_s > ASK_EVERY_S and (self.asking is None or self.asking.done()):
             self.asking = asyncio.create_task(self._refresh())
@@ -139,8 +142,8 @@ class OtherCluster:
                 raise _NoStatus(f"{url} answered {answer.status_code}")
             async for part in answer.aiter_raw():
                 body += part
-                if len(body) > MOST_BYTES:
-                    raise _NoStatus(f"the answer of {url} is larger than {MOST_BYTES} bytes")
+                if len(body) > MAX_BYTES:
+                    raise _NoStatus(f"the answer of {url} is larger than {MAX_BYTES} bytes")
         return body
 
     async def _trusted(self) -> ssl.SSLContext:

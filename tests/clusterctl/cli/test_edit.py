@@ -156,7 +156,7 @@ def test_a_shell_completes_live_names(cluster: FakeCluster) -> None:
         return result.out.replace("plain,", "").split()
 
     cluster.applied().monkeypatch.setenv("_CLUSTERCTL_COMPLETE", "bash_complete")
-    cluster.monkeypatch.setattr("clusterctl.cli.completion.PATIENCE_S", 30.0)
+    cluster.monkeypatch.setattr("clusterctl.cli.completion.REPLY_TIMEOUT_S", 30.0)
     assert completed("move ") == ["web"]
     assert completed("move web --to ") == ["n1", "n2", "n3"]
     assert (completed("why gr"), completed("get gr")) == (["group/web"], ["groups"])

@@ -51,7 +51,7 @@ def test_a_sentence_is_translated_around_its_values(english: str, expected: str)
         "x: 'a, first start, b'",
         "clusterctl fence on n1",
         "clusterctl stop group/web; clusterctl drain n1",
-        "first start; " + "x" * sentences.LONGEST_LINE,
+        "first start; " + "x" * sentences.MAX_LINE_LENGTH,
         "n1 on n2: " * 90 + "first start",
     ],
     ids=lambda text: text[:30],

@@ -53,9 +53,9 @@ async def test_another_server_retries_the_deferred_recipient_alone(cluster: Fake
 
 async def test_what_is_given_up_is_reported() -> None:
     box, lost, mails = Greylist(), list[str](), deferred.Mails()
-    for _ in range(deferred.MOST_MAILS + 1):
+    for _ in range(deferred.MAX_MAILS + 1):
         mails = deferred.with_mail(mails, notice(), (SLOW,), 0, lost.append)
-    assert (len(mails), len(lost)) == (deferred.MOST_MAILS, 1)
+    assert (len(mails), len(lost)) == (deferred.MAX_MAILS, 1)
     async with box.open() as port:
         spec = spec_at(port, FAST, SLOW)
         assert await deferred.retried(mails, spec_at(port, FAST), 0, lost.append) == ()

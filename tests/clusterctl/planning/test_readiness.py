@@ -108,7 +108,7 @@ def test_nobody_waits_for_agents_that_never_report(cluster: FakeCluster) -> None
 def test_a_server_that_does_not_answer_delays_an_apply_and_stops_nothing(
     reported: FakeCluster, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("clusterctl.planning.rules.readiness_rules.PATIENCE_S", 0.2)
+    monkeypatch.setattr("clusterctl.planning.rules.readiness_rules.REPLY_TIMEOUT_S", 0.2)
     answering(reported, n2=(APP,))
     result = reported.run("apply", "-f", reported.file("queue.yaml", NEW))
     assert result.code == 0

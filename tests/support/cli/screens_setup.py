@@ -27,6 +27,6 @@ async def agent(cluster: FakeCluster, name: str) -> None:
 @pytest.fixture
 def served(cluster: FakeCluster) -> FakeCluster:
     cluster.online().remove(KEYS.session("n3"))
-    cluster.monkeypatch.setattr("clusterctl.client.logs.PATIENCE_S", 50.0)
+    cluster.monkeypatch.setattr("clusterctl.client.logs.REPLY_TIMEOUT_S", 50.0)
     cluster.background += [partial(agent, cluster, name) for name in ("n1", "n2")]
     return cluster

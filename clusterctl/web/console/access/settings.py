@@ -9,7 +9,7 @@ from starlette.responses import RedirectResponse, Response
 from starlette.routing import Route
 
 from clusterctl.access.accounts import (
-    SHORTEST_PASSWORD,
+    MIN_PASSWORD_LENGTH,
     Accounts,
     NewToken,
     NewUser,
@@ -29,11 +29,11 @@ _Show = Callable[[Visit], Awaitable[dict[str, Any]]]
 
 
 def _page(path: str, name: str, show: _Show, submit: _Submit | None = None) -> Route:
-    """Return the route of a page that comes back, with what was typed, if its form is wrong."""
+    """Return the route of a page that is shown again, with its input, if its form is invalid."""
 
     async def answer(request: Request) -> Response:
         visit, status = visit_of(request), 200
-        values: dict[str, Any] = {"problem": None, "shortest": SHORTEST_PASSWORD}
+        values: dict[str, Any] = {"problem": None, "shortest": MIN_PASSWORD_LENGTH}
         try:
             result = await submit(visit) if submit and request.method == "POST" else {}
             if isinstance(result, Response):

@@ -61,7 +61,7 @@ def problems_of(
 
 
 def token_of(*seen: object) -> str:
-    """Return a short text by which a form tells what its sender has seen."""
+    """Return a short digest with which a form identifies the state that its user saw."""
     return digest_of(repr(seen).encode())[:32]
 
 
@@ -87,7 +87,7 @@ class Review:
 
     @property
     def token(self) -> str:
-        """Return what the reader agrees to. It outlasts an apply that has no bearing on it."""
+        """Return the digest of what the user confirms. An unrelated apply does not change it."""
         return token_of(self.edits, self.plan and consequences(self.plan), self.sources)
 
     @property
@@ -96,7 +96,7 @@ class Review:
 
     @property
     def followed(self) -> list[str]:
-        """Return the objects that only their files may change."""
+        """Return the objects that are managed by sync, and can only be changed in their files."""
         status = self.plan.records.sync_status if self.plan else None
         return [name for name, one in self.sources.items() if status and one == status.source]
 

@@ -7,7 +7,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from clusterctl.client.connection import Connection
-from clusterctl.client.logs import PATIENCE_S, asking
+from clusterctl.client.logs import REPLY_TIMEOUT_S, asking
 from clusterctl.language import _
 from reconciler.decide.records.logs import LogBatch, LogQuery
 from specs.loading.yaml_text import Path
@@ -81,12 +81,15 @@ class Scan:
 
 
 async def ask_servers(connection: Connection, servers: Collection[str], query: LogQuery) -> Scan:
-    """Ask also servers without a session: one that has joined has none until it has a spec."""
+    """Query the servers, including those without a session.
+
+    A newly joined server has no session until it has a spec.
+    """
     query = query.model_copy(update={"agent": True})
     latest: Mapping[str, LogBatch] = {}
     with suppress(TimeoutError):
         async with (
-            asyncio.timeout(PATIENCE_S),
+            asyncio.timeout(REPLY_TIMEOUT_S),
             asking(connection, servers, query, on_silence=lambda _reason: None) as answers,
         ):
             while len(latest := answers.latest) < len(servers):

@@ -18,10 +18,11 @@ from clusterctl.web.api.visit import Visit
 from reconciler.spec_revisions import StoredSet
 
 LARGEST_BYTES = 2**20
-MOST_DRAFTS = 100
+MAX_DRAFTS = 100
 KEEP_S = 90 * 86400.0
 _BYTES_A_CHANGE = 32 * 1024
-"""The store keeps each version for a while, so a large draft may be saved less often."""
+"""Bytes that count as one change in the rate limit, since the store keeps old versions.
+"""
 
 
 class Draft(Kept):
@@ -39,7 +40,7 @@ class Draft(Kept):
         return self.model_copy(update=changes)
 
     def with_edits(self, edits: Edits) -> Self:
-        """Add edits. An object that was edited before keeps what it was made from."""
+        """Add edits. An object that was edited before keeps its original base version."""
         found = dict(self.edits)
         for name, edit in edits.items():
             found[name] = Edit(old=found.get(name, edit).old, new=edit.new)
@@ -91,4 +92,4 @@ async def change_draft(visit: Visit, change: Callable[[Draft], Draft]) -> None:
         return None if is_empty else vault.stamped(new, KEEP_S)
 
     if await vault.change(_key(visit), Draft, changed) is None:
-        await vault.trim(vault.key("drafts"), MOST_DRAFTS)
+        await vault.trim(vault.key("drafts"), MAX_DRAFTS)

@@ -123,7 +123,7 @@ async def _page(
 
 
 async def server_choices(space: Workspace) -> Response:
-    """Answer a request of its own, so that no form waits for a slow server."""
+    """Serve the servers' choices in a separate request, so that no form waits for a slow server."""
     space.count_inquiry()
     scan = await scan_servers(space.connection, space.records.sessions)
     silent = sorted(space.applied.servers.keys() - scan.answers.keys())

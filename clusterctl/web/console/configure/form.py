@@ -24,7 +24,7 @@ from specs.scalars import TEXT_OF
 from specs.schema import json_schema, topics
 from specs.spec_set import KINDS
 
-MOST_ENTRIES = 64
+MAX_ENTRIES = 64
 """Longer lists and mappings are left to the YAML."""
 
 Schema = Mapping[str, Any]
@@ -93,7 +93,7 @@ class Field:
 
     @property
     def texts(self) -> list[str]:
-        """Return what the inputs show. Keys and values of pairs take turns."""
+        """Return the values that the inputs show. For pairs, keys and values alternate."""
         if self.shape is Shape.PAIRS:
             return [as_typed(part) for pair in (self.value or {}).items() for part in pair]
         values = (self.value or ()) if self.shape is Shape.LIST else (self.value,)
@@ -222,7 +222,7 @@ def _fits(shape: Shape, value: Any) -> bool:
     if shape is Shape.VALUE:
         return not isinstance(value, list | dict) and not {"\r", "\0"} & set(as_typed(value))
     is_list = shape in (Shape.LIST, Shape.SECTIONS)
-    if not isinstance(value, list if is_list else dict) or len(value) > MOST_ENTRIES:
+    if not isinstance(value, list if is_list else dict) or len(value) > MAX_ENTRIES:
         return False
     if shape is Shape.LIST:
         return all(as_typed(one) and _fits(Shape.VALUE, one) for one in value)

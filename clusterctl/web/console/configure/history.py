@@ -1,4 +1,4 @@
-"""The pages of the revisions: their list, the difference between two, and the way back to one."""
+"""The revision pages: the list, the diff between two revisions, and rollback."""
 
 from functools import partial
 

@@ -15,7 +15,7 @@ from clusterctl.web.console.configure.workspace import Workspace
 from specs.errors import SpecError
 from specs.loading.load import Source, load
 
-MOST_ROWS = 200
+MAX_ROWS = 200
 
 
 async def show(space: Workspace) -> Response:
@@ -23,8 +23,8 @@ async def show(space: Workspace) -> Response:
     rows = [row for row in space.rows if words in f"{row.ref} {row.type} {row.parent}".lower()]
     return space.page(
         "configure/objects.html",
-        rows=sorted(rows, key=lambda row: not row.change)[:MOST_ROWS],
-        more=max(0, len(rows) - MOST_ROWS),
+        rows=sorted(rows, key=lambda row: not row.change)[:MAX_ROWS],
+        more=max(0, len(rows) - MAX_ROWS),
         topics=addable(space.types),
         conflicts=conflicts_of(space.edits, space.stored),
     )

@@ -1,4 +1,4 @@
-"""Reads and completes what the editor holds of one object, wherever that is then saved."""
+"""Reads and completes the editor's state for one object, independent of where it is saved."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -29,8 +29,11 @@ from specs.scalars import parse_name
 
 @dataclass(frozen=True)
 class Sheet:
-    """What the page holds. `ref` is "" for a new object. `refused` maps fields to the reason why
-    their values are not in the text."""
+    """The editor's state.
+
+    `ref` is "" for a new object. `refused` maps fields to the reason why their values are not in
+    the text.
+    """
 
     ref: str
     opened: Content | None
@@ -101,7 +104,7 @@ def finished(sheet: Sheet, name: str, types: TypeCatalogue) -> Content:
 
 
 def errors_by_field(problems: Sequence[SpecProblem], form: Field | None) -> dict[str, list[str]]:
-    """Put each error beside the innermost field that holds its place."""
+    """Map each error to the innermost form field that contains its path."""
     names, found = {one.name for one in form.walk()} if form else set(), dict[str, list[str]]()
     for problem in problems:
         holders = [n for n in names if f"{problem.path}.".startswith((f"{n}.", f"{n}["))]

@@ -30,7 +30,7 @@ from clusterctl.web.console.frame.render import language_of, render
 from reconciler.spec_revisions import StoredSet
 from specs.loading.load import SpecSet, TypeCatalogue
 
-LONGEST_MESSAGE = 500
+MAX_MESSAGE_LENGTH = 500
 _CATCH_UP_S = 5.0
 _STEPS = {str(number): number for number in range(1, 8)}
 
@@ -121,7 +121,7 @@ class Workspace:
 
     @property
     def message(self) -> str:
-        return clean(self.value("message")[:LONGEST_MESSAGE]).strip()
+        return clean(self.value("message")[:MAX_MESSAGE_LENGTH]).strip()
 
     @property
     def step(self) -> int:
@@ -134,11 +134,11 @@ class Workspace:
 
     @property
     def is_in_place(self) -> bool:
-        """Return whether `configure.js` asks, for a page that the browser shows already."""
+        """Return whether `configure.js` sent the request, to update a page in place."""
         return "x-in-place" in self.request.headers
 
     def count_inquiry(self) -> None:
-        """Raise `TooOften` if the caller keeps the servers busy with questions."""
+        """Raise `TooOften` if the caller queries the servers too often."""
         self.visit.site.changes.take(f"inquiries of {self.visit.caller.name}")
 
     async def change(self, change: Callable[[Draft], Draft]) -> None:

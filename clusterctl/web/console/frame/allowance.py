@@ -31,7 +31,7 @@ class Allowance:
 
     @contextmanager
     def charged(self) -> Iterator[None]:
-        """Count what this thread computes in the block, which must not await."""
+        """Charge the block's CPU time on this thread to the account. The block must not await."""
         began = time.thread_time()
         try:
             yield

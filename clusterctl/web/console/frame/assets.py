@@ -1,5 +1,8 @@
-"""Serves the files of `static` from memory. Their addresses change with their content, so that
-browsers may keep them for good, also across an upgrade."""
+"""Serves the files of `static` from memory.
+
+Their addresses change with their content, so that browsers may keep them permanently, also across
+an upgrade.
+"""
 
 import gzip
 import hashlib

@@ -1,4 +1,4 @@
-"""Makes pages that follow the cluster. `static/live.js` is the browser's side.
+"""Serves pages that update live. `static/live.js` is the browser's side.
 
 A live page has one address. Asked for an event stream, it sends the block `live` of its template
 whenever that differs. The block is rendered once for all browsers of equal rights and language, so
@@ -32,7 +32,7 @@ from reconciler.ports.store import StoreError
 
 BEAT_S = 1.0
 REST_S = 0.0005
-"""After a change a stream rests this long for each open one, which bounds the work for all."""
+"""Delay after a change, per open stream, which bounds the total rendering work."""
 QUORUM_S = 1.0
 _PARAMETERS = ("q", "troubled", "about", "severe", "before", "next")
 _READERS = {
@@ -106,7 +106,7 @@ def wants_stream(request: Request) -> bool:
 
 
 def stream(request: Request, content: Content | None) -> Response:
-    """Answer with the changes of the verdict and of `content`, which is asked at each beat too."""
+    """Stream the changes of the cluster's verdict and of `content`, which is also polled."""
     headers = {"X-Accel-Buffering": "no"}
     return StreamingResponse(_messages(request, content), 200, headers, "text/event-stream")
 
@@ -138,7 +138,7 @@ async def _messages(request: Request, content: Content | None) -> AsyncGenerator
 
 
 async def _each_beat(views: AsyncGenerator[View, None]) -> AsyncGenerator[View, None]:
-    """Yield each view, and the last one again while there is no other."""
+    """Yield each new view, and repeat the last one periodically while nothing changes."""
     view = await anext(views, None)
     coming: asyncio.Future[View | None] | None = None
     try:
@@ -168,7 +168,7 @@ async def _verdict(request: Request) -> Response:
 
 
 async def _ready(request: Request) -> Response:
-    """Tell the page of another server, which has no login here yet, whether to come over."""
+    """Tell another server's page whether the browser can fail over here. It needs no login."""
     connection, is_live = visit_of(request).connection, False
     with suppress(StoreError):
         await connection.store.get(connection.keys.head, timeout_s=QUORUM_S)

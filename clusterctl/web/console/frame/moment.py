@@ -52,7 +52,7 @@ class Moment:
         return view.memo("moment", lambda: cls(view, types))
 
     def rank(self, kind: str, name: str) -> int:
-        """Return 0 for an object that is well, and less the worse it is."""
+        """Return 0 for a healthy object, and lower numbers for worse states."""
         return self._ranks.get(f"{kind}/{name}", 0)
 
     @cached_property
@@ -81,7 +81,10 @@ class Moment:
         return sorted(found, key=lambda one: (one.is_open, one.id), reverse=True)
 
     def find(self, kind: str, name: str) -> Ref:
-        """Raise `NotFound` unless the object exists. A deleted group does while it is owned."""
+        """Raise `NotFound` unless the object exists.
+
+        A deleted group exists while it has an owner.
+        """
         known = [one.name for one in (self.groups if kind == "Group" else self.state.refs(kind))]
         if name not in known:
             raise missing(kind.lower(), name, known)

@@ -75,7 +75,7 @@ async def _show(request: Request) -> Response:
 
 
 def _name_to_type(visit: Visit, action: Action) -> str:
-    """Return the name of what loses its power or its data, or "" if no name must be typed."""
+    """Return the name to type before a power-off or data loss; "" if none is needed."""
     if action.verb not in _CONFIRMED_BY_NAME:
         return ""
     return action.to or action.name or visit.connection.settings.cluster

@@ -1,4 +1,4 @@
-"""The first page: the verdict, what needs attention, and the picture."""
+"""The start page: overall health, current problems, and a diagram of the cluster."""
 
 from itertools import islice
 
@@ -7,13 +7,13 @@ from clusterctl.web.console.frame.live import Query, Values, live_page
 from clusterctl.web.console.frame.moment import Moment
 from clusterctl.web.console.pages.picture import picture_of
 
-MOST_ROWS = 40
+MAX_ROWS = 40
 LATEST = 4
 
 
 def _values(now: Moment, _query: Query) -> Values:
     return {
-        "picture": picture_of(now, now.groups[:MOST_ROWS]),
+        "picture": picture_of(now, now.groups[:MAX_ROWS]),
         "is_whole": True,
         "grants": list(islice(changes_of_owner(now.events), LATEST)),
         "operations": now.operations[:LATEST],

@@ -1,4 +1,4 @@
-"""One failover or move as a picture to scale, with its steps. Its address can be passed on."""
+"""One failover or move as a timeline drawn to scale. Its URL can be shared."""
 
 import math
 from collections.abc import Sequence
@@ -9,7 +9,7 @@ from clusterctl.views.failover import Failover, ResourceStart, Span, changes_of_
 from clusterctl.web.console.frame.live import Query, Values, live_page
 from clusterctl.web.console.frame.moment import Moment, missing
 
-MOST_TICKS = 4
+MAX_TICKS = 4
 COMPARED = 6
 MAX_RESOURCE_LANES = 6
 
@@ -34,8 +34,8 @@ class Drawing:
 
 def drawing_of(failover: Failover) -> Drawing:
     whole_s = max(failover.seconds, 0.01)
-    power = 10.0 ** math.floor(math.log10(whole_s / MOST_TICKS))
-    tick = next(power * size for size in (1, 2, 5, 10) if whole_s < power * size * (MOST_TICKS + 1))
+    power = 10.0 ** math.floor(math.log10(whole_s / MAX_TICKS))
+    tick = next(power * size for size in (1, 2, 5, 10) if whole_s < power * size * (MAX_TICKS + 1))
     servers = (failover.source, failover.target, failover.grant.server)
     lanes = dict.fromkeys((*servers, *(step.server for step in failover.steps)))
     ticks = [tick * number for number in range(int(whole_s / tick) + 1)]

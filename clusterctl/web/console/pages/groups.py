@@ -3,7 +3,7 @@
 from clusterctl.web.console.frame.live import Query, Values, live_page
 from clusterctl.web.console.frame.moment import Moment
 
-MOST_ROWS = 200
+MAX_ROWS = 200
 
 
 def _values(now: Moment, query: Query) -> Values:
@@ -19,10 +19,10 @@ def _values(now: Moment, query: Query) -> Values:
     groups = [one for one in now.groups if is_wanted("group", one.name)]
     monitors = worst_first("monitor", sorted(now.specs.monitors))
     return {
-        "groups": groups[:MOST_ROWS],
+        "groups": groups[:MAX_ROWS],
         "mirrors": [now.mirrors[name] for name in worst_first("resource", list(now.mirrors))],
-        "monitors": [now.state.monitor(name) for name in monitors[:MOST_ROWS]],
-        "left_out": len(groups[MOST_ROWS:]) + len(monitors[MOST_ROWS:]),
+        "monitors": [now.state.monitor(name) for name in monitors[:MAX_ROWS]],
+        "left_out": len(groups[MAX_ROWS:]) + len(monitors[MAX_ROWS:]),
     }
 
 

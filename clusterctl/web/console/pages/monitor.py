@@ -1,4 +1,4 @@
-"""One monitor: what each server's probes say, and how far its recovery is."""
+"""One monitor: the probe results of each server, and the progress of its recovery."""
 
 from clusterctl.web.console.frame.live import Query, Values, live_page
 from clusterctl.web.console.frame.moment import Moment

@@ -7,12 +7,12 @@ from clusterctl.web.console.frame.render import local_path
 from clusterctl.web.console.pages.picture import picture_of
 from reconciler.decide.records import EventRecord, Operation
 
-MOST_ROWS = 200
-MOST_GROUPS = 40
+MAX_ROWS = 200
+MAX_GROUPS = 40
 
 
 def _list(now: Moment, _query: Query) -> Values:
-    return {"operations": now.operations[:MOST_ROWS]}
+    return {"operations": now.operations[:MAX_ROWS]}
 
 
 def _steps(now: Moment, operation: Operation) -> list[EventRecord]:
@@ -45,8 +45,8 @@ def _one(now: Moment, query: Query) -> Values:
     groups = [one for one in now.groups if kind != "group" or one.name == name]
     return {
         "operation": operation,
-        "events": _steps(now, operation)[-MOST_ROWS:],
-        "picture": picture_of(now, groups[:MOST_GROUPS]),
+        "events": _steps(now, operation)[-MAX_ROWS:],
+        "picture": picture_of(now, groups[:MAX_GROUPS]),
         "back": local_path(query.get("next", "")),
     }
 

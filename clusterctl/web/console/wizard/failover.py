@@ -14,7 +14,7 @@ from clusterctl.web.console.configure.workspace import Workspace
 from clusterctl.web.console.wizard.fencing import lacks_consent
 from reconciler.decide.effective_specs import specs_of
 
-MOST_SIMULATED = 8
+MAX_SIMULATED = 8
 
 
 async def values(space: Workspace) -> dict[str, Any]:
@@ -53,7 +53,7 @@ def _losses(space: Workspace, plan: Plan) -> dict[str, GroupOutcome]:
     records = plan.records if plan.proposal.old.servers else None
     history = history_of(space.view.events, plan.records)
     subject = Subject(specs, members, plan.wall, records, history)
-    servers = list(dict.fromkeys((*specs.servers_of(name), *specs.servers)))[:MOST_SIMULATED]
+    servers = list(dict.fromkeys((*specs.servers_of(name), *specs.servers)))[:MAX_SIMULATED]
     return {
         server: outcome
         for server in servers

@@ -31,8 +31,11 @@ def _levels(space: Workspace) -> dict[str, tuple[dict[str, Any], ...]]:
 
 
 async def _test(space: Workspace) -> list[dict[str, Any]]:
-    """Log in to each device. That sends a file to a host that only the draft names, and leaves no
-    revision, so it needs the password, and the audit gets the devices."""
+    """Log in to each fence device.
+
+    That sends a file to a host named only in the draft, and creates no revision, so it requires the
+    user's password, and the devices are audited.
+    """
     await space.visit.require_password()
     space.visit.site.changes.take(space.visit.caller.name)
     levels = [(name, *one) for name, own in _levels(space).items() for one in enumerate(own)]

@@ -11,7 +11,7 @@ from clusterctl.web.console.wizard.group import group_rows
 from specs.loading.load import SpecSet, TypeCatalogue
 from specs.resource import Resource
 
-_LONGEST_NAME = 63
+_MAX_NAME_LENGTH = 63
 _BY_TYPE = {"floating-ip": "address", "virtual-machine": "virtual-machine"}
 
 
@@ -27,12 +27,12 @@ def suggestions(specs: SpecSet, group: str, types: TypeCatalogue) -> dict[str, d
             # A restart in place does not mend a disk.
             recovery = {"restarts": 0 if probe["type"] == "disk" else 1, "failovers": 1}
             spec = {**probe, "target": f"resource/{name}", "interval": "10s", "recovery": recovery}
-            found[f"{name[: _LONGEST_NAME - len('-check')]}-check"] = spec
+            found[f"{name[: _MAX_NAME_LENGTH - len('-check')]}-check"] = spec
     return found
 
 
 def _probes(resource: Resource, types: TypeCatalogue) -> Iterator[dict[str, Any]]:
-    """Yield ways to watch a resource, the most telling one first."""
+    """Yield the ways to monitor a resource, the most informative first."""
     spec, own = resource.spec, {"resource": resource.metadata.name}
     if served := getattr(spec, "started_when", None):
         yield {"type": "tcp", "addresses": [served.address], "port": served.port}

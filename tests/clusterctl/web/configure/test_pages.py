@@ -187,7 +187,7 @@ async def test_the_wizard_takes_drbd_only_on_request(
 
 @pytest.mark.long
 async def test_servers_offer_values(person: Opener, cluster: FakeCluster, beside: Any) -> None:
-    cluster.monkeypatch.setattr("clusterctl.web.console.configure.choices.PATIENCE_S", 50.0)
+    cluster.monkeypatch.setattr("clusterctl.web.console.configure.choices.REPLY_TIMEOUT_S", 50.0)
     for name in ("n2", "n3"):
         cluster.remove(KEYS.session(name))
     beside(agent(cluster, "n1"))

@@ -70,7 +70,7 @@ async def test_only_a_fresh_answer_of_the_right_cluster_counts(
         with monkeypatch.context() as later:
             later.setattr(other_clusters, "FRESH_S", 0)
             assert osaka.report().state == "unknown"
-        monkeypatch.setattr(other_clusters, "MOST_BYTES", 10)
+        monkeypatch.setattr(other_clusters, "MAX_BYTES", 10)
         assert "larger than" in (await asked(osaka)).errors[0]
     dead = await asked(osaka)
     assert (dead.state, dead.status, dead.answered_wall) == ("lost", None, WALL)
