@@ -102,6 +102,6 @@ def boot_to_confirm(server: str, records: StoredRecords) -> str:
     if life is not None and server in life.doubted:
         boot_id = any_boot(life.generation)
     if not boot_id:
-        text = f"refused: no boot of {server} is known, so nothing waits for this"
+        text = f"refused: no boot of {server} is known, so no confirmation is needed"
         raise Failure(text, ExitCode.REFUSED, look)
     return boot_id

@@ -74,7 +74,7 @@ async def finished(connection: Connection, operation_id: str, timeout_s: float) 
     """
     look = f"clusterctl get operation/{operation_id}"
     loop = asyncio.get_running_loop()
-    text = f"operation {operation_id} goes on; this waits for its end, {timeout_s:g} s at most"
+    text = f"operation {operation_id} is still running; waiting for it, {timeout_s:g} s at most"
     notice = loop.call_later(TELL_AFTER_S, note, text)
     batches = connection.store.watch(connection.keys.operation(operation_id))
     try:
@@ -82,13 +82,13 @@ async def finished(connection: Connection, operation_id: str, timeout_s: float) 
             return await _ended(connection, batches, operation_id)
     except TimeoutError:
         raise Failure(
-            f"operation {operation_id} has not ended within {timeout_s:g} s; it goes on",
+            f"operation {operation_id} has not ended within {timeout_s:g} s; it continues",
             ExitCode.TIMEOUT,
             look,
         ) from None
     except asyncio.CancelledError:
         raise Failure(
-            f"interrupted; operation {operation_id} goes on", ExitCode.INTERRUPTED, look
+            f"interrupted; operation {operation_id} continues", ExitCode.INTERRUPTED, look
         ) from None
     finally:
         notice.cancel()
@@ -113,7 +113,7 @@ async def _ended(
             if operation.phase in (OperationPhase.DONE, OperationPhase.FAILED):
                 return operation
             if operation.phase is OperationPhase.PENDING and operation.result:
-                note(f"{operation.result}; --preempt would not")
+                note(f"{operation.result}; use --preempt to skip waiting")
     raise Unavailable("the watch of the operation ended")
 
 

@@ -42,7 +42,9 @@ class Post(Model):
         if not self.clear and not self.message.strip():
             raise ValueError("give a message that says what happened")
         if self.monitor is not None and (self.group or self.severity not in (None, "error")):
-            raise ValueError("a post to a monitor is a failure of its target: no severity or group")
+            raise ValueError(
+                "a post to a monitor reports a failure of its target: omit severity and group"
+            )
         return self
 
 

@@ -62,7 +62,7 @@ class RenewRequest(BaseModel):
 
 
 class KeyRequest(BaseModel):
-    """A request for the keys of the heartbeats, or of the CA.
+    """A request for the heartbeat keys, or of the CA.
 
     `request` carries the public key of the server's agent.
     """
@@ -235,7 +235,7 @@ class Enrolment:
         return {"certificates": {name: pem.decode() for name, pem in signed.items()}}
 
     async def _hand_out_key(self, ask: Mapping[str, Any]) -> dict[str, Any]:
-        """Return the keys of the heartbeats to a server that joined."""
+        """Return the heartbeat keys to a server that joined."""
         log.info("server %s fetched the cluster key", await self._joined_server(ask))
         return {"cluster_key": self._read_cluster_key().decode()}
 

@@ -36,7 +36,7 @@ PAGE_KEYS = 32
 """A synchronised file may have 1MiB, and a page must fit into one answer of the store."""
 SECRETS = ("pki/ca.key", "pki/ca.crt", "cluster.key")
 OPERATIONS = "operations.jsonl"
-NEXT = "take another backup file: this one cannot be trusted"
+NEXT = "use another backup file: this one cannot be trusted"
 
 
 class Manifest(BaseModel):

@@ -40,7 +40,7 @@ def names(keys: Sequence[str]) -> list[str]:
 
 
 def write_keys(layout: Layout, keys: Sequence[str], for_files: Sequence[str] = ()) -> None:
-    """Replace the keys of the heartbeats. No key for synchronised files is ever dropped."""
+    """Replace the heartbeat keys. No key for synchronised files is ever dropped."""
     if layout.cluster_key.exists() and not read_files_keys(layout.cluster_key):
         # An operator may still be able to take such a key from it.
         layout.cluster_key.rename(f"{layout.cluster_key}.damaged-{secrets.token_hex(4)}")
@@ -62,7 +62,7 @@ def next_keys(keys: Sequence[str], published: Mapping[str, Sequence[str]]) -> li
     late = behind(names(keys), published)
     if late:
         raise BootstrapError(
-            f"the present keys are not in use yet on {', '.join(late)}: run {FETCH} there (the "
+            f"the current keys are not in use yet on {', '.join(late)}: run {FETCH} there (the "
             f"agent must be running), then {AGAIN} here"
         )
     return [secrets.token_hex(32), *keys] if len(keys) == 1 else [keys[0]]

@@ -102,7 +102,7 @@ def version(command: Sequence[str]) -> tuple[int, ...]:
     )
     found = re.search(r"etcd Version: (\d+)\.(\d+)\.(\d+)", done.stdout)
     if done.returncode or not found:
-        raise ValueError(done.stderr.partition("\n")[0] or "etcd tells no version")
+        raise ValueError(done.stderr.partition("\n")[0] or "etcd reports no version")
     return tuple(int(number) for number in found.groups())
 
 

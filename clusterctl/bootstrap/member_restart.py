@@ -150,7 +150,7 @@ class _Step:
         if slot is not None and not FenceIntent.from_bytes(slot.value).closed:
             return "a server is being fenced"
         if self.server not in voters:
-            return "this member has no vote yet"
+            return "this member is not a voting member yet"
         others = {name: follows for name, follows in voters.items() if name != self.server}
         if 2 * sum(others.values()) > len(voters):
             return ""
@@ -158,7 +158,7 @@ class _Step:
             return f"the store would lose its quorum, since {', '.join(away)} does not answer"
         if allow_outage:
             return ""
-        return "a store of fewer than 3 members stops meanwhile; accept that with --allow-outage"
+        return "a store of fewer than 3 members is down meanwhile; accept that with --allow-outage"
 
     async def _settled_voters(self) -> dict[str, bool]:
         """Return which voters follow the leader, as soon as all do or after `SETTLE_S`.

@@ -126,7 +126,7 @@ def restore_ca_key(layout: Layout, key: bytes) -> None:
     """Keep the CA key of a backup. Raises `BootstrapError` if it is not this cluster's."""
     if not certificates.keep_keys(layout, [key]):
         raise BootstrapError(
-            "the backup's CA key is not this cluster's present one: use a newer backup, or make a "
+            "the backup's CA key is not this cluster's current one: use a newer backup, or make a "
             "new CA with `clusterctl cluster rotate-ca`"
         )
     config = load_config(layout.agent_config)

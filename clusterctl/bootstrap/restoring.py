@@ -208,7 +208,7 @@ async def refuse_living_store(todo: Plan) -> None:
         await store.close()
     raise BootstrapError(
         "the cluster's store answers, so there is nothing to restore: to return to older specs use "
-        "`clusterctl rollback`; to restore all the same, first stop etcd on every server"
+        "`clusterctl rollback`; to restore anyway, first stop etcd on every server"
     )
 
 

@@ -211,7 +211,7 @@ class Rotation:
     async def _replace_heartbeat_key(self, view: View) -> Waiting | None:
         names = cluster_key.names(cluster_key.read_keys(self._layout))
         if late := cluster_key.behind(names, view.heartbeat_keys()):
-            return Waiting("the present heartbeat keys are not yet in use on", tuple(late))
+            return Waiting("the current heartbeat keys are not yet in use on", tuple(late))
         if set(names) & set(view.plan.retired):
             await self.exchange_heartbeat_key(view)
         else:

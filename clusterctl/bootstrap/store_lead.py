@@ -32,7 +32,7 @@ class StoreLead:
             try:
                 await self.look()
             except StoreError as error:
-                log.warning("the store's lead was not moved: %s", error)
+                log.warning("the store's leadership was not transferred: %s", error)
 
     async def look(self) -> str | None:
         """Transfer leadership to a better member if ownership is unchanged since the last check.
@@ -52,7 +52,9 @@ class StoreLead:
         better = better_leader_by_records(records, leader, [member.server for member in members])
         if better is not None:
             await self._store.move_leader(better)
-            log.info("the store's lead moved from %s to %s, which owns no group", leader, better)
+            log.info(
+                "the store's leadership moved from %s to %s, which owns no group", leader, better
+            )
         return better
 
     @property

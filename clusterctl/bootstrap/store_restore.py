@@ -97,7 +97,7 @@ def next_life(
     if unasked:
         names = " ".join(f"--without {name}" for name in (*without, *unasked))
         raise Failure(
-            f"no report from {', '.join(unasked)}, which may know more than this store",
+            f"no report from {', '.join(unasked)}, which may have newer state than this store",
             ExitCode.REFUSED,
             f"start their agents, or: clusterctl store restored {names}",
         )
@@ -105,7 +105,7 @@ def next_life(
     if known:
         raise Failure(
             f"{known[0]} is in the specs, so --off is not for it: its fence device proves it "
-            "off, or a person confirms it afterwards",
+            "off, or an operator confirms it afterwards",
             ExitCode.USAGE,
             f"clusterctl fence confirm {known[0]}",
         )

@@ -90,7 +90,7 @@ async def follow(layout: Layout, config: AgentConfig, store: Store, *, asked: bo
         plan, _ = await key_plan.read(store, keys)
         _trust(layout, plan)
         outcome.heartbeat_key = await outcome.attempt(
-            "the keys of the heartbeats", _heartbeat_keys(layout, config, plan, asked=asked)
+            "the heartbeat keys", _heartbeat_keys(layout, config, plan, asked=asked)
         )
         outcome.ca_key = await outcome.attempt("the CA key", _ca_keys(layout, config, plan))
         outcome.certificates = await outcome.attempt(

@@ -152,7 +152,7 @@ class ApplyDialog:
                     cause = explained(error)
                     if cause is None or self.revision == plan.revision:
                         raise
-                    text = f"r{self.revision} is applied, but its report broke off: {cause.message}"
+                    text = f"r{self.revision} is applied, but tracking it failed: {cause.message}"
                     counts = self._options.wait or isinstance(error, OSError)
                     code = cause.code if counts else ExitCode.DONE
                     raise Failure(text, code, "clusterctl status") from None
@@ -198,7 +198,9 @@ class ApplyDialog:
             self._say(map(str, plan.warnings))
         self._say(f"timing: {line}" for line in plan.proposal.timing)
         if plan.rollback_to is not None and (followed := plan.records.sync_status):
-            self._say([clean(f"the cluster follows {followed.origin}: go back there, too")])
+            self._say(
+                [clean(f"the cluster follows {followed.origin}: revert the change there, too")]
+            )
         if options.output == "text":
             click.echo("\n".join(self._applied_lines(plan, revision)))
             if self._agreed is None:
@@ -223,7 +225,7 @@ class ApplyDialog:
         except ExceptionGroup as errors:
             raise errors.exceptions[0] from None  # both watches end for the same reason
         except asyncio.CancelledError:
-            text = f"interrupted; r{revision} is applied, and the cluster goes on with it"
+            text = f"interrupted; r{revision} is applied, and the rollout continues"
             raise Failure(text, ExitCode.INTERRUPTED, "clusterctl status") from None
 
     def _judge(self, plan: Plan, revision: int, outcomes: Sequence[Outcome]) -> None:
@@ -232,8 +234,8 @@ class ApplyDialog:
         Only with --wait does that affect the exit code.
         """
         for result, words, code in (
-            (Result.FAILED, "does not run as it says", ExitCode.FAILED),
-            (Result.PENDING, "has not followed in time", ExitCode.TIMEOUT),
+            (Result.FAILED, "does not run as specified", ExitCode.FAILED),
+            (Result.PENDING, "has not acted on it in time", ExitCode.TIMEOUT),
         ):
             if subject := next((one.subject for one in outcomes if one.result is result), ""):
                 look = f"clusterctl why {subject}" if "/" in subject else "clusterctl status"

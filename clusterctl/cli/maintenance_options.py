@@ -83,7 +83,7 @@ def seconds_until(text: str, wall: float) -> float:
 def require_name(name: str, said: str | None) -> None:
     """Raise `Failure` (5) unless the name was typed a second time."""
     if said is None and sys.stdin.isatty():
-        said = click.prompt(f"Type {name} to go on", err=True)
+        said = click.prompt(f"Type {name} to continue", err=True)
     if said != name:
-        text = f"refused: nothing was done; to go on, add --yes-i-mean {name}"
+        text = f"refused: nothing was done; to continue, add --yes-i-mean {name}"
         raise Failure(text, ExitCode.REFUSED)

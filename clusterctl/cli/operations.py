@@ -120,7 +120,7 @@ def _say_if_blocked(view: GroupView) -> None:
     """Warn that an operation for a blocked group waits, since it may wait for an operator."""
     if view.phase is Phase.BLOCKED:
         why = view.reasons[0] if view.reasons else "no reason is known yet"
-        text = f"group/{view.name} is blocked ({why}); the operation waits until it is not"
+        text = f"group/{view.name} is blocked ({why}); the operation waits until it is unblocked"
         click.echo(text + (f"; next: {view.next_command}" if view.next_command else ""), err=True)
 
 

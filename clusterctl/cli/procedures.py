@@ -97,7 +97,7 @@ def _amend(
 
 async def _watch(cli: CliContext, connection: Connection, asked: Procedure, *, wait: bool) -> None:
     """Print each step until the end. Raises `Failure` unless it ends as it was asked for."""
-    goes_on = f"the {asked.kind} goes on without this command"
+    goes_on = f"the {asked.kind} continues without this command"
     if not wait:
         say(cli, goes_on, "running")
         return
@@ -106,7 +106,7 @@ async def _watch(cli: CliContext, connection: Connection, asked: Procedure, *, w
     except asyncio.CancelledError:
         raise Failure(f"interrupted; {goes_on}", ExitCode.INTERRUPTED, next_for(asked)) from None
     except TimeoutError:
-        text = f"nothing is heard of the {asked.kind} any more; it may go on"
+        text = f"the {asked.kind} no longer reports progress; it may still be running"
         raise Failure(text, ExitCode.TIMEOUT, "clusterctl status") from None
     was_cancelled = asked.state is ProcedureState.CANCELLING
     if _servers_go_down(last):

@@ -66,7 +66,7 @@ force_option = click.option(
 
 def require_paths(paths: Sequence[str], verb: str) -> None:
     if not paths:
-        raise click.UsageError(f"say what to {verb}: -f FILE, -f DIRECTORY or -f -")
+        raise click.UsageError(f"specify what to {verb}: -f FILE, -f DIRECTORY or -f -")
     point_to_examples(paths)
 
 

@@ -111,9 +111,9 @@ def _require_promise(names: list[str], said: str | None) -> None:
         "again. Otherwise they may run groups a second time, and fence this server."
     )
     if said is None and sys.stdin.isatty():
-        said = click.prompt(f"{what} Type {lost} to go on", err=True)
+        said = click.prompt(f"{what} Type {lost} to continue", err=True)
     if _names(said or "") != names:
-        raise Failure(f"refused: {what} Say so with --yes-i-mean {lost}", ExitCode.REFUSED)
+        raise Failure(f"refused: {what} Confirm with --yes-i-mean {lost}", ExitCode.REFUSED)
 
 
 @contextmanager

@@ -85,7 +85,7 @@ class Answers:
         sessions = await self._connection.store.list(keys.session(""))
         there = {keys.parse(item.key)[-1] for item in sessions.items} & set(self._query.servers)
         for server in self._there - there:
-            self._notes[server] = "its agent is away"
+            self._notes[server] = "its agent is unreachable"
         self._there = there
         return there
 
@@ -99,7 +99,7 @@ class Answers:
                     await self._arrived.wait()
         slow = f"no answer within {REPLY_TIMEOUT_S:g} s; is it down, or its agent an older version?"
         for server in set(self._query.servers).difference(self.latest):
-            self._notes[server] = slow if server in there else "its agent is away"
+            self._notes[server] = slow if server in there else "its agent is unreachable"
         return self.take()
 
 

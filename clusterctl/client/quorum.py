@@ -14,7 +14,7 @@ class QuorumLost(Failure):
         here = [member.server for member in members if member.reachable]
         away = [member.server for member in members if not member.reachable]
         text = "the cluster's store has no leader, so it has no quorum"
-        command = "on each server: systemctl status clusterctl-etcd; look at the network"
+        command = "on each server: systemctl status clusterctl-etcd; check the network"
         if here and away:
             text += f" (an answer from {', '.join(here)}; none from {', '.join(away)})"
             command = f"on {' or '.join(away)}: systemctl start clusterctl-etcd"

@@ -71,7 +71,7 @@ def _of_group(
     if (way := records.returns.get(group)) is not None:
         yield f"goes back to {way.server}"
     for operation in records.pending_operations(f"group/{group}"):
-        yield f"the {operation.kind} that {operation.who} asked for goes on"
+        yield f"the {operation.kind} that {operation.who} asked for continues"
 
 
 def _starts_by_itself(snapshot: Snapshot, group: str) -> bool:
@@ -102,7 +102,7 @@ def _on_its_owner(snapshot: Snapshot, owned: Ownership, earlier: Specs) -> Itera
     if status is None or status.epoch != owned.epoch:
         yield f"starts on {owned.owner}"
     elif status.phase is Phase.FAILED:
-        yield f"has failed, so it stops on {owned.owner} and starts anew"
+        yield f"has failed, so it stops on {owned.owner} and starts again"
     elif status.stuck:
         yield f"cannot be stopped, so {owned.owner} may reset itself"
     else:

@@ -146,7 +146,7 @@ class Model:
             for group in down:
                 self.outages[group] = self.outages.get(group, 0.0) + wake_at - self.now
             self.now = wake_at
-        text = f"the cluster has not come to rest {self.now - self.began:.0f} s after the faults"
+        text = f"the cluster has not stabilised {self.now - self.began:.0f} s after the faults"
         raise Failure(text, ExitCode.FAILED, "clusterctl rehearse")
 
     def _agents(self) -> list[str]:

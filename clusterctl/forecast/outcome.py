@@ -117,11 +117,11 @@ class Outcome:
                 causes.setdefault((one.reason, one.next_command), []).append(one.name)
         for (reason, way_out), names in causes.items():
             yield clean(f"{', '.join(names)}: {reason}")
-            yield from [clean(f"  the way out would be: {way_out}")] if way_out else []
+            yield from [clean(f"  to recover: {way_out}")] if way_out else []
         if not self.has_quorum:
             yield style.mark("critical", "the store has no quorum: nothing starts or moves")
         if self.weak_points is not None and any(one.serves for one in self.groups):
-            yield "single points of failure then:" + ("" if self.weak_points else " none")
+            yield "single points of failure afterwards:" + ("" if self.weak_points else " none")
             yield from (f"  {name}: {', '.join(lost)}" for name, lost in self.weak_points.items())
         yield from (f"note: {note}" for note in self.notes)
 

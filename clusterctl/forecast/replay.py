@@ -136,7 +136,11 @@ class Replay:
         rows = map(self._server, sorted(snapshot.specs.servers))
         yield from ("", *table(("SERVER", "SEEN AS", "LAST HEARD", "SESSION", "OWNED"), rows))
         yield from ("", "Decided again", *(f"  {step}" for step in self.steps or ["nothing"]), "")
-        yield "this differs from then:" if differences else "this is what was decided then"
+        yield (
+            "this differs from the recorded decision:"
+            if differences
+            else "this matches the recorded decision"
+        )
         yield from (f"  {line}" for line in differences)
 
     def _server(self, name: str) -> tuple[str, ...]:

@@ -67,7 +67,7 @@ async def stop_first(
     """Stop what the plan removes or moves, and return its names."""
     head = await connection.repository.head()
     if head is None or head.revision != plan.revision:
-        raise Conflict("somebody applied since the plan was made")
+        raise Conflict("somebody applied a change since the plan was made")
     asked: list[str] = []
     try:
         await _stop(connection, plan, asked, stop_timeout_s)
@@ -96,7 +96,7 @@ def _left_stopped(error: BaseException, asked: list[str], state: str) -> Failure
     return Failure(
         f"{cause.message}\n{state}, but a stop was requested for {', '.join(asked)}",
         cause.code,
-        f"repeat the command, or go back: {starts}",
+        f"repeat the command, or start them again: {starts}",
     )
 
 

@@ -123,7 +123,9 @@ class Rollout:
     def _outcomes(self) -> list[Outcome]:
         found = [self._of_group(group, effects) for group, effects in self._effects.items()]
         if not self._records.sessions:
-            found.append(Outcome("cluster", Result.FAILED, "has no agent that could follow"))
+            found.append(
+                Outcome("cluster", Result.FAILED, "has no running agent to apply the change")
+            )
         return found + [
             Outcome(f"server/{name}", Result.PENDING, f"has not read r{self._revision}")
             for name in lagging(self._records, self._revision)
@@ -137,7 +139,7 @@ class Rollout:
         if effects[0].kind is ImpactKind.NOWHERE:
             text = effects[0].text
         elif result is not Result.DONE:
-            text += f": {'; '.join(view.reasons) or 'it has not followed the change yet'}"
+            text += f": {'; '.join(view.reasons) or 'it has not acted on the change yet'}"
         outcome = Outcome(f"group/{group}", result, text)
         outage = next((one for one in effects if one.stops_on and one.starts_on), None)
         if outage is None or result is not Result.DONE:

@@ -77,7 +77,7 @@ def read_plan(path: Path) -> SavedPlan:
     try:
         saved = SavedPlan.model_validate_json(data)
     except ValidationError:
-        text = f"{path} is not a whole saved plan of at most {MAX_PLAN_BYTES // 2**20} MiB"
+        text = f"{path} is not a complete saved plan of at most {MAX_PLAN_BYTES // 2**20} MiB"
         raise Failure(text, ExitCode.USAGE, again) from None
     if saved.checksum != saved.digest():
         raise Failure(f"{path} was changed after it was saved", ExitCode.USAGE, again)
@@ -107,7 +107,7 @@ async def plan_again(connection: Connection, saved: SavedPlan, types: TypeCatalo
     if stored.revision != saved.revision:
         raise stale(f"it was made at r{saved.revision}, and the specs are at r{stored.revision}")
     if _digest(stored) != saved.base:
-        raise stale(f"r{saved.revision} of this store has other specs than it was made for")
+        raise stale(f"r{saved.revision} of this store has different specs from those in the plan")
     objects = {
         name: StoredObject(text, saved.source, "", saved.files.get(name, {}))
         for name, text in saved.texts.items()

@@ -37,7 +37,7 @@ def _overview(metadata: AgentMetadata) -> Iterator[str]:
         facts += f", default {parameter.default}" if parameter.default else ""
         text = f"  {parameter.name} <{facts}> {parameter.summary}"
         yield from textwrap.wrap(text, _WIDTH, subsequent_indent="      ", break_on_hyphens=False)
-    yield from ("", "Actions, with the times that apply unless the spec has others:")
+    yield from ("", "Actions, with the times that apply unless the spec overrides them:")
     yield from (f"  {_action(each)}" for each in metadata.actions if each.name != "meta-data")
 
 

@@ -26,7 +26,7 @@ def diff_lines(
             contents[side.digest] if side and side.digest else b"" for side in (before, after)
         )
         if one != other and not secrets and is_within(entry.path, private):
-            yield "  not everybody may read it; --show-secrets shows the content"
+            yield "  it is not world-readable; --show-secrets shows the content"
         elif one != other:
             yield from (verbatim(clean(f"  {line.expandtabs()}")) for line in _content(one, other))
 
@@ -46,5 +46,5 @@ def _attributes(before: Entry, after: Entry) -> Iterator[str]:
 def _content(before: bytes, after: bytes) -> list[str]:
     old, new = (content.decode(errors="replace").splitlines() for content in (before, after))
     if b"\0" in before + after or old == new or max(len(old), len(new)) > MAX_LINES:
-        return [f"other content: {len(before)} → {len(after)} bytes"]
+        return [f"content differs: {len(before)} → {len(after)} bytes"]
     return list(difflib.unified_diff(old, new, lineterm=""))[2:]

@@ -73,7 +73,7 @@ def details(view: MirrorView, now_wall: float, style: Style) -> list[str]:
         if record.forced_by:
             lost = ", ".join(record.given_up)
             why = f": {clean(record.forced_why)}" if record.forced_why else ""
-            text = f"{clean(record.forced_by)} gave up what only {lost} had{why}"
+            text = f"{clean(record.forced_by)} discarded the data that only {lost} had{why}"
             lines.append(style.mark("warning", text))
     return lines
 

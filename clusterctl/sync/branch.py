@@ -32,7 +32,7 @@ def checked_url(url: str) -> str:
     local = parts.hostname in ("localhost", "127.0.0.1", "::1")
     if parts.scheme in ("http", "git", "ftp") and parts.netloc and not local:
         raise ValueError(
-            f"anybody on the way can change what comes over {parts.scheme}://; use https:// or SSH"
+            f"data can be altered in transit over {parts.scheme}://; use https:// or SSH"
         )
     return url
 

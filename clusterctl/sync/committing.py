@@ -101,7 +101,7 @@ def edit_folder(directory: Path, edits: Edits, types: TypeCatalogue) -> None:
     changed = {n: _below(directory, n) for n in sorted({*old, *new}) if old.get(n) != new.get(n)}
     for name, path in changed.items():
         if (path.read_bytes() if path.exists() else None) != old.get(name):
-            raise NotCommitted(f"{name} has other content than was read; nothing was saved")
+            raise NotCommitted(f"{name} has changed since it was read; nothing was saved")
     for name, path in changed.items():
         if name in new:
             mode = stat.S_IMODE(path.stat().st_mode) if name in old else 0o600

@@ -41,7 +41,7 @@ class SyncRecords:
     def status(self) -> SyncStatus:
         """Return the sync status. Raises `Failure` (5) if the cluster has no sync source."""
         if self.records.sync_status is None:
-            text = "this cluster follows no folder and no branch"
+            text = "this cluster has no sync source"
             raise Failure(text, ExitCode.REFUSED, "clusterctl sync DIR")
         return self.records.sync_status
 
@@ -122,10 +122,10 @@ async def sync_now(connection: Connection, timeout_s: float, *, yes: bool = Fals
             while (seen := await read_sync(connection)).status.answered <= before.request:
                 await connection.clock.sleep(_ASK_EVERY_S)
     except TimeoutError:
-        text = f"the syncer has not answered within {timeout_s:g} s; the request stays"
+        text = f"the syncer has not answered within {timeout_s:g} s; the request is still pending"
         raise Failure(text, ExitCode.TIMEOUT, "clusterctl sync status") from None
     except asyncio.CancelledError:
-        text = "interrupted; the syncer goes on"
+        text = "interrupted; the syncer continues"
         raise Failure(text, ExitCode.INTERRUPTED, "clusterctl sync status") from None
     return seen
 

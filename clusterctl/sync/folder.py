@@ -106,7 +106,7 @@ class Folder:
         disk = os.statvfs(self._path)
         no_blocks = disk.f_blocks and disk.f_bavail * disk.f_frsize < FULL_BELOW_BYTES
         if (no_blocks or (disk.f_files and not disk.f_favail)) and not disk.f_flag & os.ST_RDONLY:
-            text = "the disk is full, so files may have been saved in part"
+            text = "the disk is full, so files may be truncated"
             look = f"df {self._quoted}; make room, and save the files again"
             raise Stalled(SyncState.UNREADABLE, text, next_command=look)
 

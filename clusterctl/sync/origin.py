@@ -100,7 +100,7 @@ class SpecReader:
         self._scripts.add((spec, path))
         data = read_beside(self._directory / spec, path)
         if data.startswith(b"version https://git-lfs.github.com/spec/"):
-            raise ValueError(f"{path} is a pointer of Git LFS; commit the file itself")
+            raise ValueError(f"{path} is a Git LFS pointer; commit the file itself")
         return files.setdefault(script_path(spec, path), data)
 
     def _parse(self, sources: list[Source]) -> Reading:

@@ -113,7 +113,7 @@ def with_stops(plan: Plan, change: ApplyPlan, policy: Policy) -> Plan:
     count. The same applies to whatever the admission rules hold.
     """
     if change.stops:
-        doubt = f"the files remove what runs, and a yes stops it first: {_names(change.stops)}"
+        doubt = f"the files remove running objects; confirming stops them: {_names(change.stops)}"
         question = digest_of(repr((plan.question, change.stops)).encode())
         plan = replace(plan, doubts=(doubt, *plan.doubts), question=question)
     if change.holds:
@@ -166,7 +166,7 @@ def _cut_short(now: Situation, proposal: Proposal) -> Iterator[str]:
         if not usual and (name in known or proposal.removed):
             line = data.count(b"\n") + 1
             what = f"{name}:{line} ends in the middle of a line" if data else f"{name} is empty"
-            yield f"{what}: it may have been saved in part"
+            yield f"{what}: it may be truncated"
 
 
 def _broken_off(now: Situation, proposal: Proposal) -> Iterator[str]:
@@ -177,7 +177,7 @@ def _broken_off(now: Situation, proposal: Proposal) -> Iterator[str]:
             shorter = old.text != new.text and old.text.startswith(new.text)
             if shorter and new.source in now.reading.uncommitted:
                 place = f"{new.source}:{new.line}: {_names([change.ref])}"
-                yield f"{place} breaks off: it may have been saved in part"
+                yield f"{place} ends abruptly: it may be truncated"
 
 
 def _removes_much(proposal: Proposal, inventory: int, policy: Policy) -> Iterator[str]:

@@ -18,7 +18,7 @@ def cordon_words(server: str, records: StoredRecords) -> str:
         return ""  # it was for that boot, and the server has started again since
     elif cordon.requester is Requester.FINAL_ACTION:
         # An agent that somebody has started again is of the same boot, and gets none either.
-        word = "gave its groups away and takes none until its next boot"
+        word = "was evacuated and takes no groups until its next boot"
     elif session is None:
         word = "is shut down"
     else:

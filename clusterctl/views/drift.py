@@ -85,7 +85,10 @@ def state_drift(specs: SpecSet, revision: int, records: StoredRecords) -> Iterat
             why, look = "its agent does not report", f"clusterctl why server/{name}"
             yield StateDrift(f"server/{name}", name, f"at r{revision}", "unknown", why, look)
     for name, read in lagging(records, revision).items():
-        why, look = "its agent acts on older specs", "clusterctl events --name specs_refused"
+        why, look = (
+            "its agent uses an older revision of the specs",
+            "clusterctl events --name specs_refused",
+        )
         yield StateDrift(f"server/{name}", name, f"at r{revision}", f"at r{read}", why, look)
     for name in specs.groups:
         pairs = [(one.metadata.name, one.spec.type) for one in specs.resources_of(name)]

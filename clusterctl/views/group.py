@@ -261,7 +261,7 @@ def _owner_gone(group: str, ownership: Ownership, records: StoredRecords) -> tup
     owner = ownership.owner or ""
     session = records.sessions.get(owner)
     if session is not None and session.boot_id != ownership.boot_id:
-        first = f"{owner} has started again since it was given group {group}"
+        first = f"{owner} has rebooted since it was given group {group}"
     else:
         first = f"{owner} owns the group but {doubt(owner, records)}; what runs there is unknown"
     reasons = [first]
@@ -355,7 +355,7 @@ def _since(ownership: Ownership | None, report: GroupStatus | None) -> float:
 
 
 def _no_coordinator(records: StoredRecords) -> tuple[str, ...]:
-    return () if records.coordinator else ("no coordinator: nothing is decided now",)
+    return () if records.coordinator else ("no coordinator: no decisions are being made",)
 
 
 def _with_cause(text: str, ownership: Ownership) -> str:

@@ -204,7 +204,7 @@ def _of_cluster(cluster: ClusterState, members: Sequence[MemberHealth]) -> list[
         text = "no specs have been applied yet"
         found.append(Attention(Severity.WARNING, "cluster", text, "clusterctl apply -f DIRECTORY"))
     elif cluster.records.coordinator is None:
-        text = "no coordinator: nothing is decided now"
+        text = "no coordinator: no decisions are being made"
         look = "on each server: systemctl status clusterctl-agent"
         found.append(Attention(Severity.CRITICAL, "cluster", text, look))
     found += [
@@ -221,7 +221,7 @@ def _blocking(server: ServerView, groups: Sequence[Attention]) -> Attention:
     fence = server.last_fence
     why = fence.detail if fence and not fence.proves_off else "; ".join(server.reasons)
     text = f"is not proven stopped ({why}); blocked: {', '.join(names[:MAX_NAMES])}{more}"
-    command = f"look at the machine; if its power is off: clusterctl fence confirm {server.name}"
+    command = f"check the machine; if its power is off: clusterctl fence confirm {server.name}"
     return Attention(Severity.CRITICAL, f"server/{server.name}", text, command)
 
 
@@ -302,7 +302,7 @@ def _of_monitor(cluster: ClusterState, name: str) -> list[Attention]:
     if worst is None or not (is_failing or view.is_blind):
         return []
     text = f"{view.state} on {worst.server}: {worst.reason}"
-    text += f"; its recovery waits: {worst.waiting}" if worst.waiting else ""
+    text += f"; its recovery is waiting: {worst.waiting}" if worst.waiting else ""
     look = f"clusterctl describe monitor/{name}"
     return [Attention(Severity.WARNING, f"monitor/{name}", text, look)]
 
@@ -388,6 +388,6 @@ def _of_server(view: ServerView, away: Set[str], *, is_on: bool) -> list[Attenti
         if state != HEARD and peer not in away
     )
     if lost and view.state == "online":
-        text = f"does not hear {', '.join(lost)}"
+        text = f"receives no heartbeats from {', '.join(lost)}"
         found.append(Attention(Severity.WARNING, subject, text, look))
     return found

@@ -66,14 +66,14 @@ def job_notes(records: StoredRecords, wall: float) -> Iterator[tuple[str, str, s
 def _problem(job: JobRecord, run: JobRun | None, wall: float) -> str:
     if job.through_wall > wall + CLOCK_SKEW_S:
         text = (
-            f"a clock that was ahead has used up its ticks until {date_and_time(job.through_wall)}"
+            f"a clock that ran ahead used up its schedule until {date_and_time(job.through_wall)}"
         )
-        return f"{text}; to begin anew, give the job another name"
+        return f"{text}; to reset the schedule, rename the job"
     if job.missed:
         return f"skipped since its last run: {job.missed} tick{'s' * (job.missed > 1)}"
     if run is None:
         return ""
     name = f"its run of {date_and_time(run.tick_wall)} on {run.server}"
     if run.outcome is RunOutcome.RUNNING and 0 < job.next_wall < wall - CLOCK_SKEW_S:
-        return f"{name} still goes on, and holds up the next one"
+        return f"{name} is still running, and delays the next one"
     return f"{name} did not succeed: {run.reason}" if run.reason else ""

@@ -48,7 +48,9 @@ def doubt(server: str, records: StoredRecords) -> str:
     answer = records.answers.get(server)
     if answer is None or answer.nonce != challenge.nonce:
         return f"has not answered the challenge of {challenge.challenger} yet"
-    return "" if answer.pulse_alive else "answers through the store, but its pulse process is dead"
+    return (
+        "" if answer.pulse_alive else "answers through the store, but its heartbeat daemon is dead"
+    )
 
 
 def is_proven_off(server: str, records: StoredRecords, boot_id: str) -> bool:

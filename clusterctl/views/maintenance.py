@@ -25,9 +25,9 @@ _STEPS = {
     ProcedureStep.STOP: "stopping the groups",
     ProcedureStep.DRAIN: "draining",
     ProcedureStep.COMMAND: "running the command",
-    ProcedureStep.QUORUM: "checking that the others can do without it",
+    ProcedureStep.QUORUM: "checking that the cluster can run without it",
     ProcedureStep.POWER: "powering off",
-    ProcedureStep.VERIFY: "checking that it is well",
+    ProcedureStep.VERIFY: "checking that it is healthy",
 }
 _STATES = {
     ProcedureState.RUNNING: "is under way",
@@ -133,7 +133,11 @@ def pause_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
             resume_command(pause),
         )
     for server in older_agents(records) if records.pauses else ():
-        yield f"server/{server}", "its agent is too old to obey a pause", "clusterctl agent status"
+        yield (
+            f"server/{server}",
+            "its agent is too old to support a pause",
+            "clusterctl agent status",
+        )
 
 
 def maintenance_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
@@ -152,7 +156,11 @@ def maintenance_notes(records: StoredRecords) -> Iterator[tuple[str, str, str]]:
             text = f"starts again on {way.server} when the servers are back"
             yield f"group/{group}", text, "clusterctl barrier bypass"
         else:
-            yield f"group/{group}", f"goes back to {way.server} as soon as that can run it", ""
+            yield (
+                f"group/{group}",
+                f"goes back to {way.server} as soon as that server can run it",
+                "",
+            )
     for asked in records.operations.values():
         # Until its start begins, a group looks as if it were meant to be stopped.
         is_new = asked.phase is OperationPhase.PENDING and not asked.result

@@ -263,7 +263,7 @@ def _why_unsettled(servers: Mapping[str, str], sides: tuple[SideView, ...]) -> t
     }
     missing = [side for side in sides if servers[side.server] not in reported]
     if not missing:
-        return (text, "the reports of the sides do not settle it: choose the side to keep")
+        return (text, "the reports of the sides are inconclusive: choose the side to keep")
     return (text, *(f"{side.server}: {side.reason}" for side in missing))
 
 
@@ -350,7 +350,7 @@ def _following(status: MirrorStatus) -> tuple[str, str]:
     if status.isolated:
         return "isolated", "frozen as a snapshot"
     if status.discard:
-        return "given-up", "its data is discarded and replaced when the other side serves"
+        return "given-up", "its data is discarded and replaced once the other side is the primary"
     if not status.consistent:
         return "copied-to", "its copy is incomplete"
     if status.fresh:

@@ -10,7 +10,7 @@ from reconciler.decide.records.notices import Delivery
 def notifier_status(name: str, records: StoredRecords) -> dict[str, Any]:
     """Return the `status` of `get notifier -o json`."""
     record = records.notices.get(name, Delivery())
-    waits = f"; events that wait: {record.waiting}" if record.waiting else ""
+    waits = f"; queued events: {record.waiting}" if record.waiting else ""
     return {
         "state": "failed" if record.failures else "ok" if name in records.notices else "unknown",
         "reasons": [f"cannot send from {record.error}{waits}"] if record.failures else [],

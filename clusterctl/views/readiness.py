@@ -26,7 +26,7 @@ _SENTENCES: Mapping[str, str] = MappingProxyType(
         LackCode.FILE_SYSTEM: "the kernel there does not support {name}",
         LackCode.KERNEL_MODULE: "kernel module {name} is missing there",
         LackCode.INTERFACE: "interface {name} is missing there",
-        LackCode.SUBNET: "no interface there has a subnet that holds {name}",
+        LackCode.SUBNET: "no interface there has a subnet that contains {name}",
         LackCode.PORT: "another program listens on {name} there",
         LackCode.UNIT: "unit {name} is missing there",
         LackCode.AGENT: "agent {name} is missing there",

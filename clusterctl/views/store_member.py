@@ -15,7 +15,7 @@ def outdated(member: MemberFacts, timing: Timing | None) -> list[str]:
     if not member.members_only:
         reasons.append("its peer port accepts client certificates")
     if not member.bounds_memory:
-        reasons.append("its memory is not bounded")
+        reasons.append("its memory use is not limited")
     if member.restart_due:
         reasons.append("it needs a restart")
     return reasons

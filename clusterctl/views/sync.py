@@ -9,19 +9,19 @@ from clusterctl.views.stored import StoredRecords
 from reconciler.decide.records.sync import Commit, Exemption, SyncControl, SyncState, SyncStatus
 
 CONFIRM = "clusterctl sync status shows the changes; to apply them: clusterctl sync now --yes"
-START = "systemctl start clusterctl-sync; or, to follow nothing: clusterctl sync forget"
+START = "systemctl start clusterctl-sync; or, to detach the sync source: clusterctl sync forget"
 STALLED = (SyncState.UNREADABLE, SyncState.INVALID, SyncState.REFUSED, SyncState.UNCONFIRMED)
 """Sync states that need an operator to resolve them."""
 
 WAITING_IS_USUAL_S = 60.0
 _VERBS = {
     SyncState.SYNCED: "is applied",
-    SyncState.WAITING: "is not whole yet",
+    SyncState.WAITING: "is still being written",
     SyncState.UNREADABLE: "cannot be read",
     SyncState.INVALID: "is refused",
     SyncState.REFUSED: "is refused",
     SyncState.UNCONFIRMED: "needs a yes",
-    SyncState.SUSPENDED: "is not followed while sync is suspended",
+    SyncState.SUSPENDED: "is not applied while sync is suspended",
 }
 
 

@@ -20,7 +20,7 @@ MAX_STEPS = 24
 _TEXTS: Mapping[str, str] = {
     "server_suspected": "{server} misses heartbeats",
     "server_silent": "{server} is silent on all heartbeat paths",
-    "server_challenged": "{server} is challenged through the store to prove that it lives",
+    "server_challenged": "{server} is challenged through the store to prove that it is alive",
     "fence_requested": "{executor} is asked to power off {server}: {why} (attempt {attempt})",
     "fence_executed": "{server}: {outcome}: {detail}",
     "fence_confirmed": "{server} is proven off",

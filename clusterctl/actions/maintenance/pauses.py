@@ -113,7 +113,7 @@ async def confirmed_pause(connection: Connection, target: str, timeout_s: float)
 def pause_warnings(cluster: ClusterState, pause: Pause) -> Iterator[str]:
     for ref in cluster.refs("Server"):
         if ref.name not in pause.confirmed:
-            yield f"the agent of {ref.name} is away, and learns of the pause when it is back"
+            yield f"the agent of {ref.name} is unreachable, and learns of the pause when it is back"
     yield from store_loss_warnings(cluster, pause.target)
 
 
@@ -121,7 +121,7 @@ def store_loss_warnings(cluster: ClusterState, target: str) -> Iterator[str]:
     for ref in _groups(cluster, target):
         owned = cluster.records.groups.get(ref.name)
         if owned is not None and owned.owner and owned.on_store_loss == STOP:
-            text = "it still stops when its agent or the store is away for seconds"
+            text = "it still stops if its agent or the store is unavailable for a few seconds"
             yield f"{ref.short} has onStoreLoss: stop, so {text}"
 
 

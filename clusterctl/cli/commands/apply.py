@@ -77,6 +77,8 @@ def command(
         request = Request(given, source, prune, force, stop, options.if_revision)
         return ApplyDialog(cli, partial(make_plan, request=request, types=types), options).run()
     if paths or prune or stop or force or source != "cli":
-        raise click.UsageError("a saved plan has its files and options already: give them to plan")
+        raise click.UsageError(
+            "a saved plan already contains its files and options: pass them to `clusterctl plan`"
+        )
     planner = partial(plan_again, saved=read_plan(plan), types=types)
     return ApplyDialog(cli, planner, options, reviewed=True).run()

@@ -69,7 +69,7 @@ def show(file: Path, output: str) -> ExitCode:
 
     found = backup.read(file)
     manifest, revival = found.manifest, restoring.revival_of(found)
-    text = f"cluster {manifest.cluster}, {manifest.created}, {_holds(manifest)}; checksums hold"
+    text = f"cluster {manifest.cluster}, {manifest.created}, {_holds(manifest)}; checksums match"
     lines = [text, *revival_lines(revival), omitted_text(found.omitted)]
     _report(output, found, lines, revival_json(revival))
     return ExitCode.DONE

@@ -153,7 +153,9 @@ def _config(layout: Any) -> Any:
     from reconciler.config import load_config
 
     if not layout.agent_config.exists():
-        raise BootstrapError(f"{layout.agent_config} is not there: this is no server")
+        raise BootstrapError(
+            f"{layout.agent_config} does not exist: this machine is not a server of a cluster"
+        )
     return load_config(layout.agent_config)
 
 

@@ -275,7 +275,7 @@ def join(
             "storeMember": member,
             "changed": changed,
         },
-        f"{server} has joined" + (", its etcd has a vote" if voting else ""),
+        f"{server} has joined" + (", its etcd is a voting member" if voting else ""),
     )
 
 
@@ -298,7 +298,7 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
 
     name = server
     if said != name:
-        text = f"refused: {name} leaves for good. Say so by repeating its name"
+        text = f"refused: {name} would leave permanently. Confirm by repeating its name"
         raise Failure(text, ExitCode.REFUSED, f"--yes-i-mean {name}")
     steps: list[str] = []
 
@@ -317,7 +317,7 @@ def leave(cli: CliContext, server: str, said: str | None, output: str) -> None:
     wipe = "systemctl disable --now clusterctl-etcd clusterctl-enrolment"
     todo = [
         f"on {name}: {wipe}, then remove /etc/clusterctl",
-        f"to make its keys useless: {departed.rotate_command(cli.settings().cluster)}",
+        f"to invalidate its keys: {departed.rotate_command(cli.settings().cluster)}",
     ]
     valid = departed.still_valid(name)
     text = "\n".join([*steps, valid, *(f"next: {line}" for line in todo)])
@@ -353,7 +353,7 @@ def refresh(allow_outage: bool, output: str) -> None:
         click.echo(problem, err=True)
     new_key = keys.heartbeat_key
     text = "the list has changed" if changed else "the list is unchanged"
-    text += "; the keys of the heartbeats are new" if new_key else ""
+    text += "; the heartbeat keys are new" if new_key else ""
     text += "; this server has the CA key" if keys.ca_key else ""
     member = _run(member_restart.roll(layout, allow_outage=allow_outage))
     if member.state == "postponed":
@@ -449,7 +449,7 @@ def _wait_for_vote(layout: Any, identity: Any, wait_s: float, *, installed: bool
         look = "see why with `journalctl -u clusterctl-etcd`"
         start = f"start etcd with `{START_ETCD}`"
         raise Failure(
-            f"{identity.server} is enrolled, but its etcd got no vote within {wait_s:.0f} s",
+            f"{identity.server} is enrolled, but its etcd is not a voter after {wait_s:.0f} s",
             ExitCode.TIMEOUT,
             f"{look if installed else start}, then repeat this",
         )
@@ -521,7 +521,7 @@ def shutdown(
 
     kind = ProcedureKind.CLUSTER_SHUTDOWN
     if way and dry_run:
-        raise click.UsageError(f"--dry-run does not go with --{way}")
+        raise click.UsageError(f"--dry-run cannot be combined with --{way}")
     if way == "cancel":
         return procedures.cancel(cli, kind)
     if way == "resume":

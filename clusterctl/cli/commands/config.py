@@ -140,7 +140,7 @@ def restore(
                     await connection.clock.sleep(LOOK_EVERY_S)
                     await archive.refresh()
         if archive.head.pending:
-            message = f"{name} is stored, but {server} has not written it yet, and goes on trying"
+            message = f"{name} is stored, but {server} has not written it yet, and keeps trying"
             raise Failure(message, ExitCode.TIMEOUT, "clusterctl events")
         click.echo(f"{name} is written on {server}; programs may need a reload to read it")
         return ExitCode.DONE

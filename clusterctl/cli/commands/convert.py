@@ -55,7 +55,9 @@ def command(
         return ExitCode.DONE
     if any(warning.code == "W0003" for warning in warnings):
         message = "nothing was rewritten: a wrong guess of the code page would destroy text"
-        raise Failure(message, ExitCode.USAGE, "add --encoding cp1252, or the one that it is")
+        raise Failure(
+            message, ExitCode.USAGE, "add --encoding cp1252, or the files' actual encoding"
+        )
     for source, text in zip(originals, texts, strict=True):
         _rewrite(source, _as_json([text]) if source.name.lower().endswith(".json") else text)
     return ExitCode.DONE

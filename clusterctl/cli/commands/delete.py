@@ -57,7 +57,9 @@ def command(
     else:
         wanted = [any_object(cli, ref)]
     if any(one.kind == "Operation" for one in wanted):
-        raise click.UsageError("operations end by themselves and are forgotten after an hour")
+        raise click.UsageError(
+            "operations cannot be deleted: they end by themselves and expire after an hour"
+        )
 
     async def work() -> tuple[list[str], int]:
         from clusterctl.actions.operations import require, who

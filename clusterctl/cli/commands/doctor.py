@@ -64,7 +64,7 @@ async def _run(cli: CliContext) -> tuple[Check, ...]:
             stalls,
         )
         ports = await check_ports(connection, context)
-    text = "synchronised files or password hashes lie unprotected in the store"
+    text = "synchronised files or password hashes are unprotected in the store"
     more = (Check("protection", "cluster", Result.WARN, text, PROTECT),) if exposed else ()
     text = "it has left or was lost, but its keys still work"
     rotate = departed.rotate_command(connection.keys.cluster)

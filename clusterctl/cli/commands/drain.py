@@ -63,9 +63,9 @@ def command(
     if (server is None) != this_server:
         raise click.UsageError("name a SERVER, or --this-server")
     if for_shutdown and not this_server:
-        raise click.UsageError("--for-shutdown goes with --this-server")
+        raise click.UsageError("--for-shutdown requires --this-server")
     if for_shutdown and (until is not None or move_back):
-        raise click.UsageError("--for-shutdown goes with neither --for nor --move-back")
+        raise click.UsageError("--for-shutdown cannot be combined with --for or --move-back")
     for_s = seconds_until(until, cli.clock.wall()) if until is not None else None
     name = server or ""
     boot_id = None

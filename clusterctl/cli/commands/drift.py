@@ -65,7 +65,7 @@ def command(cli: CliContext, paths: tuple[str, ...], source: str | None, output:
 def _spec_lines(drift: SpecDrift | None, revision: str) -> Iterator[str]:
     if drift is None:
         yield "Spec drift"
-        yield "  not compared: no folder is followed; name one with clusterctl drift PATH"
+        yield "  not compared: there is no sync source; name a folder with clusterctl drift PATH"
         return
     yield f"Spec drift ({revision} → {drift.files})"
     if drift.unknown:

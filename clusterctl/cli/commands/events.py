@@ -94,7 +94,7 @@ async def _follow(connection: Connection, wanted: _Filter, output: str, style: S
     try:
         async for batch in batches:
             if batch.stale_reason:
-                click.echo(f"the store is silent: {batch.stale_reason}", err=True)
+                click.echo(f"the store does not answer: {batch.stale_reason}", err=True)
             fresh = [parse_event(item) for _, item in batch.changes if item is not None]
             known = [event for event in fresh if event is not None and event.id not in seen]
             for event in sorted(known, key=lambda event: event.id):

@@ -51,9 +51,9 @@ def _confirmed_name(server: str, said: str | None, what: str) -> str:
     """Return the server's name once it was typed a second time. Raises `Failure` (5)."""
     name = server
     if said is None and sys.stdin.isatty():
-        said = click.prompt(f"{what} Type the server's name to go on", err=True)
+        said = click.prompt(f"{what} Type the server's name to continue", err=True)
     if said != name:
-        text = f"refused: {what} Say so by repeating its name with --yes-i-mean {name}"
+        text = f"refused: {what} Confirm by repeating its name with --yes-i-mean {name}"
         raise Failure(text, ExitCode.REFUSED)
     return name
 
@@ -109,7 +109,7 @@ def confirm(cli: CliContext, server: str, said: str | None, options: OperationOp
     is refused while the server sends heartbeats, has a session, or responds on one of its
     addresses.
     """
-    what = f"You swear that the power of {server} is off."
+    what = f"You confirm that the power of {server} is off."
     name = _confirmed_name(server, said, what)
     return act(cli, "fence-confirm", Ref("Server", name), options)
 

@@ -148,7 +148,7 @@ def command(
     selection = Selection(names, [one for text in selector for one in parse_selector(text)])
     if (output == "yaml" or rev) and ("Operation" in names or watch):
         raise click.UsageError(
-            f"{'--rev' if rev else '-o yaml'} is for specs, and not for watching"
+            f"{'--rev' if rev else '-o yaml'} applies only to specs, and not with --watch"
         )
     if selector and "Operation" in names:
         raise click.UsageError("operations have no labels")

@@ -118,7 +118,9 @@ def resync(
         return f"{' and '.join(view.holders)} have all data of {view.name}"
 
     if full and checksum:
-        text = "--full copies everything: --checksum has nothing to compare then; give one of them"
+        text = (
+            "--full and --checksum cannot be combined: --full copies everything without comparing"
+        )
         raise Failure(text, ExitCode.USAGE, "clusterctl mirror resync --help")
     how = "full" if full else "checksum" if checksum else "difference"
     kind, fields = OperationKind.MIRROR_RESYNC, {"how": how}
@@ -337,5 +339,5 @@ def _other_side(view: MirrorView) -> str:
     other = view.other
     if other is None or view.serving is None:
         names = ", ".join(side.server for side in view.sides)
-        raise Failure(f"say which side: --server ({names})", ExitCode.USAGE, _look(view.name))
+        raise Failure(f"choose a side with --server ({names})", ExitCode.USAGE, _look(view.name))
     return other.server

@@ -65,7 +65,7 @@ def command(cli: CliContext, target: str, yes: bool, dry_run: bool, output: str)
         say(f"  {clean(action)}")
     if pause is not None and not dry_run:
         if actions and not yes and not (sys.stdin.isatty() and click.confirm("Resume?", err=True)):
-            text = "refused: the cluster would act, so the pause goes on"
+            text = "refused: resuming would trigger actions, so the pause stays in force"
             raise Failure(text, ExitCode.REFUSED, f"{resume_command(pause)} --yes")
         _run(cli, lambda connection: end_pause(connection, pause))
         say(cli.style.mark("done", f"{target} is resumed"))

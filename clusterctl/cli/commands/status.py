@@ -98,7 +98,7 @@ def _check(cli: CliContext) -> int:
         return code
     alarms = found.alarms
     first = alarms[0] if alarms else None
-    text = f"{first.subject} {clean(first.text)}" if first else "all groups and servers are well"
+    text = f"{first.subject} {clean(first.text)}" if first else "all groups and servers are healthy"
     more = f" (and {len(alarms) - 1} more)" if len(alarms) > 1 else ""
     click.echo(f"{_CHECK[found.severity].name} - {name}: {text}{more}")
     return _CHECK[found.severity]

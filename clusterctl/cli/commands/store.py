@@ -88,7 +88,9 @@ async def _restored(
     async with connected(cli) as connection:
         life = (await read_run(connection)).store_life
         if _is_confirmed(connection, life):
-            click.echo("already confirmed; waiting for the servers in doubt", err=True)
+            click.echo(
+                "already confirmed; waiting for the servers that are not proven stopped", err=True
+            )
         else:
             store_restore.require_doubt(connection, life)
             _require_name(connection.keys.cluster, said)
@@ -109,7 +111,7 @@ async def _restored(
                 f"start its agent, or: clusterctl fence confirm {left[0]}",
             )
         if output != "json":
-            text = f"generation {generation} has begun; nothing from before runs anywhere"
+            text = f"generation {generation} has begun; nothing from before the restore still runs"
             click.echo(cli.style.plain(cli.style.mark("done", text)))
     return ExitCode.DONE
 
@@ -126,11 +128,11 @@ def _is_confirmed(connection: Connection, life: object) -> bool:
 
 def _require_name(cluster: str, said: str | None) -> None:
     """Check that the cluster's name was typed as a confirmation. Raises `Failure` (5)."""
-    what = f"This stops everything that cluster {cluster} runs, and starts it anew."
+    what = f"This stops everything that cluster {cluster} runs, and starts it again."
     if said is None and sys.stdin.isatty():
-        said = click.prompt(f"{what} Type the cluster's name to go on", err=True)
+        said = click.prompt(f"{what} Type the cluster's name to continue", err=True)
     if said != cluster:
-        text = f"refused: {what} Say so with --yes-i-mean {cluster}"
+        text = f"refused: {what} Confirm with --yes-i-mean {cluster}"
         raise Failure(text, ExitCode.REFUSED)
 
 
@@ -158,7 +160,7 @@ async def _repair(cli: CliContext, output: str, *, anyway: bool) -> ExitCode:
         if output == "json":
             click.echo(json.dumps({"repaired": False, "members": []}))
         else:
-            click.echo(cli.style.plain(cli.style.mark("ok", "the store takes writes already")))
+            click.echo(cli.style.plain(cli.style.mark("ok", "the store accepts writes already")))
         return ExitCode.DONE
     before, after = await _make_space(cli)
     if output == "json":
@@ -171,7 +173,7 @@ async def _repair(cli: CliContext, output: str, *, anyway: bool) -> ExitCode:
         click.echo(json.dumps({"repaired": True, "members": shown}))
         return ExitCode.DONE
     was, now = max(one.size for one in before), max(one.size for one in after)
-    text = f"the store takes writes again: {_mib(was)} before, {_mib(now)} now"
+    text = f"the store accepts writes again: {_mib(was)} before, {_mib(now)} now"
     click.echo(cli.style.plain(cli.style.mark("done", text)))
     return ExitCode.DONE
 

@@ -141,7 +141,9 @@ def follow(
     """
     policy = Policy(**options)
     if policy.yes and not policy.once:
-        raise click.UsageError("--yes needs --once; a running syncer takes: sync now --yes")
+        raise click.UsageError(
+            "--yes needs --once; to confirm for a running syncer: sync now --yes"
+        )
     if not policy.source:
         raise click.UsageError("--source must not be empty")
     with ExitStack() as stack:

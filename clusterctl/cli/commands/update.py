@@ -39,7 +39,7 @@ def _words(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[str
         raise click.BadParameter("it is empty; to reboot only, write --command true --reboot")
     unquoted = re.sub(r"""\\.|'[^']*'|"(?:\\.|[^"\\])*\"""", "", text.strip())
     if re.search(r"[;&|<>$`\n]", unquoted) or "=" in words[0]:
-        raise click.BadParameter(f"no shell reads it; write: sh -c {shlex.quote(text)}")
+        raise click.BadParameter(f"it is not run by a shell; write: sh -c {shlex.quote(text)}")
     return tuple(words)
 
 

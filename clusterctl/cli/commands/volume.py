@@ -85,7 +85,7 @@ def gate(
     if changed and not check and root == "/":
         _reload()
     if images and not check and root == "/":
-        click.echo(f"making {len(images)} initramfs anew, which takes a while", err=True)
+        click.echo(f"making {len(images)} initramfs images again, which takes a while", err=True)
         initramfs.update()
     _tell(devices, [*changed, *images], check=check)
     for line in _fstab(devices):
@@ -147,7 +147,7 @@ def _reload() -> None:
         check=False,
     )
     if done.returncode:
-        click.echo("udev does not run: the rule counts from the next boot on", err=True)
+        click.echo("udev is not running: the rule takes effect at the next boot", err=True)
 
 
 def _tell(devices: list[str], changed: list[str], *, check: bool) -> None:

@@ -36,7 +36,9 @@ def command(cli: CliContext, ref: str, output: str) -> ExitCode:
             )
             if wanted.kind not in EXPLAINED_KINDS:
                 kinds = ", ".join(kind.lower() for kind in EXPLAINED_KINDS)
-                raise click.UsageError(f"nothing is decided about {wanted.short} (kinds: {kinds})")
+                raise click.UsageError(
+                    f"no decisions are made about {wanted.short} (kinds: {kinds})"
+                )
             await require(connection, wanted)
             cluster = await read_cluster_state(connection, NEEDS[wanted.kind], cli.types())
             return explained(wanted, cluster, await read_events(connection))

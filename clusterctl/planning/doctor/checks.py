@@ -127,7 +127,7 @@ def _witness(context: CheckContext) -> Iterator[Check]:
     total = len(context.members)
     join = "clusterctl cluster token"
     if total < 3:
-        text = f"{total} store member(s): the first failure costs the store its majority"
+        text = f"{total} store member(s): the store loses its quorum at the first failure"
         text += "; add a third member on any machine"
         yield Check("witness", "cluster", Result.FAIL, text, join)
     elif total % 2 == 0:
@@ -152,7 +152,7 @@ def _store_size(context: CheckContext) -> Iterator[Check]:
     size = max((member.size for member in context.members), default=0)
     if not size:
         return  # some releases of etcd tell it only to the administrator
-    text = f"the store takes {size // 2**20} of {QUOTA_BYTES // 2**20} MiB"
+    text = f"the store uses {size // 2**20} of {QUOTA_BYTES // 2**20} MiB"
     if size < QUOTA_BYTES * SIZE_WARN:
         yield Check("store-size", "cluster", Result.PASS, text)
     else:
@@ -196,7 +196,11 @@ def _coordinator(context: CheckContext) -> Iterator[Check]:
     if holder is None:
         look = "systemctl status clusterctl-agent"
         yield Check(
-            "coordinator", "cluster", Result.FAIL, "no coordinator: nothing is decided now", look
+            "coordinator",
+            "cluster",
+            Result.FAIL,
+            "no coordinator: no decisions are being made",
+            look,
         )
     else:
         yield Check("coordinator", "cluster", Result.PASS, f"{holder.server} is the coordinator")
@@ -244,9 +248,9 @@ def _fencing(context: CheckContext) -> Iterator[Check]:
 def _without_fencing(context: CheckContext, name: str) -> Check:
     advice = advice_without_fence(context.specs, context.records, name)
     if not advice and context.specs.servers[name].spec.watchdog is not None:
-        text = "no fence device: its groups fail over once its watchdog must have reset it"
+        text = "no fence device: its groups fail over after its watchdog deadline has passed"
         return Check("fencing", name, Result.PASS, text)
-    text = "no fence device: if this server fails, its groups wait for a person"
+    text = "no fence device: if this server fails, its groups wait for an operator"
     text = f"{text}; {advice}" if advice else text
     return Check("fencing", name, Result.FAIL, text, "clusterctl explain server.fencing")
 
@@ -284,7 +288,7 @@ def _fence_devices(context: CheckContext) -> Iterator[Check]:
         if reason := wrong.get(name) or powerless:
             yield Check("fence-device", name, Result.FAIL, reason, explain)
         elif doubt is not None:
-            text = f"if it is found powered off, its groups wait for a person: {doubt.reason}"
+            text = f"if it is found powered off, its groups wait for an operator: {doubt.reason}"
             yield Check("fence-device", name, Result.WARN, text, doubt.next_command)
         else:
             yield Check("fence-device", name, Result.PASS, "powers off this server and no other")
@@ -298,14 +302,14 @@ def _power_supplies(context: CheckContext) -> Iterator[Check]:
         dies = dies_with_its_fencing(context.specs, context.types, name)
         if dies and (advice := advice_without_fence(context.specs, context.records, name)):
             text = (
-                "only its own BMC can prove it off, and a pulled plug silences both, so its groups "
-                f"would wait for a person; {advice}"
+                "only its own BMC can prove it off, and a power cut takes down both, so its groups "
+                f"would wait for an operator; {advice}"
             )
             explain = "clusterctl explain server.fencing"
             yield Check("fence-power", name, Result.WARN, text, explain)
         else:
             yield Check(
-                "fence-power", name, Result.PASS, "can be proven off even if its plug is pulled"
+                "fence-power", name, Result.PASS, "can be proven off even after a power cut"
             )
 
 
@@ -362,7 +366,7 @@ def _against_fsync(name: str, fsync_ms: float, limit: int) -> Check:
 
     A tenth of the timeout leaves room for a burst.
     """
-    text = f"slowest durable write {fsync_ms:g} ms; the store's election time-out is {limit} ms"
+    text = f"slowest durable write {fsync_ms:g} ms; the store's election timeout is {limit} ms"
     if fsync_ms >= limit:
         return Check("fsync", name, Result.FAIL, f"{text}: use a faster disk or profile wan")
     return Check("fsync", name, Result.WARN if fsync_ms > limit / 10 else Result.PASS, text)
@@ -427,9 +431,11 @@ def _reach(context: CheckContext, name: str) -> Check:
         if state != HEARD and peer in context.live
     )
     if lost:
-        text = f"does not hear {', '.join(lost)}: check cable, firewall (UDP) and cluster key"
+        text = f"no heartbeats from {', '.join(lost)}: check cable, firewall (UDP) and cluster key"
         return Check("ports", name, Result.FAIL, text, f"clusterctl describe server/{name}")
-    return Check("ports", name, Result.PASS, "hears every live server on every network")
+    return Check(
+        "ports", name, Result.PASS, "receives heartbeats from every live server on every network"
+    )
 
 
 def _clocks(context: CheckContext) -> Iterator[Check]:
@@ -455,7 +461,9 @@ def _clocks(context: CheckContext) -> Iterator[Check]:
 def _real_time(context: CheckContext) -> Iterator[Check]:
     for name, facts in context.facts.items():
         if facts.realtime:
-            yield Check("real-time", name, Result.PASS, "the pulse has real-time priority")
+            yield Check(
+                "real-time", name, Result.PASS, "the heartbeat daemon has real-time priority"
+            )
         else:
             text = "no real-time priority: a busy server can look dead; use profile no-realtime"
             yield Check("real-time", name, Result.WARN, text)
@@ -511,7 +519,7 @@ def _watchdogs(context: CheckContext) -> Iterator[Check]:
             text = f"armed with {armed:g} s: it does not support {wanted:g} s"
             yield Check("watchdog", name, Result.WARN, text, "clusterctl explain server.watchdog")
         elif armed:
-            text = f"armed: resets the server after {armed:g} s without feeding"
+            text = f"armed: resets the server after {armed:g} s without a keepalive"
             yield Check("watchdog", name, Result.PASS, text)
         else:
             text = f"{spec.device} is not armed: nothing resets this server if its kernel hangs"
@@ -546,7 +554,7 @@ def _boot_time(context: CheckContext) -> Iterator[Check]:
         ttl = timing.session_ttl
         text = f"boots in {facts.boot_s:.0f} s; sessions last {ttl:g} s"
         if facts.boot_s < ttl:
-            text += ": a restart that quick shows by its boot id, not by silence"
+            text += ": such a fast reboot is detected by its boot id, before the session expires"
         yield Check("boot-time", name, Result.PASS, text)
 
 
@@ -585,7 +593,9 @@ def _relations(context: CheckContext) -> Iterator[Check]:
         if left := [s for s in free if s != here and s not in taken]:
             yield Check("relations", name, Result.PASS, f"could go to {', '.join(left)}")
             continue
-        text = f"if {here} fails, no server is left that fits its groups in `with` and `apart`"
+        text = (
+            f"if {here} fails, no remaining server satisfies the group's `with` and `apart` rules"
+        )
         if taken:
             text += f": {', '.join(f'{server} runs {other}' for server, other in taken.items())}"
         yield Check("relations", name, Result.WARN, text, f"clusterctl describe group/{name}")
@@ -639,7 +649,7 @@ def _upgrade(context: CheckContext) -> Iterator[Check]:
             text = "its agent is older than 0.3.0, and keeps the old rules for holds and failovers"
             yield Check("upgrade", name, Result.WARN, text, "upgrade its agent")
         elif status is not None and status.old_pulse and status.boot_id == session.boot_id:
-            text = "its pulse is older than 0.3.0, and keeps the old rules for holds and failovers"
+            text = "its heartbeat daemon predates 0.3.0, and keeps the old hold and failover rules"
             yield Check("upgrade", name, Result.WARN, text, f"clusterctl server reboot {name}")
 
 

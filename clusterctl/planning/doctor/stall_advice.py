@@ -50,7 +50,7 @@ def findings(
     )
     usual = PROFILES[timing.profile].stall_tolerance
     if spec.stall_tolerance is None and tolerance < usual:
-        text += "; the Cluster sets its own timings, so a short stall powers a server off"
+        text += "; the Cluster sets custom timings, so a short stall gets a server fenced"
         yield Finding("stall-tolerance", "cluster", text, command(f"stallTolerance={usual:g}s"))
     else:
         yield Finding("stall-tolerance", "cluster", text)

@@ -75,7 +75,7 @@ def _problems(
         if reasons:
             yield item.problem(("spec", "agent"), reasons[0], "E0106")
             return
-        text = f"no server has described {spec.agent} in time, so its parameters were not checked"
+        text = f"no server sent metadata for {spec.agent} in time; its parameters were not checked"
         yield item.problem(("spec", "agent"), text, "W0626")
     for number, metadata in enumerate(known):
         if metadata not in known[:number]:

@@ -77,12 +77,12 @@ def _watchdogs(proposal: Proposal, facts: Mapping[str, ServerFacts]) -> Iterator
         if turns > 1 and armed >= supported:
             text = f"{device} of {name} counts down twice, so a reset can take {least:g}s"
         else:
-            text = f"{device} of {name} supports no time-out below {least:g}s and will use that"
+            text = f"{device} of {name} supports no timeout below {least:g}s and will use that"
         if timing is not None and not fits:
             # sessionTTL alone would switch the tolerance off.
             ttl = math.ceil(self_end(timing, least) / (1 - CLOCK_DRIFT))
             fields = f"sessionTTL: {ttl}s, stallTolerance: {timing.stall_tolerance:g}s"
-            text += f"; that outlasts a session, so set {fields} in spec.timing of the Cluster"
+            text += f"; that exceeds sessionTTL, so set {fields} in spec.timing of the Cluster"
         yield item.problem(("spec", "watchdog", "timeout"), text, "W0613")
 
 

@@ -59,7 +59,7 @@ def check_fences(
         if powerless := without_a_switch(specs, types, name):
             found.append(item.problem(LEVELS, powerless, "W0617", at="key"))
         elif doubt := doubt_of(specs, records, types, name, _unchanged(proposal, types, name)):
-            text = f"if {name} is found powered off, its groups wait for a person: "
+            text = f"if {name} is found powered off, its groups wait for an operator: "
             text += f"{doubt.reason}; next: {doubt.next_command}"
             found.append(item.problem(LEVELS, text, "W0616", at="key"))
     found.sort(key=lambda p: (p.file, p.line, p.column, p.path, p.code, p.message))
@@ -153,8 +153,8 @@ def without_a_switch(specs: SpecSet, types: TypeCatalogue, name: str) -> str:
     fencing = specs.servers[name].spec.fencing
     programs = [str(x.get("program") or x.get("type")) for x in fencing.levels] if fencing else []
     return (
-        f"{', '.join(programs)} cannot power off {name}, at most cut it off from something, so its "
-        "groups wait for a person; add the fence agent of its BMC, PDU, hypervisor or cloud"
+        f"{', '.join(programs)} cannot power off {name}, at most isolate it, so its "
+        "groups wait for an operator; add the fence agent of its BMC, PDU, hypervisor or cloud"
     )
 
 

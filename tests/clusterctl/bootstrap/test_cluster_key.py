@@ -29,7 +29,7 @@ def test_the_whole_exchange() -> None:
     assert old == OLD
     assert new != OLD
     for late in ([[new, old], [OLD], [new, old]], [[OLD], [new, old], [new, old]]):
-        with pytest.raises(BootstrapError, match="the present keys are not in use yet"):
+        with pytest.raises(BootstrapError, match="the current keys are not in use yet"):
             cluster_key.next_keys([new, old], told(*late))
     assert cluster_key.next_keys([new, old], told(*[[new, old]] * 3)) == [new]
     with pytest.raises(BootstrapError, match="n2, n3"):  # the next exchange waits for the last

@@ -137,6 +137,6 @@ def test_a_yes_stops_and_removes_a_group_that_left_git(lab: LabUnderTest) -> Non
     commit(conf)
     lab.output("n1", "systemctl", "start", "clusterctl-sync")
     eventually(lambda: shown("sync", "status")["state"] == "unconfirmed", "it asks", WAIT_S)
-    assert "a yes stops it first: group/web" in ctl("sync", "now", code=5)
+    assert "confirming stops them: group/web" in ctl("sync", "now", code=5)
     ctl("sync", "now", "--yes")
     assert [group["name"] for group in shown("status")["groups"]] == ["more"]

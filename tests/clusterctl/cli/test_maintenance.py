@@ -89,7 +89,7 @@ def test_ctrl_c_ends_only_the_watching(current: FakeCluster) -> None:
     running = Procedure.from_bytes(current.records(KEYS.procedure(""))[KEYS.procedure(CLUSTER)])
     current.put(KEYS.procedure(CLUSTER), running.model_copy(update={"reason": "something"}))
     result = current.run_until_interrupted("cluster", "shutdown", "--resume", lines=1)
-    assert (result.code, "goes on without this command" in result.err) == (130, True)
+    assert (result.code, "continues without this command" in result.err) == (130, True)
 
 
 def test_every_view_shows_a_pause(paused: FakeCluster) -> None:
@@ -137,4 +137,4 @@ def test_a_run_of_an_earlier_owner_is_not_shown_as_running(current: FakeCluster)
 def test_a_job_whose_ticks_a_wrong_clock_used_up_says_so(current: FakeCluster) -> None:
     job = JobRecord(resource="dump", group="web", schedule="daily", through_wall=WALL + 10**8)
     current.put(KEYS.job("dump"), job)
-    assert "to begin anew, give the job another name" in current.run("status").out
+    assert "to reset the schedule, rename the job" in current.run("status").out

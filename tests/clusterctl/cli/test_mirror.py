@@ -223,7 +223,7 @@ def test_differences_that_a_comparison_found_are_told_until_they_are_copied(
 def test_everything_and_what_differs_are_two_wishes(mirror: FakeCluster) -> None:
     result = mirror.run("mirror", "resync", "data", "--full", "--checksum")
     assert result.code == 2
-    assert "give one of them" in result.err
+    assert "cannot be combined" in result.err
 
 
 @pytest.mark.parametrize(

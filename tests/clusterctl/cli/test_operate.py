@@ -95,7 +95,7 @@ def test_no_wait_prints_the_id(cluster: FakeCluster) -> None:
 def test_nobody_answers_is_a_timeout_that_says_that_the_wish_stands(cluster: FakeCluster) -> None:
     result = cluster.online().run("move", "web", "--timeout", "50ms")
     assert result.code == 7
-    assert "it goes on" in result.err
+    assert "it continues" in result.err
     assert "clusterctl get operation/" in result.err
 
 
@@ -351,7 +351,7 @@ def test_ctrl_c_while_waiting_says_that_the_wish_stands(cluster: FakeCluster) ->
     cluster.online().interrupt_when = lambda: bool(cluster.operations())
     result = cluster.run_until_interrupted("move", "web")
     assert result.code == 130
-    assert "goes on" in result.err
+    assert "continues" in result.err
 
 
 def test_status_watches_too(cluster: FakeCluster) -> None:
@@ -371,7 +371,7 @@ def test_a_wish_for_a_blocked_group_says_at_once_that_it_waits(cluster: FakeClus
     result = cluster.run("move", "web", "--timeout", "50ms")
     assert result.code == 7
     assert "group/web is blocked" in result.err
-    assert "the operation waits until it is not" in result.err
+    assert "the operation waits until it is unblocked" in result.err
 
 
 def test_a_bare_name_is_a_group_for_start_and_stop_too(cluster: FakeCluster) -> None:

@@ -127,7 +127,7 @@ def test_status_shows_the_worst_first_with_the_next_command(cluster: FakeCluster
 
 def test_status_check_speaks_to_monitoring(cluster: FakeCluster) -> None:
     result = cluster.online().run("status", "--check")
-    assert (result.code, result.out) == (0, "OK - demo: all groups and servers are well\n")
+    assert (result.code, result.out) == (0, "OK - demo: all groups and servers are healthy\n")
     cluster.remove(KEYS.session("n3"))
     assert cluster.run("status", "--check").code == 1
     cluster.remove(KEYS.session("n1"))
@@ -152,7 +152,7 @@ def test_a_failing_self_test_and_a_silent_network_are_shown(cluster: FakeCluster
     cluster.put(KEYS.server_status("n2"), report)
     out = cluster.run("status").out
     assert "its fence device fails self-tests from n2" in out
-    assert "does not hear n1 on private" in out
+    assert "receives no heartbeats from n1 on private" in out
     rows = cluster.run("fence", "status").out
     assert "✖ /no/file, 0s ago" in rows
 

@@ -72,7 +72,7 @@ def test_why_of_what_is_not_there_or_not_decided(cluster: FakeCluster) -> None:
     assert cluster.run("why", "group/wep").code == 2
     result = cluster.run("why", "cluster/demo")
     assert result.code == 2
-    assert "nothing is decided about cluster/demo" in result.err
+    assert "no decisions are made about cluster/demo" in result.err
 
 
 def test_the_timeline_has_only_the_restarts_that_led_to_the_decision() -> None:

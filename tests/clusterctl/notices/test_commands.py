@@ -59,7 +59,7 @@ def test_the_yaml_of_the_pages_applies_and_its_trouble_is_shown(cluster: FakeClu
     cluster.online().put(KEYS.delivery("ops"), Delivery(failures=1, error="n1: no", waiting=4))
     cluster.put(KEYS.listener_status("n2", "machines"), ListenerStatus(error="in use"))
     status = cluster.run("status").out
-    assert "cannot send from n1: no; events that wait: 4" in status
+    assert "cannot send from n1: no; queued events: 4" in status
     assert "n2 cannot listen: in use" in status
     assert re.search(r"ops +mail +.*failed +0 +4", cluster.run("get", "notifiers").out)
     assert "in use" in cluster.run("describe", "listener/machines").out

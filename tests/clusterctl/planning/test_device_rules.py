@@ -190,7 +190,7 @@ spec:
     code, said = applied(told, server)
     assert code == 0
     assert "data.yaml:6:23  warning: spec.watchdog.timeout: /dev/watchdog of n1" in said
-    assert "supports no time-out below 9s" in said
+    assert "supports no timeout below 9s" in said
     assert "set sessionTTL: 25s, stallTolerance: 4s" in said, "what has to change with it"
     told.put(KEYS.server_facts("n1"), ServerFacts(server="n1", boot_id="b", watchdog_turns=2))
     said = applied(told, server.replace("1s", "2s"))[1]

@@ -115,7 +115,7 @@ def test_a_pill_for_another_server_is_refused(real: FakeCluster) -> None:
 def test_what_cannot_tell_whose_power_it_switches_is_a_warning(real: FakeCluster) -> None:
     status, errors = apply(real, server("n1", PDU.format("7")))
     assert (status, "servers.yaml:7:" in errors) == (0, True)
-    assert "if n1 is found powered off, its groups wait for a person" in errors
+    assert "if n1 is found powered off, its groups wait for an operator" in errors
     assert "fence_apc cannot tell which server it powers off" in errors
     assert apply(real, server("n1", PDU.format("7"), BMC.format(11))) == (0, "")
 

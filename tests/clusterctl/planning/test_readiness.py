@@ -52,7 +52,7 @@ def test_old_reports_are_not_believed(reported: FakeCluster) -> None:
     [
         (Lack(code="user", name="app"), "user app is missing there (n1 has it)"),
         (Lack(code="port", name="127.0.0.1:80"), "another program listens on 127.0.0.1:80 there"),
-        (Lack(code="subnet", name="10.9.9.9"), "no interface there has a subnet that holds"),
+        (Lack(code="subnet", name="10.9.9.9"), "no interface there has a subnet that contains"),
         (Lack(code="other", name="app", detail="no answer"), "app: no answer"),
         (Lack(code="of-tomorrow", name="x"), "of-tomorrow x is missing there (n1 has it)"),
     ],

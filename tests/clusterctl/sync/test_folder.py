@@ -42,7 +42,7 @@ def test_what_runs_is_removed_only_with_a_yes_and_once_it_has_stopped(site: Site
     site.cluster.online()
     assert site.sync().code == 0
     site.save("cluster.yaml", "---\n".join(SPECS.split("---\n")[:4]))
-    assert "a yes stops it first: group/web" in site.sync("--max-removal", "100").out
+    assert "confirming stops them: group/web" in site.sync("--max-removal", "100").out
     assert site.cluster.operations() == []
     site.cluster.answers["stop"] = (True, "but it has started again")
     assert (site.sync("--yes").code, site.last.objects) == (5, 9)
@@ -91,7 +91,7 @@ def test_files_that_are_valid_but_cut_short_are_not_applied(site: Site) -> None:
     site.sync()
     for cut in (whole[:-3], "", group("shop").removesuffix("    - for-100s\n")):
         site.save("shop.yaml", cut)
-        assert "saved in part" in site.sync("--max-removal", "100").out
+        assert "may be truncated" in site.sync("--max-removal", "100").out
     with (site.folder / "shop.yaml").open("w") as file:
         file.write(group("shop"))
         file.flush()

@@ -80,7 +80,7 @@ def test_an_owner_that_was_rebooted_does_not_show_the_old_boots_report() -> None
     again = LIVES.model_copy(update={"boot_id": "boot-2"})
     view = group_view("web", records(sessions={"n1": again}))
     assert view.phase is Phase.RECOVERING
-    assert "has started again" in view.reasons[0]
+    assert "has rebooted" in view.reasons[0]
 
 
 def test_a_session_alone_does_not_keep_an_old_report_green() -> None:

@@ -151,7 +151,7 @@ async def explain_object(visit: Visit, kind: str, name: str) -> Explanation:
     view, ref = await visit.view(), Ref(parse_kind(kind), name)
     require_object(view.cluster, ref)
     if ref.kind not in EXPLAINED_KINDS:
-        raise NotFound(f"nothing is decided about {ref.short}")
+        raise NotFound(f"no decisions are made about {ref.short}")
     return Explanation(**explained(ref, view.cluster, list(view.events)).to_json() | seen(view))
 
 
