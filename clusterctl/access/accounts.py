@@ -220,7 +220,7 @@ class Accounts:
         account = await self._account(new, Method.TOKEN, expires)
         record = StoredAccount(account=account, secret_hash=digest(token))
         await vault.sweep(vault.key("tokens"))
-        # A short life must not depend on clocks. A long one must survive a restored backup.
+        # A short lifetime must not depend on clocks; a long one must survive a restore from backup.
         if new.seconds <= DAY_S:
             key = vault.key("tokens", new.name)
             await self._add("token", account, await vault.leased(key, record, new.seconds))
@@ -253,7 +253,8 @@ class Accounts:
                 raise Failure(f"user {name} was changed meanwhile", ExitCode.CONFLICT, "try again")
             return old.model_copy(update=update)
 
-        # Even a viewer may change their own password, and must not push changes out with that.
+        # Even viewers may change their own password, which must not evict other changes from the
+        # audit.
         kind: Kind = "change" if self._auditor.caller.may(Role.ADMIN) else "login"
         along.append(await self._auditor.entry("change", f"user/{name}", detail, kind))
         await self._vault.change(self._vault.key("users", name), StoredAccount, changed, along)

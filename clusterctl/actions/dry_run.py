@@ -19,7 +19,7 @@ def forecast(subject: Subject, operation: Operation) -> ActionPlan:
         after = model.after(Faults())
         anyway = later = untouched.running()
         if not operation.target.startswith("server/"):
-            # Retries and failbacks of other groups may have come due while the operation ran.
+            # Retries and failbacks of other groups may have become due while the operation ran.
             later = untouched.after(Faults(), timed=False, until=after.now).running()
     except Failure as error:
         return ActionPlan(notes=(f"the effects are unknown: {error.message}",), is_known=False)

@@ -102,7 +102,7 @@ def make_authority(cluster: str, identity: str | None = None) -> Authority:
     parts = [x509.NameAttribute(NameOID.COMMON_NAME, f"{cluster} cluster CA")]
     if identity is not None:
         parts.append(x509.NameAttribute(NameOID.SERIAL_NUMBER, identity))
-        # TLS libraries find an issuer by its name, so two trusted CAs must not share one.
+        # TLS libraries look up an issuer by name, so two trusted CAs must have different names.
         parts.append(x509.NameAttribute(NameOID.ORGANIZATIONAL_UNIT_NAME, secrets.token_hex(8)))
     name = x509.Name(parts)
     now = datetime.now(UTC)

@@ -69,7 +69,7 @@ def write_first_server(layout: Layout, facts: Facts, server: str, given: Sequenc
     endpoints = (etcd_member.client_url(first, facts),)
     if not layout.agent_config.exists():
         write_access(layout, facts.cluster, server, endpoints)
-    # last: its presence says that the files above are complete
+    # Written last: its presence shows that the files above are complete.
     write_file(layout.cluster_facts, facts.to_text())
     return identity
 

@@ -161,7 +161,7 @@ def _write(layout: Layout, ca: bytes, identity: Identity, answer: Mapping[str, A
                 layout, facts, identity.server, identity.addresses, initial
             )
             write_file(layout.etcd_config, text)
-    # last: the supervisor starts the agent when this appears
+    # Written last: the supervisor starts the agent when this file appears.
     write_access(layout, facts.cluster, identity.server, endpoints, admin=admin)
 
 

@@ -115,7 +115,8 @@ def _start_with_flags(program: str, path: str) -> None:
         return
     command = [program, *flags(config)]
     version(command)
-    # Beside a file etcd ignores its variables. Beside flags it obeys them, or refuses to start.
+    # With a config file, etcd ignores its environment variables. With flags, it obeys them or
+    # refuses to start.
     environment = {
         name: value
         for name, value in os.environ.items()

@@ -92,7 +92,7 @@ async def reset_files_key(connection: Connection, *, confirmed: bool) -> list[st
     """
     store, keys, own = connection.store, connection.keys, own_files_keys(connection)
     cluster = await read_cluster_state(connection)
-    # This also shows that no server is away, which might have the key.
+    # This also proves that no server is unreachable; such a server might have the key.
     common = _common_key(own, [ref.name for ref in cluster.refs("Server")], cluster.records)
     reports = cluster.records.server_status.values()
     known = {"", *map(id_of, own), *(one for report in reports for one in report.files_keys)}

@@ -253,7 +253,8 @@ def make_room(todo: Plan) -> None:
     layout = todo.layout
     require_free((*todo.identity.addresses, etcd_member.LOOPBACK), todo.facts.ports)
     authority = certificates.stored_authority(layout)
-    # First: with it, etcd would begin an empty store that has the identity of the old one.
+    # Do this first: with the old configuration, etcd would start an empty store with the old
+    # store's identity.
     if layout.etcd_config.exists():
         layout.etcd_config.replace(_former_config(layout))
     write_file(todo.marker, json.dumps({"backup": todo.digest}) + "\n")

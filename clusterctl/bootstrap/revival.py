@@ -106,13 +106,13 @@ def _revive_one(
         control = SyncControl.from_bytes(value)
         if control.suspended(wall) or control.overridden(wall):
             found.in_force.append(name)
-        # A yes is good for one try, and that may have been made since.
+        # A confirmation covers one attempt, which may have been made since the backup.
         value = control.model_copy(update={"confirmed": "", "confirmed_by": ""}).to_bytes()
     found.values[key] = value
 
 
 def _pause(pause: Pause, saved_wall: float, wall: float) -> Pause | None:
-    # Without an end, the coordinator would let its whole duration begin again.
+    # Without an end time, the coordinator would restart the whole duration.
     until = pause.until_wall or saved_wall + pause.for_s
     if pause.resumed_by or until <= wall:
         return None

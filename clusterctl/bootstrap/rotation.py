@@ -114,7 +114,8 @@ class Rotation:
         certificates.stored_authority(self._layout)  # only then can the others fetch from here
         async with upkeep.locked(self._layout):
             keys = cluster_key.next_keys(cluster_key.read_keys(self._layout), view.heartbeat_keys())
-            # The plan first: a key that nobody has is harmless, and the next attempt replaces it.
+            # Write the plan first: a key that nobody has is harmless, and the next attempt replaces
+            # it.
             await self._write(view, heartbeats=tuple(cluster_key.names(keys)))
             cluster_key.write_keys(self._layout, keys)
         return keys

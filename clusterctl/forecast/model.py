@@ -71,7 +71,8 @@ class Model:
         self._proof_at = dict.fromkeys(self._sessions, 0.0)
         self._known = dict.fromkeys(self._sessions, self.store.tables)
         promised = subject.records.promises if subject.records else None
-        # Files cannot tell a virtual watchdog, and a cluster does only by its promises.
+        # Spec files do not show whether a watchdog is virtual; a live cluster shows it only in its
+        # promises.
         self._hardware = {
             name: promised is None or (name in promised and promised[name].hardware)
             for name in self._sessions

@@ -70,7 +70,7 @@ def _answer(answers: TextIO, otherwise: str) -> str:
 def _stage(lab: plan.Plan, node: plan.Node, from_board: int, to_board: int) -> None:
     """Boot the server and exit with how it ended. Runs in a child of the board; never returns."""
     try:
-        # the server must hold nothing of the world outside
+        # The server must not keep any handle from the host.
         low, high = sorted((from_board, to_board))
         os.closerange(3, low)
         os.closerange(low + 1, high)

@@ -65,7 +65,7 @@ def forget_machine(root: Path) -> None:
         (root / name).unlink(missing_ok=True)
     for name in ("etc/clusterctl", "var/lib/clusterctl", "var/log/clusterctl", "var/log/journal"):
         shutil.rmtree(root / name, ignore_errors=True)
-    # with an id of its own it is no first boot, which would enable everything
+    # With its own machine id, this is not a first boot, which would enable all units.
     (root / "etc/machine-id").write_text(f"{uuid.uuid4().hex}\n")
     (root / "var/log/journal").mkdir(parents=True)
     default = root / "etc/systemd/system/default.target"

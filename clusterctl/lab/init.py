@@ -27,7 +27,7 @@ BACKOFF_LAST_S = 5.0
 STABLE_S = 10.0
 STAY_AWAY = 75  # as RestartPreventExitStatus= of the agent's unit
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-# PID 1 acts on the first and must not end by the others
+# PID 1 handles the first signal, and must not be terminated by the others.
 CHANGED_SIGNALS = (signal.SIGCHLD, signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 DISABLED = Path("/etc/clusterctl/disabled")
 WATCHDOG = "/run/watchdog"

@@ -31,7 +31,7 @@ class Ending(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Power:
-    """Holds DIRECTORY/servers/NAME/power.json.
+    """The power state of a server, as stored in DIRECTORY/servers/NAME/power.json.
 
     `init` is the host's pid of the server's PID 1, `start` its start time. Both are 0 if the server
     never ran.
@@ -82,7 +82,7 @@ def write(directory: Path, power: Power) -> None:
 
 @contextlib.contextmanager
 def locked(directory: Path) -> Iterator[None]:
-    """Let one change of a server's power happen at a time."""
+    """Hold the lock that serialises changes of a server's power state."""
     descriptor = os.open(directory / "power.lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX)

@@ -86,7 +86,7 @@ def _fifo(lab: plan.Plan, node: plan.Node, name: str) -> int:
 
 
 def _press(lab: plan.Plan, node: plan.Node, lamp: int, words: Sequence[str]) -> None:
-    """Do one press in a child, and light the lamp with its id."""
+    """Perform one power action in a child process, and signal its completion by its id."""
     if not words or os.fork():
         return
     result = "failed"

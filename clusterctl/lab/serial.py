@@ -32,7 +32,7 @@ class SerialLine:
         self._open: list[int] = []
 
     def join(self) -> None:
-        """Make both ends, and pass on what comes from now on. Raise `OSError`."""
+        """Create both ends, and forward data between them from now on. Raises `OSError`."""
         ends = [self._end(server) for server in self._servers]
         loop = asyncio.get_running_loop()
         for here, there in ((ends[0], ends[1]), (ends[1], ends[0])):

@@ -30,7 +30,7 @@ def lab_status(lab: plan.Plan) -> dict[str, Any]:
 
 
 def _limits(cut: faults.Cut) -> dict[str, Any]:
-    """Return what limits a cut that is not a whole one."""
+    """Return the restrictions of a partial cut."""
     limits: dict[str, Any] = {}
     if cut.traffic != "all":
         limits["only"] = cut.traffic

@@ -49,7 +49,7 @@ def _start_board(lab: plan.Plan, node: plan.Node) -> None:
 
 
 def press(lab: plan.Plan, node: plan.Node, words: Sequence[str]) -> None:
-    """Do what a BMC simulator sets: pairs of parameter and value. Raise `LabError` or `OSError`."""
+    """Apply the (parameter, value) pairs from a BMC simulator. Raises `LabError` or `OSError`."""
     for parameter, value in zip(words[::2], words[1::2], strict=False):
         match parameter, value:
             case "power", "1":

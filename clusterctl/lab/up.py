@@ -42,7 +42,7 @@ Report = Callable[[str], None]
 
 
 def require_programs(tools: tuple[str, ...], *, systemd: bool = False) -> tuple[str, ...]:
-    """Return the folders of what a lab needs that are not on the PATH of its servers.
+    """Return the folders of required programs that are not on the lab servers' PATH.
 
     Raise `LabError` naming the packages of programs that are missing.
     """
@@ -184,7 +184,7 @@ def _start_root(lab: plan.Plan) -> None:
 
 
 def install(lab: plan.Plan, report: Report) -> None:
-    """Type on each server what a person would type, at the same time where that is possible."""
+    """Run an operator's installation commands on each server, in parallel where possible."""
     first, *others = lab.servers
     program = [lab.python, "-m", "clusterctl.app", "cluster"]
     private, public = lab.cidr("private"), lab.cidr("public")
@@ -226,7 +226,7 @@ def _hold_agents(lab: plan.Plan, *, hold: bool) -> None:
 def _together(
     lab: plan.Plan, what: str, jobs: Sequence[tuple[plan.Node, list[str], str]]
 ) -> list[str]:
-    """Run (server, command, input) side by side. Return their outputs, or raise `LabError`."""
+    """Run (server, command, input) in parallel. Return their outputs, or raise `LabError`."""
     started = [inside.start_on(lab, node, argv) for node, argv, _ in jobs]
     for process, (_, _, text) in zip(started, jobs, strict=True):
         if process.stdin is not None:

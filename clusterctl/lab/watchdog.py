@@ -17,7 +17,7 @@ from clusterctl.lab import power
 
 SOCKET = "watchdog"
 LATE_S = 0.2
-"""What was fed before the time was over may still wait to be read by a busy machine."""
+"""Grace period for a keepalive that was sent in time, but that a busy machine has not read yet."""
 
 log = logging.getLogger("lab")
 

@@ -23,7 +23,8 @@ MAX_STEPS = 20_000
 FIELD = re.compile(r"\{(\d+)(?::(text|raw))?\}")
 
 _CACHED_LINES = 2048
-# Characters of a template's own: with few it matches by chance, with many it does not.
+# Thresholds on a template's literal characters: with few it may match by chance, with many it does
+# not.
 _VAGUE, _DISTINCTIVE = 7, 16
 
 _WORD = re.compile(r"[A-Za-z]{2,}")

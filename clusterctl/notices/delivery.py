@@ -59,7 +59,8 @@ def digest(waiting: Iterable[Waiting], before: Mapping[str, float], spec: Notifi
         if one.notified:
             continue
         if is_news or (resolves and (spec.resolved or one.selected)):
-            # To the end, so that of something that flaps the last line says how it is now.
+            # Move it to the end, so that the last line shows the current state of something that
+            # flaps.
             count = items.pop(mark).count if mark in items else 0
             items[mark] = replace(item, count=count + 1, resolves=resolves)
         elif one.selected and mark in items:

@@ -86,7 +86,7 @@ def fingerprint(item: Item) -> str:
     details = repr([server_of(item.event), *map(item.event.fields.get, distinct)])
     details += str(item.event.fields.get("certificate", ""))
     if item.event.name == "monitor_warned":
-        # A monitor says each warning once, so one that is held back here would never be heard.
+        # A monitor emits each warning once, so one that is suppressed here would never be sent.
         details += re.sub(r"\d+", "", str(item.event.fields.get("reason")))
     return f"{scope_of(item)} {item.event.name} {hashlib.sha256(details.encode()).hexdigest()[:8]}"
 

@@ -21,7 +21,7 @@ def forecast(proposal: Proposal, records: StoredRecords, wall: float) -> tuple[I
     old, new = specs_of(proposal.old, 0), specs_of(proposal.new, 0)
     if old is None or new is None or not proposal.changes:
         return ()
-    # A pause only puts the effects off, and it may end by itself.
+    # A pause only delays the effects, and it may end automatically.
     effects = preview(replace(records, pauses={}), old, new, wall)
     return tuple(
         replace(one, kind=ImpactKind.LATER, text=f"after the pause, {one.text}")

@@ -72,7 +72,7 @@ def _estimate(effect: Impact, plan: Plan, durations: _Durations) -> Estimate | N
         return None
 
     def total(typical: Callable[[Sequence[float]], float]) -> float:
-        # The resources of one step start, and stop, side by side.
+        # The resources of one step start and stop in parallel.
         return sum(
             max((typical(durations[event, name] or [0.0]) for name in step), default=0.0)
             for step in steps

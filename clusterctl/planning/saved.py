@@ -64,7 +64,7 @@ def save_plan(plan: Plan, cluster: str, path: Path) -> None:
         files={str(ref): dict(item.files) for ref, item in given.items() if item.files},
     )
     text = saved.model_copy(update={"checksum": saved.digest()}).model_dump_json(indent=2)
-    # Without the name of the API, a plan that is saved beside the specs is not taken for one.
+    # Escape the API's name, so that a plan saved beside the specs is not mistaken for a spec.
     text = text.replace("clusterctl/v", "clusterctl\\u002fv")
     save_file(path, text + "\n", SavedPlan)
 

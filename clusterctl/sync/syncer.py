@@ -128,7 +128,7 @@ class SyncLoop:
         return await on_newest(self._step)
 
     async def _step(self) -> SyncStatus | None:
-        # Records first: files that were read before a request was made do not answer it.
+        # Read the records first: files that were read before a request was made do not answer it.
         before = await read_sync(self._connection)
         if self._id not in before.records.syncers:
             self._lease = (await self._store.grant(LEASE_S)).lease
@@ -278,7 +278,7 @@ class SyncLoop:
             state, next_command = SyncState.SUSPENDED, "clusterctl sync resume"
         update = {"state": state, "problems": tuple(problems), "next_command": next_command}
         status, old = status.model_copy(update=update), seen.records.sync_status
-        # A yes is good for one try. Otherwise a stop that failed would be asked for without end.
+        # A confirmation covers one attempt. Otherwise a failed stop would be retried forever.
         spent = state is SyncState.REFUSED and seen.control.confirmed
         used_up = [put(self._keys.sync_control, seen.control, confirmed="")] if spent else []
         if write := self._write(seen, status, *used_up):

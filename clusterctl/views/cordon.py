@@ -17,7 +17,7 @@ def cordon_words(server: str, records: StoredRecords) -> str:
     elif session is not None and session.boot_id != cordon.boot_id:
         return ""  # it was for that boot, and the server has started again since
     elif cordon.requester is Requester.FINAL_ACTION:
-        # An agent that somebody has started again is of the same boot, and gets none either.
+        # A restarted agent belongs to the same boot, so it gets no groups either.
         word = "was evacuated and takes no groups until its next boot"
     elif session is None:
         word = "is shut down"

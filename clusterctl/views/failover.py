@@ -98,7 +98,7 @@ def failover_of(grant: EventRecord, events: Sequence[EventRecord]) -> Failover:
     group, source, target = (str(grant.fields[k]) for k in ("group", "previous_owner", "server"))
     owned = Ownership(group=group, epoch=1, owner=target, previous_owner=source)
     own = whole = _between_other_grants(grant, events)
-    # A suspicion that had passed before the decision did not lead to it.
+    # A suspicion that had ended before the decision did not cause it.
     heard = (e for e in own if e.name == "server_heard" and e.fields.get("server") == source)
     cleared = max((e.at_wall for e in heard if e.at_wall < grant.at_wall), default=0.0)
     own = [e for e in own if e.name not in _SUSPICIONS or e.at_wall > cleared]

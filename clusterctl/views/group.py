@@ -311,7 +311,7 @@ def _what_to_do(
     waiting = fencing or bool(records.pending_operations(*targets))
     if verdict is not None and verdict.next_command:
         final = phase is verdict.phase and phase in (Phase.BLOCKED, Phase.FAILED, Phase.OFFLINE)
-        # What is tried again by itself needs nobody, although somebody may hasten it.
+        # An automatic retry needs no operator, although one can speed it up.
         by_itself = verdict.next_try_wall > 0
         return final and not verdict.is_hint and not waiting and not by_itself, verdict.next_command
     if phase is Phase.OFFLINE and ownership is not None and ownership.wanted is Wanted.OFFLINE:

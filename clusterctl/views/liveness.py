@@ -40,7 +40,7 @@ def doubt(server: str, records: StoredRecords) -> str:
         return "is proven off; its session has not expired yet"
     heard, deaf = ears(server, records)
     if heard:
-        # A challenge stays in the store when it is over: what is heard since then counts.
+        # A challenge stays in the store after it has ended, so later heartbeats take precedence.
         return ""
     challenge = records.challenges.get(server)
     if challenge is None:

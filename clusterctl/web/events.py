@@ -28,7 +28,8 @@ POSTS_A_MINUTE = 60
 class EventsEndpoint:
     def __init__(self, link: AgentLink, connection: Connection) -> None:
         self._link, self._connection = link, connection
-        # Messages and failures count apart, so that a chatty script cannot hold back a failure.
+        # Messages and failures have separate rate limits, so that a chatty script cannot block a
+        # failure.
         self._posted_at = {kind: deque[float](maxlen=POSTS_A_MINUTE) for kind in (False, True)}
         self._refused_at = float("-inf")
 

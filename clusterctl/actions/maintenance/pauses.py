@@ -205,7 +205,7 @@ async def end_pause(connection: Connection, seen: Pause) -> None:
     key = connection.keys.pause(name)
     asked = await change(connection, key, Pause, ended)
     await until(connection, lambda now: name not in now.records.pauses, ENDS_WITHIN_S)
-    # The coordinator ends it with an event. If there is none, or too old a one, this does.
+    # The coordinator ends the pause and emits an event. If it is missing or too old, this does.
     left = await connection.store.get(key)
     if left is not None and left.value == asked.to_bytes():
         await connection.store.commit(

@@ -127,7 +127,7 @@ def restore(
 
     todo, count = asyncio.run(_restore(file, server, addresses, without, wait_s, output))
     name, created = todo.identity.server, todo.backup.manifest.created
-    # Always: the record of a later departure was lost with the store.
+    # Always warn: the record of a server that left after the backup was lost with the store.
     rotate = rotate_command(todo.backup.manifest.cluster)
     data = {"server": name, "keys": count, "endpoint": todo.endpoint, "next": NEXT}
     data |= {"omitted": todo.backup.omitted, "ifServersLeft": rotate, **revival_json(todo.revival)}

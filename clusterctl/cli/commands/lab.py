@@ -159,7 +159,7 @@ def lab_up(
     except BaseException:  # Ctrl-C as well, which is how it usually ends
         for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
             signal.signal(number, signal.SIG_IGN)  # a second one must not leave half of it
-        # a half-built lab is of no use to anybody; its logs are what says why
+        # A half-built lab is useless; keep only its logs, which show the cause.
         down.take_down(lab, up.INDEX_DIRECTORY, keep_files=not built)
         raise
 

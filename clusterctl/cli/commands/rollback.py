@@ -28,7 +28,8 @@ def command(cli: CliContext, to: int | None, stop: bool, options: ApplyOptions) 
     async def planner(connection: Connection) -> Plan:
         nonlocal current
         if to is None and current is None:
-            # Fixed at the first look: a change that arrives meanwhile is not the one to undo.
+            # Fix the target at the first read: a change that arrives meanwhile is not the one to
+            # undo.
             head = await connection.repository.head()
             current = head.revision if head else 0
         target = to or (current or 0) - 1

@@ -25,7 +25,7 @@ from reconciler.decide.records.logs import LogBatch, LogQuery
 from reconciler.ports.store import StoreError
 
 REFRESH_S = 1.0
-# The other screen, no cursor, and long lines cut off; and all of that back.
+# Switch to the alternate screen, hide the cursor and disable wrapping; then undo all that.
 _ENTER, _LEAVE = "\x1b[?1049h\x1b[?25l\x1b[?7l", "\x1b[?7h\x1b[?25h\x1b[?1049l"
 
 

@@ -93,7 +93,7 @@ class Rehearsal:
         cli = CliContext(Choice(context=str(lab.directory / "context.yaml")))
         async with connected(cli) as connection, client:
             self._say("starting stand-ins of the groups")
-            # Past the checks of `apply`, which would refuse addresses outside the lab's networks.
+            # Bypass the checks of `apply`, which would refuse addresses outside the lab's networks.
             await connection.repository.apply(
                 self._stand_ins.texts(lab),
                 source="cli",
@@ -219,7 +219,7 @@ def states_left_out(subject: Subject) -> Iterator[str]:
 
 @contextmanager
 def _lab(servers: int, profile: str) -> Iterator[plan.Plan]:
-    # The commands that install the lab must not inherit the way to the real cluster.
+    # The commands that install the lab must not inherit the real cluster's connection settings.
     for name in ("CLUSTERCTL_ENDPOINTS", "CLUSTERCTL_CLUSTER", "CLUSTERCTL_CONTEXT"):
         os.environ.pop(name, None)
     handlers = {number: signal.getsignal(number) for number in _ENDINGS}

@@ -18,7 +18,7 @@ def refuse_removals(change: Change) -> None:
         can_stop = stops and not change.stop and change.entrance is not Entrance.DELETE
         hint = "\nwith --stop, what runs is stopped first" if can_stop else ""
         raise Failure(refusal.message + hint, refusal.code, refusal.next_command) from None
-    # If a pause would refuse one of the stops, the others would be for nothing.
+    # If a pause would refuse one of the stops, the other stops would be pointless.
     for ref in stops:
         group = ref.name if ref.kind == "Group" else proposal.old.resources[ref.name].spec.group
         if pause := pause_for(records, f"group/{group}"):

@@ -139,7 +139,7 @@ async def _as_planned(visit: Visit, call: Call, agreed: str) -> Action:
     if agreed not in ("", plan.digest):
         why = next(iter(_under_way(action, cluster)), "the cluster has changed")
         raise Failure(f"the plan is stale: {why}; nothing was done", ExitCode.CONFLICT)
-    # Without effects, nothing says that other people's groups are left alone.
+    # Without known effects, there is no guarantee that other users' groups are unaffected.
     if visit.caller.groups and plan.refusal:
         raise Failure(f"refused: {plan.refusal}", ExitCode.REFUSED, plan.next)
     if not plan.is_known:
@@ -172,7 +172,7 @@ async def _perform(visit: Visit, call: Call, attempt: Attempt) -> str:
     check(call)  # a refusal leaves the idempotency key unused
     if verb.writes is None:
         await attempt.begin()
-        # A device may obey and not answer.
+        # A device may execute the command without responding.
         await visit.audit(f"{action.verb}-attempt", action.target)
         now = replace(call.cluster, records=await read_run(call.connection))
         return await perform(replace(call, cluster=now))

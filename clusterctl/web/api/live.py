@@ -162,7 +162,7 @@ class _Follower:
         if not self._has_listed:
             listing = await store.list_unconfirmed(keys.root, start=keys.events)
             self._take(WatchBatch(listing.revision, tuple((i.key, i) for i in listing.items)))
-            # Nobody saw the quorum go, but it was there for the last event.
+            # The time of the quorum loss is unknown, but there was a quorum at the last event.
             since = min(since, max((e.at_wall for _, e in self._events.values()), default=since))
         self._update(stale_since=since, stale_reason=reason.split("; last error")[0])
 

@@ -117,7 +117,7 @@ async def once(
         except _Overtaken:
             continue
         except (Failure, Conflict):
-            # What stands in the way may be the work of this request's twin.
+            # The obstacle may be the result of a duplicate of this request.
             if (
                 attempt.revision
                 or attempt.has_begun

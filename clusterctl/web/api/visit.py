@@ -168,7 +168,7 @@ class Visit:
             raise NotLoggedIn("log in, or send a token", "clusterctl token create NAME")
 
     async def check_password(self, name: str, password: str) -> Session:
-        # Strangers who guess must not keep somebody who is logged in from fencing.
+        # Failed guesses by strangers must not keep a logged-in user from fencing.
         passwords = self.site.confirmations if self.cookie else self.site.passwords
         try:
             return await passwords.check(

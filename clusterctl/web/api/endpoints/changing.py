@@ -115,7 +115,7 @@ async def _plan(visit: Visit, body: Specs) -> Plan:
         return body.files[path].encode()
 
     visit.require(Role.EDITOR, ANY_GROUP)
-    # An empty text is an error, or pruning would take it for the wish to remove everything.
+    # An empty text is an error; otherwise pruning would remove everything.
     only_removes = body.remove and not (body.yaml or body.prune)
     sources = [] if only_removes else [Source("yaml", body.yaml.encode(), read)]
     given = await asyncio.to_thread(load, sources, visit.types)

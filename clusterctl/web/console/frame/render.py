@@ -53,7 +53,7 @@ def render(request: Request, template: str, /, status: int = 200, **values: Any)
         shared = {"visit": visit, "csrf": visit.csrf, "frame": _frame(request, visit)}
         html = environment().get_template(template).render(shared | values)
     body = html.encode(errors="replace")
-    # The length of a packed page that repeats its request would betray the tokens in it.
+    # The length of a compressed page that echoes its request would leak the tokens in it.
     repeats_nothing = request.scope["path"] == "/" and not request.scope["query_string"]
     if repeats_nothing and "gzip" in request.headers.get("accept-encoding", ""):
         return HTMLResponse(gzip.compress(body, 5), status, {"Content-Encoding": "gzip"})

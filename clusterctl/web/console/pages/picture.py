@@ -44,7 +44,7 @@ class Picture:
 
 def picture_of(now: Moment, groups: Sequence[GroupView]) -> Picture:
     servers = now.health.servers
-    # What a server in doubt reported last is not what it hears now.
+    # The last report of a suspect server does not show what it hears now.
     reports = {one.name: one.heartbeats or {} for one in servers if one.state == ONLINE}
     paths = {path for peers in reports.values() for heard in peers.values() for path in heard}
 

@@ -20,7 +20,7 @@ from clusterctl.web.console.frame.moment import Moment
 from clusterctl.web.console.frame.render import render
 from reconciler.decide.effective_specs import specs_of
 
-REPLY_TIMEOUT_S = 20.0
+SIMULATION_TIMEOUT_S = 20.0
 _FAULTS = ("kill", "cut", "no_fence")
 # One at a time, and not in the threads of plans and logins: viewers must not hold up operators.
 _WORKER = ThreadPoolExecutor(1, "simulator")
@@ -47,9 +47,9 @@ async def _show(request: Request) -> Response:
     faults = parse_faults(specs, **chosen)
     work = _WORKER.submit(_simulate, subject, faults, allowance_of(visit, "simulator"))
     try:
-        outcome = await asyncio.wait_for(asyncio.wrap_future(work), REPLY_TIMEOUT_S)
+        outcome = await asyncio.wait_for(asyncio.wrap_future(work), SIMULATION_TIMEOUT_S)
     except TimeoutError:
-        text = f"the simulation has not ended within {REPLY_TIMEOUT_S:g} s"
+        text = f"the simulation has not ended within {SIMULATION_TIMEOUT_S:g} s"
         raise Failure(text, ExitCode.TIMEOUT, "clusterctl simulate") from None
     cluster = specs.cluster.spec
     paths = [one.name for one in cluster.networks] + [one.name for one in cluster.heartbeat_paths]

@@ -24,7 +24,7 @@ def suggestions(specs: SpecSet, group: str, types: TypeCatalogue) -> dict[str, d
     for resource in specs.resources_of(group):
         name = resource.metadata.name
         if f"resource/{name}" not in watched and (probe := next(_probes(resource, types), None)):
-            # A restart in place does not mend a disk.
+            # A restart in place does not fix a disk.
             recovery = {"restarts": 0 if probe["type"] == "disk" else 1, "failovers": 1}
             spec = {**probe, "target": f"resource/{name}", "interval": "10s", "recovery": recovery}
             found[f"{name[: _MAX_NAME_LENGTH - len('-check')]}-check"] = spec
