@@ -39,4 +39,4 @@ def command(
 ) -> ExitCode:
     """Stop GROUP on its current server and start it on another."""
     ref = Ref("Group", group)
-    return act(cli, "move", ref, options, to=to, force=force, preempt=preempt)
+    return act(cli, "move", ref, options, to=to or None, force=force, preempt=preempt)

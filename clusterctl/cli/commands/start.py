@@ -26,4 +26,4 @@ def command(
 ) -> ExitCode:
     """Start a group or a single resource."""
     found = object_of(cli, ref, ("Group", "Resource"))
-    return act(cli, "start", found, options, to=to, preempt=preempt)
+    return act(cli, "start", found, options, to=to or None, preempt=preempt)

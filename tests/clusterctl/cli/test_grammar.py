@@ -221,3 +221,9 @@ def test_help_leads_with_the_everyday_commands_and_cuts_no_summary(cluster: Fake
 def test_the_second_name_has_its_own_completion(cluster: FakeCluster) -> None:
     cluster.monkeypatch.setattr("sys.argv", ["/usr/bin/haclusterctl"])
     assert " haclusterctl\n" in cluster.run("completion", "bash").out
+
+
+@pytest.mark.parametrize("verb", ["move", "start"])
+def test_an_empty_destination_means_any_server(cluster: FakeCluster, verb: str) -> None:
+    assert cluster.online().run(verb, "web", "--to", "", "--no-wait").code == 0
+    assert [one.to for one in cluster.operations()] == [None]
