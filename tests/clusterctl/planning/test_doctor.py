@@ -349,4 +349,4 @@ def test_a_group_that_would_find_no_server_apart_from_another(healthy: FakeClust
     healthy.remove(KEYS.session("n3"))
     check = found(healthy, "relations", "dns")
     assert check["result"] == "WARN"
-    assert check["reason"].endswith("`with` and `apart`: n1 runs web")
+    assert check["reason"].endswith("`with` and `apart` rules: n1 runs web")
