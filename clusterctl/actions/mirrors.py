@@ -1,13 +1,21 @@
 """Plans an operation on a mirrored disk with the coordinator's own rules."""
 
+from collections.abc import Iterator
+from dataclasses import replace
+
 from clusterctl.actions.action_plan import ActionPlan
 from clusterctl.actions.maintenance.records import effective, snapshot_of
 from clusterctl.client.connection import Connection
+from clusterctl.forecast.tables import LONG_AGO
 from clusterctl.views.cluster_state import ClusterState
 from reconciler.decide.actions import Advice
+from reconciler.decide.mirrors.eligibility import is_unsettled, side_of
+from reconciler.decide.mirrors.identity import holding, is_undecided, mirror_status
 from reconciler.decide.operations.mirror_requests import mirror_step
 from reconciler.decide.records import Operation, OperationKind
+from reconciler.decide.snapshot import Snapshot, Stored
 from specs.loading.load import TypeCatalogue
+from specs.resource import Resource
 
 
 async def plan_mirror_operation(
@@ -15,6 +23,10 @@ async def plan_mirror_operation(
 ) -> ActionPlan:
     """Return what the operation does, or why the coordinator would refuse it."""
     snapshot = await snapshot_of(connection, effective(types, cluster.stored), cluster.records)
+    # A forecast leaves both out, but they decide whether the mirror's record can be trusted.
+    life = cluster.records.store_life
+    stored = Stored(life, 1, LONG_AGO) if life else None
+    snapshot = replace(snapshot, awaits_disks=True, store_life=stored)
     step = mirror_step(snapshot, connection.keys, operation)
     if step.result is not None:
         reason = step.result[1]
@@ -22,10 +34,24 @@ async def plan_mirror_operation(
             return ActionPlan(refusal=reason.text, next=reason.next_command)
         return ActionPlan(refusal=reason)
     notes = [_effect(operation, step.to or "")]
-    record = cluster.records.mirrors.get(operation.target.removeprefix("resource/"))
-    if record is not None and record.servers:
-        notes.append(f"all acknowledged data is on {' and '.join(record.servers)}")
+    resource = snapshot.specs.resources[operation.target.removeprefix("resource/")]
+    if operation.kind in (OperationKind.MIRROR_DISCARD, OperationKind.MIRROR_PROMOTE):
+        notes += _data_at_stake(snapshot, resource)
     return ActionPlan(notes=tuple(notes))
+
+
+def _data_at_stake(snapshot: Snapshot, resource: Resource) -> Iterator[str]:
+    """Describe the data of each side, so that the plan is stale once a side has other data."""
+    name = resource.metadata.name
+    stored = snapshot.mirrors.get(name)
+    if stored is None or is_unsettled(snapshot, name) or is_undecided(snapshot, resource):
+        yield "it is not known which side has the current data"
+    else:
+        holders = " and ".join(stored.record.servers)
+        yield f"the current data (generation {stored.record.generation}) is on {holders}"
+    for server in snapshot.specs.servers_of(resource.spec.group):
+        if side_of(snapshot, resource, server) is not None:
+            yield holding(server, mirror_status(snapshot, server, name))
 
 
 def _effect(operation: Operation, server: str) -> str:
@@ -40,7 +66,7 @@ def _effect(operation: Operation, server: str) -> str:
         case OperationKind.MIRROR_ISOLATE:
             return f"{server} is frozen as a snapshot; no failover to it is possible meanwhile"
         case OperationKind.MIRROR_REJOIN:
-            return f"{server} receives the changes that it missed, and becomes the secondary again"
+            return f"the snapshot on {server} is overwritten, and it becomes the secondary again"
         case OperationKind.MIRROR_DISCARD:
             return f"{server} is overwritten with the other side; data that only it has is lost"
     return f"the data on {server} becomes current; acknowledged data that it lacks is lost"

@@ -10,7 +10,9 @@ import pytest
 
 from clusterctl.access.audit import read_audit
 from clusterctl.access.roles import Role
+from reconciler.decide.records import Cordon, StoreLife
 from reconciler.decide.records.maintenance import CLUSTER, Procedure
+from reconciler.decide.records.mirror_status import MirrorStatus
 from tests.support.api.given import PASSWORD, client_of, site_of
 from tests.support.cli.fixtures import KEYS, FakeCluster
 from tests.support.console.shop import mirror
@@ -146,6 +148,46 @@ async def test_data_is_given_up_only_as_shown_and_confirmed(
     assert [one.kind for one in shop.operations() if one.is_open] == ["mirror-discard"]
     accepted = await admin.post("/api/v1/operations", json=promote | {"acceptDataLoss": True})
     assert accepted.status_code == 202
+
+
+@pytest.mark.parametrize(
+    ("verb", "options"), [("mirror-discard", {}), ("mirror-promote", {"acceptDataLoss": "1"})]
+)
+async def test_a_plan_is_stale_once_a_side_has_other_data(
+    shop: FakeCluster, admin: httpx2.AsyncClient, verb: str, options: dict[str, str]
+) -> None:
+    mirror(shop, ("n2",))
+    shop.remove(KEYS.group("db"))
+    shop.put(KEYS.cordon("n2"), Cordon(server="n2", who="alice"))
+    form = await planned(admin, verb, target=DISK, to="n3", **options) | {"name": "n3"}
+    key = KEYS.mirror_status("n3", "db-data")
+    shown = MirrorStatus.from_bytes(shop.state.get(key).value)
+    shop.put(key, shown.model_copy(update={"generation": "b"}))
+    assert await sent(admin, verb, form) == 409
+    shop.put(key, shown)
+    assert await sent(admin, verb, form) == 303
+
+
+async def test_a_record_from_before_a_restore_is_not_shown_as_true(
+    shop: FakeCluster, admin: httpx2.AsyncClient
+) -> None:
+    mirror(shop, ("n2",))
+    path = f"/act/mirror-discard?target={DISK}&to=n3"
+    assert "is on n2" in (await admin.get(path)).text
+    shop.put(KEYS.store_life, StoreLife(store_id="s", generation=1))
+    assert "not known which side" in (await admin.get(path)).text
+
+
+async def test_the_plan_knows_a_mirror_whose_source_is_not_chosen_yet(
+    shop: FakeCluster, admin: httpx2.AsyncClient
+) -> None:
+    mirror(shop, (), fresh=True, content="ext4")
+    for key in (KEYS.group("db"), KEYS.mirror("db-data")):
+        shop.remove(key)
+    await planned(admin, "mirror-promote", target=DISK, to="n3", acceptDataLoss="1")
+    shop.remove(KEYS.mirror_status("n2", "db-data"))
+    page = await admin.get("/act/mirror-discard", params={"target": DISK, "to": "n3"})
+    assert "would be refused" in page.text
 
 
 async def test_the_support_archive_is_downloaded_and_audited(
