@@ -9,6 +9,7 @@ import os
 import re
 import stat
 import tempfile
+from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -17,8 +18,11 @@ from clusterctl.planning.edits import Content, Edit, Edits, ended
 from clusterctl.sync.git import GitError, git
 from clusterctl.sync.origin import Reading, SpecReader, script_path
 from reconciler.files import replace_file
-from specs.loading.load import ObjectRef, SpecSet, TypeCatalogue, load
+from specs.errors import SpecError
+from specs.loading.load import ObjectRef, SpecSet, TypeCatalogue, load, read_sources
 from specs.loading.yaml_text import split
+
+_NO_FILES = "E0009"
 
 
 class NotCommitted(Exception):
@@ -73,9 +77,12 @@ async def _mail(clone: Path) -> str:
 
 def read_folder(directory: Path, types: TypeCatalogue) -> Reading:
     """Read a folder for editing. Unlike a sync source, it may contain no specs yet."""
-    reading = SpecReader(directory, types).read()
-    is_empty = not reading.files and not any(directory.rglob("*.y*ml"))
-    return Reading({}, SpecSet.of(())) if is_empty else reading
+    try:
+        read_sources([str(directory)], None)
+    except SpecError as error:
+        if all(problem.code == _NO_FILES for problem in error.problems):
+            return Reading({}, SpecSet.of(()))
+    return SpecReader(directory, types).read()
 
 
 def edit_folder(directory: Path, edits: Edits, types: TypeCatalogue) -> None:
@@ -99,16 +106,31 @@ def edit_folder(directory: Path, edits: Edits, types: TypeCatalogue) -> None:
         files = filter(Path.is_file, copy.rglob("*"))
         new = {str(path.relative_to(copy)): path.read_bytes() for path in files}
     changed = {n: _below(directory, n) for n in sorted({*old, *new}) if old.get(n) != new.get(n)}
-    for name, path in changed.items():
-        if (path.read_bytes() if path.exists() else None) != old.get(name):
-            raise NotCommitted(f"{name} has changed since it was read; nothing was saved")
-    for name, path in changed.items():
-        if name in new:
-            mode = stat.S_IMODE(path.stat().st_mode) if name in old else 0o600
-            path.parent.mkdir(parents=True, exist_ok=True)
-            replace_file(path, new[name], mode=mode, durable=True)
-        else:
-            (directory / name).unlink()
+    # All files are written before one is replaced, so that a full disk changes nothing.
+    with ExitStack() as cleanup:
+        staged = {n: _stage(path, new[n], cleanup) for n, path in changed.items() if n in new}
+        for name, path in changed.items():
+            if (path.read_bytes() if path.exists() else None) != old.get(name):
+                raise NotCommitted(f"{name} has changed since it was read; nothing was saved")
+        for name, path in changed.items():
+            if name in staged:
+                staged[name].replace(path)
+            else:
+                (directory / name).unlink()
+                path.unlink(missing_ok=True)  # the target of a link would bring the object back
+
+
+def _stage(path: Path, data: bytes, cleanup: ExitStack) -> Path:
+    """Write a hidden file beside `path`, with the mode and, if permitted, the owner of that."""
+    staged = path.with_name(f".{path.name}.{os.urandom(4).hex()}")
+    found = path.stat() if path.exists() else None
+    path.parent.mkdir(parents=True, exist_ok=True)
+    cleanup.callback(staged.unlink, missing_ok=True)
+    replace_file(staged, data, mode=stat.S_IMODE(found.st_mode) if found else 0o600, durable=True)
+    if found:
+        with suppress(PermissionError):
+            os.chown(staged, found.st_uid, found.st_gid, follow_symlinks=False)
+    return staged
 
 
 def _below(directory: Path, name: str) -> Path:
