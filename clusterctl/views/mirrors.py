@@ -1,13 +1,11 @@
 """Finds the mirrored disks of the specs, and returns their views."""
 
-from clusterctl.client.connection import Connection
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
-from clusterctl.views.cluster_state import ClusterState, read_cluster_state
+from clusterctl.views.cluster_state import ClusterState
 from clusterctl.views.mirror import MirrorView, mirror_view
 from clusterctl.views.stored import StoredRecords
 from specs.errors import nearest
-from specs.loading.load import TypeCatalogue
 from specs.spec_set import SpecSet
 
 KINDS = ("Server", "ServerGroup", "Group", "Resource")
@@ -60,7 +58,3 @@ def view_of(cluster: ClusterState, name: str) -> MirrorView:
     text = f"resource/{name} is not a mirrored disk" if known else f"there is no resource/{name}"
     hint = nearest(name, [view.name for view in views])
     raise Failure(text + hint, ExitCode.USAGE, "clusterctl mirror status")
-
-
-async def read_mirror(connection: Connection, types: TypeCatalogue, name: str) -> MirrorView:
-    return view_of(await read_cluster_state(connection, KINDS, types), name)

@@ -8,7 +8,8 @@ from typing import Any
 
 import click
 
-from clusterctl.actions.operations import finished, request
+from clusterctl.actions.operations import finished
+from clusterctl.actions.verbs import Call, action_of, check, perform
 from clusterctl.cli.global_options import SECONDS, ClusterCommand, output_option
 from clusterctl.cli.grammar import RESOURCE, SERVER, aliased_option, watch_option
 from clusterctl.cli.mirror_progress import follow_mirror, in_sync
@@ -16,12 +17,13 @@ from clusterctl.cli.operations import OperationOptions, carry_out, operation_opt
 from clusterctl.client.connection import CliContext, Connection, connected
 from clusterctl.client.exit_codes import ExitCode
 from clusterctl.client.failure import Failure
+from clusterctl.client.objects import Ref
 from clusterctl.render.mirrors import checked, details, rows
 from clusterctl.render.progress import ProgressLine
 from clusterctl.views.cluster_state import ClusterState, follow, read_cluster_state
 from clusterctl.views.mirror import MirrorView
-from clusterctl.views.mirrors import KINDS, mirrors_of, read_mirror, view_of
-from reconciler.decide.records import OperationKind, OperationPhase
+from clusterctl.views.mirrors import KINDS, mirrors_of, view_of
+from reconciler.decide.records import OperationPhase
 
 _OTHER = click.option(
     "--server",
@@ -123,8 +125,7 @@ def resync(
         )
         raise Failure(text, ExitCode.USAGE, "clusterctl mirror resync --help")
     how = "full" if full else "checksum" if checksum else "difference"
-    kind, fields = OperationKind.MIRROR_RESYNC, {"how": how}
-    return _operate(cli, kind, name, options, fields, done, result)
+    return _operate(cli, "mirror-resync", name, options, {"how": how}, done, result)
 
 
 @command.command(cls=ClusterCommand)
@@ -151,8 +152,7 @@ def verify(cli: CliContext, name: str, options: OperationOptions) -> ExitCode:
         equal = view.last_check is None or view.last_check.different == 0
         return ExitCode.DONE if equal else ExitCode.DIFFERENT
 
-    kind = OperationKind.MIRROR_VERIFY
-    return _operate(cli, kind, name, options, {}, done, result, code)
+    return _operate(cli, "mirror-verify", name, options, {}, done, result, code)
 
 
 class _Rate(click.ParamType[int]):
@@ -179,7 +179,7 @@ def limit(cli: CliContext, name: str, rate: int, options: OperationOptions) -> E
 
     For a permanent limit, set the resource's `copyLimit`.
     """
-    return _operate(cli, OperationKind.MIRROR_LIMIT, name, options, {"limit": rate})
+    return _operate(cli, "mirror-limit", name, options, {"limit": rate})
 
 
 # -- sides -----------------------------------------------------------------------------------------
@@ -208,7 +208,7 @@ def isolate(
     to that server, because only the primary has all data. To read the snapshot without changing it:
     mount -o ro,noload,loop FILE DIRECTORY.
     """
-    return _of_side(cli, OperationKind.MIRROR_ISOLATE, name, server, options, for_s=for_s)
+    return _of_side(cli, "mirror-isolate", name, server, options, seconds=for_s)
 
 
 @command.command(cls=ClusterCommand)
@@ -221,7 +221,7 @@ def rejoin(cli: CliContext, name: str, server: str | None, options: OperationOpt
 
     The copy receives the changes that it missed, and becomes the secondary again.
     """
-    return _of_side(cli, OperationKind.MIRROR_REJOIN, name, server, options)
+    return _of_side(cli, "mirror-rejoin", name, server, options)
 
 
 @command.command(cls=ClusterCommand, short_help="Overwrite one copy with the other.")
@@ -237,7 +237,7 @@ def discard(cli: CliContext, name: str, server: str, options: OperationOptions) 
     Use this after a split brain, or for a disk that contains data from outside this mirror. It is
     refused for the primary, and for the only copy that has all acknowledged data.
     """
-    return _of_side(cli, OperationKind.MIRROR_DISCARD, name, server, options)
+    return _of_side(cli, "mirror-discard", name, server, options)
 
 
 @command.command(cls=ClusterCommand, short_help="Promote a copy that is missing acknowledged data.")
@@ -267,7 +267,7 @@ def promote(
             ExitCode.REFUSED,
             f"clusterctl mirror promote {name} --server {server} --accept-data-loss",
         )
-    return _of_side(cli, OperationKind.MIRROR_PROMOTE, name, server, options)
+    return _of_side(cli, "mirror-promote", name, server, options, accept_data_loss=True)
 
 
 # -- operations ------------------------------------------------------------------------------------
@@ -281,19 +281,18 @@ def _look(name: str) -> str:
 
 def _of_side(
     cli: CliContext,
-    kind: OperationKind,
+    verb: str,
     name: str,
     server: str | None,
     options: OperationOptions,
     **fields: Any,
 ) -> ExitCode:
-    named = server
-    return _operate(cli, kind, name, options, {**fields, "to": named})
+    return _operate(cli, verb, name, options, {**fields, "to": server})
 
 
 def _operate(
     cli: CliContext,
-    kind: OperationKind,
+    verb: str,
     name: str,
     options: OperationOptions,
     fields: dict[str, Any],
@@ -301,7 +300,7 @@ def _operate(
     result: Callable[[MirrorView], str] | None = None,
     code: Callable[[MirrorView], ExitCode] | None = None,
 ) -> ExitCode:
-    """Request an operation on a mirror, and print its result.
+    """Perform a verb of `VERBS` on a mirror, and print its result. `fields` are of `Action`.
 
     Some operations only begin a copy or a comparison. For them, `done` waits for its end, `result`
     describes it, and `code` returns the exit code.
@@ -309,12 +308,14 @@ def _operate(
 
     async def work() -> ExitCode:
         async with connected(cli) as connection:
-            view = await read_mirror(connection, cli.types(), name)
+            cluster = await read_cluster_state(connection, KINDS, cli.types())
+            view = view_of(cluster, name)
             if fields.get("to", "") is None:
                 fields["to"] = _other_side(view)
-            number = await request(
-                connection, kind, f"resource/{view.name}", why=options.why, **fields
-            )
+            action = action_of(verb, Ref("Resource", view.name), why=options.why, **fields)
+            call = Call(action, connection, cli.types, cluster)
+            check(call)
+            number = await perform(call)
             if done is None or result is None or not options.wait:
                 return await carry_out(connection, cli, number, options)
             operation = await finished(connection, number, options.timeout_s)
