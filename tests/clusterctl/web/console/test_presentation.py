@@ -12,6 +12,7 @@ from clusterctl.web.console.frame.templates import environment, subject_of
 from reconciler.decide.records import Cordon
 from reconciler.decide.records.logs import LogBatch, ServerUsage
 from reconciler.decide.records.maintenance import CLUSTER, Procedure
+from reconciler.decide.records.sync import Commit, Syncer, SyncState, SyncStatus
 from tests.support.api.given import client_of, site_of
 from tests.support.cli.fixtures import KEYS, FakeCluster
 from tests.support.configure.fixtures import apply
@@ -71,6 +72,35 @@ async def test_the_overview_has_addresses_monitors_and_visible_relations(shop: F
     for text in ("10.77.2.100", "Healthy monitors: 1/1", "after db"):
         assert text in page
     assert "after db" not in await page_of(shop, "/", Role.VIEWER, "cache")
+
+
+async def test_the_overview_shows_sync_to_viewers_of_the_whole_cluster(shop: FakeCluster) -> None:
+    async def line(*groups: str) -> str:
+        page = await page_of(shop, "/", Role.VIEWER, *groups)
+        return page.partition('id="sync"')[2].partition("</code>")[0]
+
+    assert await line() == ""
+    commit = Commit(id="abcdef0123")
+    status = SyncStatus(syncer="s", origin="/<b>", source="sync", state="synced", commit=commit)
+    shop.put(KEYS.sync_status, status)
+    assert "warning" in await line()  # no syncer runs
+    shop.put(KEYS.syncer("s"), Syncer(host="n1", origin=status.origin))
+    assert re.search("Sync: synced.*/&lt;b&gt; abcdef0$", await line(), re.DOTALL)
+    assert "warning" not in await line()
+    assert await line("web") == ""
+    shop.put(KEYS.sync_status, status.model_copy(update={"state": SyncState.SUSPENDED}))
+    assert "warning" in await line()
+
+
+async def test_the_editor_says_which_objects_sync_manages(shop: FakeCluster) -> None:
+    group = "apiVersion: clusterctl/v1\nkind: Group\nmetadata: {name: cache}\nspec: {}\n"
+    await apply(site_of(shop.state, shop.catalogue), group, "sync")
+    synced, other = (f"/configure/edit/Group/{name}" for name in ("cache", "db"))
+    assert "managed by sync" not in await page_of(shop, synced)
+    status = SyncStatus(syncer="s", origin="/srv/site", source="sync", state="synced")
+    shop.put(KEYS.sync_status, status)
+    assert "managed by sync from /srv/site" in await page_of(shop, synced)
+    assert "managed by sync" not in await page_of(shop, other)
 
 
 async def test_a_server_reports_its_usage(shop: FakeCluster) -> None:
