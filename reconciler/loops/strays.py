@@ -197,9 +197,11 @@ class StrayLoop:
         if spec is None or self._started(spec.group):
             return
         place = self._place(resource)
-        owner = _managed_on(place) if spec.stray_check_id else ""
         try:
+            check = spec.stray_check_id
+            owner = _managed_on(place) if check else ""
             stray = await _find(spec, place)
+            is_in_use = stray is not None and self._is_in_use(specs, spec)
         except Exception as error:  # noqa: BLE001 - whatever a type raises must not end the agent
             if self._errors.get(name) != (reason := str(error) or "the check timed out"):
                 self._errors[name] = reason
@@ -207,10 +209,10 @@ class StrayLoop:
             return  # unknown: the last finding stands
         self._errors.pop(name, None)
         is_active = bool(owner) and owner == _managed_on(place)
-        if check := spec.stray_check_id:
+        if check:
             self._trust.note_answer(name, check, found=stray is not None, owner_runs_it=is_active)
         is_local = not check or self._trust.is_local(name, check, self._state.cache.strays.values())
-        if stray is None or self._started(spec.group) or self._is_in_use(specs, spec):
+        if stray is None or self._started(spec.group) or is_in_use:
             group.found.pop(name, None)
             return
         if (before := group.found.get(name)) is None:
@@ -230,9 +232,9 @@ class StrayLoop:
         resource = snapshot.specs.resources.get(name) if snapshot else None
         if resource is None or (spec := _searched(resource)) is None:
             return False
-        if is_storage(resource) and not spec.stray_check_id:
-            return False  # a mount table never shows another server's mount
         try:
+            if is_storage(resource) and not spec.stray_check_id:
+                return False  # a mount table never shows another server's mount
             return await _find(spec, self._place(resource)) is not None
         except Exception:  # noqa: BLE001 - without an answer, the standby's finding stands
             return False

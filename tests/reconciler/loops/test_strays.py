@@ -375,3 +375,18 @@ async def test_a_mount_on_the_owner_does_not_explain_one_on_a_standby() -> None:
     standby.host.volumes.mounts["/mnt"] = "/dev/vg/db"  # the owner's check sees the same host
     await standby.check()
     assert await standby.owner_waits()
+
+
+@pytest.mark.parametrize("member", ["stray_check_id", "shares_instance_with"])
+async def test_a_type_that_raises_fails_only_its_check(
+    monkeypatch: pytest.MonkeyPatch, member: str
+) -> None:
+    standby = Standby()
+    resources = standby.scene.resources
+    spec = resources["db"].spec
+    other = resource_from(OCF.replace("name: db", "name: db2").replace("web", "other"))
+    resources["db2"], standby.started["other"] = other, {"db2": None}
+    monkeypatch.setattr(type(spec), member, property(lambda _: 1 / 0))
+    await standby.check()
+    assert standby.state.strays.failed == {"db": "division by zero"}
+    assert "db" in standby.host.agents.running
