@@ -4,33 +4,19 @@ An extension that cannot be used is reported as a problem. It never raises an ex
 the agent and the command line must keep working for all other types.
 """
 
-import inspect
 import sys
-from collections.abc import Awaitable, Callable
+from collections.abc import Callable
 from dataclasses import dataclass
-from functools import wraps
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from reconciler.ports.driver import PermitExpired, ResourceError
-from reconciler.ports.host import HostError
+from reconciler.extension_guards import described, guard_fence_type, guard_resource_type
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
 
 DIRECTORY = Path("/usr/local/lib/clusterctl")
 """Holds extensions outside the Debian package, so that an upgrade does not touch them."""
-
-_GUARDED = (
-    "observe",
-    "prepare",
-    "activate",
-    "deactivate",
-    "changed",
-    "adapt",
-    "migrate",
-    "give_up",
-)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +46,7 @@ def load_extensions(
     try:
         points = entry_points(group=group)
     except Exception as error:  # noqa: BLE001 - any installed package may have damaged metadata
-        problem = f"the installed packages cannot be listed: {_described(error)}"
+        problem = f"the installed packages cannot be listed: {described(error)}"
         return {"*": Extension(kind, "*", group, problem=problem)}
     found = {}
     for name in sorted(points.names):
@@ -74,7 +60,7 @@ def load_extensions(
             try:
                 model = _load(same[0], base)
             except (Exception, SystemExit) as error:  # noqa: BLE001 - foreign code
-                problem = _described(error)
+                problem = described(error)
         packages = " and ".join(sorted(map(_package_of, same)))
         found[name] = Extension(kind, name, packages, model, problem)
     return found
@@ -99,29 +85,7 @@ def _load(point: "EntryPoint", base: type[Any]) -> type[Any]:
     if "level" in found.__class_vars__:
         if not hasattr(found, "level"):
             raise TypeError(f"{point.value} does not set `level`")
-        for name in _GUARDED:
-            if not getattr(method := getattr(found, name), "is_guarded", False):
-                setattr(found, name, _guarded(method))
+        guard_resource_type(found)
+    elif "reads_power" in found.__class_vars__:
+        guard_fence_type(found)
     return found
-
-
-def _guarded(method: Callable[..., Awaitable[Any]]) -> Callable[..., Awaitable[Any]]:
-    """Let an unexpected exception of a resource type fail its resource instead of the agent."""
-    if not inspect.iscoroutinefunction(method):
-        raise TypeError(f"{method.__qualname__} must be defined with `async def`")
-
-    @wraps(method)
-    async def call(*arguments: Any, **keywords: Any) -> Any:
-        try:
-            return await method(*arguments, **keywords)
-        except (HostError, ResourceError, PermitExpired, TimeoutError):
-            raise
-        except Exception as error:
-            raise HostError(f"{method.__qualname__} raised {_described(error)}") from error
-
-    vars(call)["is_guarded"] = True
-    return call
-
-
-def _described(error: BaseException) -> str:
-    return f"{type(error).__name__}: {' '.join(str(error).split())[:300]}"

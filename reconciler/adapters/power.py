@@ -6,6 +6,7 @@ from typing import Any
 
 from pydantic import ValidationError
 
+from reconciler.extension_guards import as_fence_error
 from reconciler.plugin import FenceType, Registry
 from reconciler.ports.clock import Clock
 from reconciler.ports.power import FenceDevice, FenceError
@@ -30,22 +31,25 @@ class RegisteredPower:
         if key not in self._devices:
             if len(self._devices) >= _MAX_DEVICES:
                 self._devices.clear()  # mostly levels that no spec names any more
-            settings = self._settings(level)
-            bound = settings if guid is None else settings.bound_to(guid)
-            self._devices[key] = bound.device(self._clock)
+            with as_fence_error(level.get("type")):
+                settings = self._settings(level)
+                bound = settings if guid is None else settings.bound_to(guid)
+                self._devices[key] = bound.device(self._clock)
         return self._devices[key]
 
     def outlets(self, level: Mapping[str, Any]) -> str:
         """Return what the level's device switches, or "" if the level is invalid."""
         try:
-            return ", ".join(sorted(self._settings(level).outlets()))
+            with as_fence_error(level.get("type")):
+                return ", ".join(sorted(self._settings(level).outlets()))
         except FenceError:
             return ""
 
     def tells_whose(self, level: Mapping[str, Any]) -> bool:
         """Return whether the level's device can report a GUID. An invalid level cannot."""
         try:
-            return self._settings(level).tells_whose
+            with as_fence_error(level.get("type")):
+                return self._settings(level).tells_whose
         except FenceError:
             return False
 

@@ -152,6 +152,8 @@ class AllDevices:
         reports = await self._each(lambda device: device.power_off(valid_until, boots, wanted))
         states = {report.before for report in reports}
         before = PowerState.ON if states == {PowerState.ON} else PowerState.OFF
+        if any(report.after is not PowerState.OFF for report in reports):
+            raise FenceError("not every device reports off after its command")
         guid = _common([report.guid for report in reports])
         took = (time.monotonic() - started) * 1000
         return PowerOffReport(before, PowerState.OFF, guid, took)

@@ -7,9 +7,13 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+from structlog.testing import capture_logs
 
 from reconciler import agent, extensions, plugin
-from reconciler.plugin import HostError, Registry
+from reconciler.adapters.power import RegisteredPower
+from reconciler.fences.all import AllDevices
+from reconciler.plugin import FenceError, HostError, Registry
+from reconciler.ports.power import WatchableDevice
 from reconciler.resources.floating_ip import FloatingIp
 from reconciler.vocabulary import vocabulary_id
 from specs.errors import SpecErrors
@@ -27,6 +31,15 @@ class Pdu(FenceType):
     type: Literal["pdu"] = type_field("pdu", impact="none")
     outlet: int = live_field("The outlet.", example=1)
     def device(self, clock): ...
+"""
+PDU = "[clusterctl.fences]\npdu = added:Pdu\n"
+LEVEL = {"type": "pdu", "outlet": 3}
+DEVICE = """
+    def device(self, clock): return Device()
+from reconciler.plugin import PowerOffReport, PowerState
+class Device:
+    async def call(self, *arguments): BODY
+    power_off = power_on = power_cycle = status = identify = self_test = prepare = call
 """
 
 Install = Callable[..., Registry]
@@ -106,6 +119,79 @@ async def test_an_exception_fails_only_the_resource(install: Install) -> None:
     spec = load([SPECS], install(BOTH)).resources["primary"].spec
     with pytest.raises(HostError, match=r"MarkerFile\.observe raised AttributeError"):
         await spec.observe(None)
+
+
+def _raising(method: str, error: str) -> str:
+    return (
+        f"{EXAMPLE}\nfrom reconciler.plugin import ResourceError\n"
+        f"async def broken(self, *arguments): raise {error}\nMarkerFile.{method} = broken\n"
+    )
+
+
+@pytest.mark.parametrize("method", ["observe", "adapt", "migrate", "give_up"])
+@pytest.mark.parametrize("error", ["ResourceError('bug')", "SystemExit('bug')"])
+async def test_an_error_that_the_caller_does_not_handle_is_converted(
+    install: Install, method: str, error: str
+) -> None:
+    spec = load([SPECS], install(BOTH, _raising(method, error))).resources["primary"].spec
+    with pytest.raises(HostError, match="bug"):
+        await getattr(spec, method)(None)
+
+
+@pytest.mark.parametrize("method", ["warm_up", "refresh_observation", "start_limit", "stop_limit"])
+@pytest.mark.parametrize("error", ["KeyError('bug')", "TimeoutError('bug')"])
+async def test_a_method_that_cannot_fail_has_a_logged_fallback(
+    install: Install, method: str, error: str
+) -> None:
+    spec = load([SPECS], install(BOTH, _raising(method, error))).resources["primary"].spec
+    expected = {
+        "warm_up": None,
+        "refresh_observation": False,
+        "start_limit": spec.start_timeout,
+        "stop_limit": spec.stop_timeout,
+    }
+    with capture_logs() as logged:
+        assert await getattr(spec, method)(None) == expected[method]
+    assert "bug" in logged[0]["error"]
+
+
+@pytest.mark.parametrize("error", ["KeyError", "SystemExit", "TimeoutError"])
+async def test_a_fence_device_raises_only_fence_errors(install: Install, error: str) -> None:
+    types = install(PDU, FENCE + DEVICE.replace("BODY", f"raise {error}('s3cret')"))
+    device = RegisteredPower(types, None).device(LEVEL)
+    assert not isinstance(device, WatchableDevice)
+    calls = [device.power_on, device.power_cycle, device.status, device.prepare]
+    for call in [*calls, lambda: device.power_off(1.0), lambda: device.identify(1)]:
+        with pytest.raises(FenceError, match=rf"raised {error} at .*added\.py:\d+$") as raised:
+            await call()
+        assert "s3cret" not in str(raised.value)
+    assert not (await device.self_test()).ok
+
+
+async def test_a_fence_device_without_a_result_has_failed(install: Install) -> None:
+    types = install(PDU, FENCE + DEVICE.replace("BODY", "pass") + "    look = call\n")
+    device = RegisteredPower(types, None).device(LEVEL)
+    for call in (device.look, lambda: device.power_off(1.0)):
+        with pytest.raises(FenceError, match="returned no"):
+            await call()
+    assert not (await device.self_test()).ok
+
+
+@pytest.mark.parametrize("member", ["device", "outlets", "bound_to", "tells_whose"])
+def test_a_fence_type_that_raises_has_no_device(install: Install, member: str) -> None:
+    decorator = "    @property\n" if member == "tells_whose" else ""
+    source = f"{FENCE}{decorator}    def {member}(self, *arguments): raise KeyError\n"
+    power = RegisteredPower(install(PDU, source), None)
+    assert (power.outlets(LEVEL), power.tells_whose(LEVEL)) == ("", member != "tells_whose")
+    with pytest.raises(FenceError, match="raised KeyError"):
+        power.device(LEVEL, "guid")
+
+
+async def test_a_device_that_stays_on_is_no_proof_within_all(install: Install) -> None:
+    body = "return PowerOffReport(PowerState.ON, PowerState.ON, None, 0.0)"
+    device = RegisteredPower(install(PDU, FENCE + DEVICE.replace("BODY", body)), None).device(LEVEL)
+    with pytest.raises(FenceError, match="not every device reports off"):
+        await AllDevices((("pdu", device),), 60.0).power_off(1.0)
 
 
 @pytest.mark.parametrize(
