@@ -270,7 +270,8 @@ VERBS: Mapping[str, Verb] = {
         fields=lambda call: {"for_s": call.action.seconds or ISOLATION_S},
         needs_admin=True,
     ),
-    "mirror-rejoin": _mirror_verb(OperationKind.MIRROR_REJOIN, "to"),
+    # It overwrites the copy that an admin has set aside.
+    "mirror-rejoin": _mirror_verb(OperationKind.MIRROR_REJOIN, "to", needs_admin=True),
     "mirror-discard": _mirror_verb(
         OperationKind.MIRROR_DISCARD, "to", needs_password=True, needs_admin=True
     ),

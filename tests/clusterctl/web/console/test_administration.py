@@ -100,7 +100,7 @@ async def test_only_an_admin_of_the_whole_cluster_does_what_is_dangerous(shop: F
     site = site_of(shop.state, shop.catalogue)
     actions = [(verb, "server/n3") for verb in ("reboot", "shutdown")]
     actions += [(verb, "cluster") for verb in ("shutdown", "shutdown-cancel", "shutdown-resume")]
-    actions += [(f"mirror-{verb}", DISK) for verb in ("isolate", "discard", "promote")]
+    actions += [(f"mirror-{verb}", DISK) for verb in ("isolate", "rejoin", "discard", "promote")]
     for role, groups in ((Role.EDITOR, ()), (Role.OPERATOR, ("db",))):
         async with client_of(site, role, groups) as client:
             for verb, target in actions:
