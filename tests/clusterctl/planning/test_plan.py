@@ -146,7 +146,7 @@ def test_nothing_is_removed_unless_it_has_stopped(
     result = cluster.run("apply", path, "--prune", "--stop")
     assert (result.code, revisions(cluster)) == (code, 1)
     assert [one.target for one in cluster.operations()] == ["group/web"]
-    assert result.err.endswith("go back: clusterctl start group/web\n")
+    assert result.err.endswith("start them again: clusterctl start group/web\n")
 
 
 def test_the_outage_is_from_the_first_stop_to_the_last_start(cluster: FakeCluster) -> None:
