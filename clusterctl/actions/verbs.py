@@ -48,6 +48,10 @@ class Call:
     cluster: ClusterState
 
 
+def _operations(keys: Keys) -> str:
+    return keys.operations
+
+
 @dataclass(frozen=True, slots=True)
 class Verb:
     """One kind of action. It has either a `kind` or a `run`."""
@@ -62,7 +66,7 @@ class Verb:
     """More fields of that operation. They become part of the plan that a user agrees to."""
     run: Callable[[Call], Awaitable[None]] | None = None
     """Performs an action that needs no coordinator."""
-    writes: Callable[[Keys], str] | None = lambda keys: keys.operations
+    writes: Callable[[Keys], str] | None = _operations
     """The prefix of the key that it writes; None if it acts outside the store."""
     supported: Callable[[Call], None] = lambda _: None
     """Raises `Failure` if an agent is too old for the action. Then there is no plan either."""
@@ -75,6 +79,11 @@ class Verb:
     """Only an admin of the whole cluster may request it."""
     binds_notes: bool = False
     """The notes of its plan are part of what a user agrees to."""
+
+    def __post_init__(self) -> None:
+        # The API ties its idempotency key to that write. Without it, a retry could act twice.
+        if self.run is not None and self.writes is _operations:
+            raise TypeError("a verb with `run` must say in `writes` which key it writes")
 
 
 async def _plan_cancel(_call: Call) -> ActionPlan:

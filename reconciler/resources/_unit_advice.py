@@ -63,6 +63,10 @@ def refusal(unit: str, found: UnitObstacle, server: str) -> str:
         case Obstacle.SYSV:
             text = f"{unit} is a SysV script, and systemd cannot tell whether it runs"
             return f"{text}; see clusterctl explain resource/script"
+        case Obstacle.AT_BOOT if other == unit and unit.startswith("postgresql@"):
+            # Debian's generator enables the unit again at reloads, unless start.conf forbids it.
+            text = f"{unit} starts at boot, also without the cluster"
+            return f"{text}: write manual into its start.conf, then run systemctl disable {unit}"
         case Obstacle.AT_BOOT if other == unit:
             return f"{unit} starts at boot, also without the cluster: systemctl disable {unit}"
         case Obstacle.AT_BOOT:

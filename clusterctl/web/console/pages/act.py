@@ -20,18 +20,7 @@ from clusterctl.web.console.frame.moment import Moment
 from clusterctl.web.console.frame.render import local_path, render
 from clusterctl.web.console.frame.templates import page_of, url
 
-_FIELDS: tuple[str, ...] = (
-    "target",
-    "to",
-    "why",
-    "seconds",
-    "force",
-    "preempt",
-    "moveBack",
-    "how",
-    "limit",
-)
-_FIELDS += ("stopGroups", "acceptDataLoss")
+_FIELDS = tuple(field.alias or name for name, field in Action.model_fields.items())
 _CONFIRMED_BY_NAME = (
     *("fence", "fence-confirm", "reboot", "shutdown", "shutdown-resume"),
     *("mirror-discard", "mirror-promote"),
