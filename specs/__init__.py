@@ -1,2 +1,4 @@
-"""Defines what a user writes: the six kinds, their loader and their checks. No I/O beyond parsing
-text."""
+"""Defines the specs that users write: their kinds, their loader and their checks.
+
+This package does no I/O except for reading and parsing spec text.
+"""

@@ -8,7 +8,7 @@ from pydantic import BaseModel
 
 
 def build_models(*bases: type[BaseModel]) -> None:
-    """Build all imported models that derive from one of the bases."""
+    """Build the validators of all imported models that derive from the given base classes."""
     for base in bases:
         for model in base.__subclasses__():
             model.model_rebuild()

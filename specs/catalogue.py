@@ -38,7 +38,7 @@ def model_for(types: TypeCatalogue, family: TypeFamily, name: str) -> type[BaseM
 
 
 def canonical_name(model: type[BaseModel], given: str) -> str:
-    """Return the name in the model's literal `type`. The given name may be an alias."""
+    """Return a type's canonical name, from its model's `type` field. `given` may be an alias."""
     info = model.model_fields.get("type")
     names = get_args(info.annotation) if info else ()
     return str(names[0]) if names else given

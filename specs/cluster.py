@@ -35,7 +35,10 @@ LONGEST_FEED_PAUSE_S = 1.0
 
 @dataclass(frozen=True, slots=True)
 class Timing:
-    """All timings of a cluster, resolved. Seconds, except the two etcd settings (ms)."""
+    """All timings of a cluster, with defaults filled in.
+
+    Values are in seconds, except for the two etcd settings, which are in milliseconds.
+    """
 
     heartbeat_interval: float
     heartbeat_misses: int
@@ -55,19 +58,28 @@ class Timing:
 
     @property
     def stop_after(self) -> float:
-        """Return the seconds without a proven session after which groups with `onStoreLoss: stop`
-        are stopped gracefully: the tolerance, and half of what is left until the dead-man."""
+        """Return the seconds after which groups with `onStoreLoss: stop` are stopped gracefully.
+
+        The time counts from the last confirmed session renewal. It is halfway between the stall
+        tolerance and the dead-man timeout.
+        """
         return (self.stall_tolerance + self.dead_man) / 2
 
     @property
     def stale_after(self) -> float:
-        """Return the seconds without the store after which records are read again before a start.
-        The stall tolerance is not added, because other servers act on evidence before it ends."""
+        """Return the seconds without store contact after which cached records count as stale.
+
+        Stale records are read again before a start. The stall tolerance is not added, because other
+        servers may act on evidence of a failure before the tolerance has passed.
+        """
         return (self.dead_man - self.stall_tolerance) / 2
 
     def watchdog_timeout(self, written: float, turns: int = 1) -> float:
-        """Return the timeout that a Server's watchdog is armed with. It outlasts a stall, also if
-        the device resets at the first of the `turns` that it may count down."""
+        """Return the timeout to arm a server's watchdog with: `written`, raised if necessary.
+
+        The result is long enough for a tolerated stall. Some devices split the timeout into `turns`
+        countdowns, and the stall is covered even if the device resets after the first countdown.
+        """
         return max(written, turns * _shortest_watchdog(self.stall_tolerance))
 
 
@@ -76,7 +88,7 @@ def _shortest_watchdog(tolerance: float) -> float:
 
 
 def _session_ttl(dead_man: float, tolerance: float) -> float:
-    """Return the whole seconds that a session must last for this dead-man time and a watchdog."""
+    """Return the session TTL, in whole seconds, that covers `dead_man` and a watchdog timeout."""
     if not tolerance:
         return SESSION_TTL_S
     watchdog = max(_shortest_watchdog(tolerance), USUAL_WATCHDOG_S)
@@ -175,7 +187,7 @@ class TimingSpec(Model):
         return any(value is not None for value in (*detection, *deadlines))
 
     def resolved(self) -> Timing:
-        """Return the profile's timings, with the given fields in their place."""
+        """Return the profile's timings, overridden by the fields that the spec sets."""
         base = PROFILES[self.profile]
         # Tuned specs from before there was a tolerance must keep their meaning and stay valid.
         # None of those has the profile `virtual`.

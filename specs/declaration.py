@@ -1,7 +1,7 @@
-"""Declares the fields of models: description, default and impact. The function's name gives the
-impact, which is what a change of the field restarts.
+"""Functions that declare a model's field with its description, default and impact.
 
-Called by every model of a spec. `explain`, the JSON Schema and the reference pages show the result.
+The impact says what a change of the field restarts. Each function is named after the impact that it
+declares. `explain`, the JSON Schema and the reference pages show these declarations.
 """
 
 from collections.abc import Callable
@@ -42,9 +42,10 @@ _SHOWN = ("example", "default_text", "format")
 
 
 class Declare(Protocol):
-    """Declares a field of a `Model`. Without `default` or `default_factory` it is required.
+    """A function that declares a field of a `Model`.
 
-    Write `default=` by name: type checkers know an optional field by it.
+    A field without `default` or `default_factory` is required. Pass `default=` as a keyword,
+    because type checkers recognise an optional field by that keyword.
     """
 
     @overload
@@ -58,7 +59,10 @@ class Declare(Protocol):
 
 
 def field(description: str, *, impact: Impact, **details: Any) -> Any:
-    """Declare a field whose impact is only known at run time. Otherwise use a function below."""
+    """Declare a field whose impact is only known at run time.
+
+    For all other fields, use the function in this module that is named after the impact.
+    """
     shown: dict[str, JsonValue] = {"impact": impact}
     shown |= {name: details.pop(name) for name in _SHOWN if name in details}
     if "key" in details:

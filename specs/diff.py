@@ -31,8 +31,10 @@ _OBJECT_IMPACTS: dict[str, Impact] = {
 
 @dataclass(frozen=True, slots=True)
 class FieldChange:
-    """One changed field. `old` or `new` is None if the field is absent there; both are as written
-    in YAML."""
+    """One changed field, with its `old` and `new` values as they are written in YAML.
+
+    A value is None if the field is absent from that version.
+    """
 
     path: str
     old: Any
@@ -72,8 +74,10 @@ def diff(old: SpecSet | None, new: SpecSet) -> tuple[ObjectChange, ...]:
 
 
 def _implied(old: SpecSet | None, new: SpecSet, ref: ObjectRef) -> tuple[FieldChange, ...]:
-    """Return the change of a group that adds or removes `proofs` with the default value. That
-    decides whether `expired` is implied."""
+    """Return a change if a group's `proofs` was added or removed with its default value.
+
+    Such an edit matters when it changes whether the group implicitly accepts the proof `expired`.
+    """
     if old is None or ref.kind != "Group":
         return ()
     both = before, after = old.groups[ref.name].spec, new.groups[ref.name].spec
@@ -86,7 +90,7 @@ def _implied(old: SpecSet | None, new: SpecSet, ref: ObjectRef) -> tuple[FieldCh
 
 
 def disturbs(old: Document, new: Document) -> bool:
-    """Return whether a resource that runs by `old` must be stopped and started to run by `new`."""
+    """Return whether changing a resource's spec from `old` to `new` requires a restart."""
     # The documents' own classes say nothing: what an agent remembers is built in another way.
     if type(getattr(old, "spec", None)) is not type(getattr(new, "spec", None)):
         return True
@@ -104,14 +108,16 @@ def _fields(old: Document, new: Document) -> tuple[FieldChange, ...]:
 
 
 def _exact(document: Document) -> dict[str, Any]:
-    """Return `to_json` without the placeholders that a type shows for unset fields."""
+    """Return the document as JSON data, without the placeholders shown for unset fields."""
     return document.model_dump(mode="json", by_alias=True, exclude_none=True, context="exact")
 
 
 def _differences(path: Path, old: Any, new: Any) -> Iterator[tuple[Path, Any, Any]]:
-    """Yield the differences. Mappings are compared key by key, and lists as a whole, because their
-    order matters. Only lists of named entries are compared one by one, if entries were merely
-    changed or added at the end."""
+    """Yield (path, old value, new value) for each difference.
+
+    Mappings are compared key by key. Lists are compared as a whole, because their order matters. A
+    list of named entries is compared entry by entry if entries were only changed or appended.
+    """
     if isinstance(old, dict) and isinstance(new, dict):
         for key in dict.fromkeys((*old, *new)):
             yield from _differences((*path, key), old.get(key), new.get(key))
@@ -124,7 +130,7 @@ def _differences(path: Path, old: Any, new: Any) -> Iterator[tuple[Path, Any, An
 
 
 def _names(value: Any) -> list[str]:
-    """Return the names of the entries if all of them have one; otherwise nothing."""
+    """Return the names of a list's entries, or an empty list unless every entry has a name."""
     if isinstance(value, list) and all(isinstance(one, dict) and "name" in one for one in value):
         return [str(one["name"]) for one in value]
     return []

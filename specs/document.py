@@ -1,4 +1,4 @@
-"""Defines what all kinds have in common, and the base of every closed model.
+"""Defines the fields that all kinds share, and the base class of all spec models.
 
 Used by the kind modules here, by resource and fence types, and by the agent's configuration.
 """
@@ -35,7 +35,10 @@ API_VERSION = "clusterctl/v1"
     ),
 )
 class Model(BaseModel):
-    """A closed and frozen model: camelCase in YAML and JSON, snake_case in Python."""
+    """An immutable model that rejects unknown fields.
+
+    Field names are camelCase in YAML and JSON, and snake_case in Python.
+    """
 
     model_config = ConfigDict(
         frozen=True,

@@ -56,7 +56,7 @@ class UnknownTopic(SpecError, LookupError):
 
 
 def nearest(word: str, known: Iterable[str]) -> str:
-    """Return `, did you mean 'address'?`, or "" if no known word is similar."""
+    """Return a hint such as `, did you mean 'address'?`, or "" if no known word is similar."""
     candidates = {name.lower(): name for name in known}
     given = word[:80].lower()
     match = difflib.get_close_matches(given, candidates, n=1, cutoff=0.6)
@@ -66,7 +66,11 @@ def nearest(word: str, known: Iterable[str]) -> str:
 
 
 def suggestion(word: str, known: Iterable[str], label: str = "known") -> str:
-    """Return the nearest known word, or all of them if there are few: `; known: a, b`."""
+    """Return a hint to append to an error about the unknown `word`.
+
+    The hint names the most similar known word, or lists all known words if there are only a few, as
+    in `; known: a, b`.
+    """
     words = list(known)
     if (near := nearest(word, words)) or not 0 < len(words) <= _MAX_LISTED:
         return near

@@ -248,7 +248,7 @@ class GroupSpec(Model):
         return self
 
     def others(self) -> Iterator[tuple[str, int, OtherGroup]]:
-        """Yield each relation to another group, with its key and its place in the list there."""
+        """Yield (field, list index, entry) for each relation of this group to another group."""
         lists: tuple[tuple[str, tuple[OtherGroup, ...]], ...] = (
             ("with", self.with_groups),
             ("apart", self.apart),

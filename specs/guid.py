@@ -18,16 +18,21 @@ def is_guid(text: str) -> bool:
 
 
 def says_nothing(guid: str) -> bool:
-    """Return whether the GUID identifies no machine: all zeros (*not present*), all ones (*not
-    set*), or a maker's default value that many machines share."""
+    """Return whether the GUID is a placeholder that identifies no machine.
+
+    Placeholders are all zeros (*not present*), all ones (*not set*), and a vendor default that many
+    machines share.
+    """
     plain = digits(guid)
     return plain in ("", _ZEROS, _ONES) or same_guid(plain, _UNCHANGED)
 
 
 def same_guid(one: str, other: str) -> bool:
-    """Return whether two GUIDs are equal in any byte order that firmware, controllers and tools
-    use: as sent, reversed, with the first three fields swapped (SMBIOS), or both. With 128 random
-    bits, these few variants do not collide."""
+    """Return whether two GUIDs are equal, allowing for different byte orders.
+
+    Firmware and tools may reverse all bytes, swap the bytes of the first three fields (SMBIOS), or
+    do both. With 128 random bits, these few variants do not cause false matches.
+    """
     if digits(one) == digits(other):
         return True
     if not is_guid(one) or not is_guid(other):

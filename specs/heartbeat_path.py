@@ -24,7 +24,7 @@ def _device(path: str) -> str:
 
 
 def is_unstable(device: str) -> bool:
-    """Return whether this is a kernel name, which may be another disk after the next boot."""
+    """Return whether `device` is a kernel name, which may refer to another disk after a reboot."""
     return _UNSTABLE.fullmatch(device) is not None
 
 

@@ -14,7 +14,7 @@ from specs.secret_reference import SecretReference
 
 
 class Role(StrEnum):
-    """Each role includes those before it."""
+    """A user's role. Each role has all permissions of the roles listed before it."""
 
     VIEWER = "viewer"
     OPERATOR = "operator"
@@ -23,7 +23,7 @@ class Role(StrEnum):
 
 
 def protected_url(url: str) -> str:
-    """Return the URL. Raises `ValueError` if others could read what is sent to it."""
+    """Return the URL unchanged. Raises `ValueError` if requests to it could be read in transit."""
     parts = urlsplit(url)
     is_local = parts.scheme == "http" and parts.hostname in ("127.0.0.1", "::1", "localhost")
     if not parts.hostname or parts.username or not (parts.scheme == "https" or is_local):

@@ -174,14 +174,13 @@ class MonitorSpec(Model, defer_build=False):  # `SerializeAsAny` does not build 
 
     @property
     def companion(self) -> str | None:
-        """Return what must be online for an active monitor: group/NAME or resource/NAME."""
+        """Return the group/NAME or resource/NAME that must be online for this monitor to probe."""
         if self.timing == "always":
             return None
         return self.active_with or (None if self.target in PLAIN_TARGETS else self.target)
 
     def resources(self) -> tuple[tuple[str, str], ...]:
-        """Return (field as a user writes it, name) for each resource that the type's own fields
-        name."""
+        """Return (field, resource name) for each resource that a type-specific field refers to."""
         return ()
 
     def groups(self) -> tuple[tuple[str, str], ...]:
@@ -193,7 +192,7 @@ class MonitorSpec(Model, defer_build=False):  # `SerializeAsAny` does not build 
         return {}
 
     def members(self) -> tuple[str, ...]:
-        """Return the monitors whose states this one judges, as its field `monitors` lists them."""
+        """Return the names of the monitors that this monitor combines (its field `monitors`)."""
         return ()
 
     def volumes(self) -> tuple[tuple[str, str, str], ...]:
@@ -201,12 +200,15 @@ class MonitorSpec(Model, defer_build=False):  # `SerializeAsAny` does not build 
         return ()
 
     def resource_types(self) -> tuple[str, ...]:
-        """Return the types that these resources may have; an empty result allows any."""
+        """Return the resource types that this monitor can check; empty means any type."""
         return ()
 
     def blind_to(self, resource: ResourceSpec) -> str:  # noqa: ARG002
-        """Return what this resource lacks for the monitor, such as "main process"; "" if it can be
-        checked. Types with `resources` override this."""
+        """Return what `resource` lacks for this monitor to check it, such as "main process".
+
+        Return "" if the resource can be checked. Monitor types that refer to resources override
+        this.
+        """
         return ""
 
 

@@ -141,7 +141,7 @@ class NotifierSpec(Model):
 
     @property
     def channel(self) -> str:
-        """Return the name of the one channel."""
+        """Return the name of the channel that this notifier uses."""
         return next(name for name in CHANNELS if getattr(self, name))
 
 

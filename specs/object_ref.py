@@ -1,4 +1,7 @@
-"""The name of an object. Imports no models, so the command line can use it and start fast."""
+"""Defines references to objects by kind and name.
+
+This module imports no models, so that the command line can use it and still start quickly.
+"""
 
 from dataclasses import dataclass
 from typing import Self
@@ -6,7 +9,7 @@ from typing import Self
 
 @dataclass(frozen=True, slots=True, order=True)
 class ObjectRef:
-    """Kind and name; `str` is `Kind/name`."""
+    """A reference to an object by kind and name. Its string form is `Kind/name`."""
 
     kind: str
     name: str

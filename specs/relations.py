@@ -11,12 +11,15 @@ REQUIRE, PREFER = "require", "prefer"
 
 @dataclass(frozen=True, slots=True)
 class Relations:
-    """What `with` and `apart` of all groups mean together.
+    """The combined colocation (`with`) and anti-affinity (`apart`) constraints of all groups.
 
-    `leader` maps a group that must be with others to the one at the end of that chain, which alone
-    chooses the server. `followers` is the reverse. `apart` holds both directions, True if required.
-    `near` maps a group to those that it prefers to be with. `waited_for` are leaders that stop only
-    after one of their followers. `has_stop_order`: some group stops after another one.
+    Required colocations form chains. The group at the end of a chain is the leader, and only the
+    leader chooses the server. `leader` maps each following group to its leader, and `followers`
+    maps each leader to its followers.
+
+    `apart` lists each anti-affinity in both directions, with True if it is required. `near` maps a
+    group to the groups that it prefers to run with. `waited_for` lists the leaders that stop only
+    after one of their followers. `has_stop_order` is true if any group must stop after another.
     """
 
     leader: Mapping[str, str] = field(default_factory=dict)
@@ -32,18 +35,18 @@ class Relations:
         return not (self.leader or self.apart or self.near or self.has_stop_order)
 
     def bundle_of(self, group: str) -> str:
-        """Return the leader of the groups that share a server with this one; itself if it leads."""
+        """Return the group that chooses the server for `group`, which may be `group` itself."""
         return self.leader.get(group, group)
 
     def bound_to(self, group: str) -> tuple[str, ...]:
-        """Return the groups whose placement rules out servers for this one."""
+        """Return the groups whose location restricts where `group` may run."""
         leader = self.leader.get(group)
         apart = (other for other, required in self.apart.get(group, {}).items() if required)
         return (*([leader] if leader else []), *apart)
 
 
 def relations_of(groups: Mapping[str, Group]) -> Relations:
-    """Return the relations between these groups. Names without a group are left out."""
+    """Return the constraints between `groups`. References to unknown groups are ignored."""
     leader = _leaders({name: named_leader(group, groups) for name, group in groups.items()})
     followers: dict[str, list[str]] = {}
     for name in sorted(leader):
@@ -71,13 +74,13 @@ def relations_of(groups: Mapping[str, Group]) -> Relations:
 
 
 def named_leader(group: Group, groups: Mapping[str, Group]) -> str | None:
-    """Return the first group that this one must be with, None without one."""
+    """Return the first group that `group` is required to run with, or None if there is none."""
     named = (e.group for e in group.spec.with_groups if e.rule == REQUIRE and e.group in groups)
     return next(named, None)
 
 
 def _leaders(named: Mapping[str, str | None]) -> dict[str, str]:
-    """Follow each chain to its end, which is looked up once for all groups on the way."""
+    """Map each group to its leader, the group at the end of its chain of required colocations."""
     ends: dict[str, str] = {}
     for name in sorted(named):
         way: dict[str, None] = {}

@@ -24,11 +24,12 @@ MOUNT_POINTS = ("mountPoint", "directory")
 
 
 class Use(NamedTuple):
-    """A disk or directory that belongs to one resource only.
+    """A disk or directory that only one resource may use.
 
-    `field` is the spec's field with the name, which may be further `below`. `shared` means that it
-    is the same thing on every server. `server` is the only server that has it; "" means all.
-    `restored` means that the resource writes it from the store when it starts.
+    `field` is the spec field that names it, and `below` is the rest of the path if the name is
+    nested in that field. `shared` means that all servers see the same disk or directory. `server`
+    is the only server that has it, or "" for all servers. `restored` means that the resource
+    restores it from the store at each start.
     """
 
     field: str
@@ -40,19 +41,21 @@ class Use(NamedTuple):
 
     @property
     def path(self) -> Path:
-        """Return its path in the object."""
+        """Return the path of the spec field that names this disk or directory."""
         return ("spec", self.field, *self.below)
 
     @property
     def is_mount_point(self) -> bool:
-        """Return whether it is a directory on which the resource mounts something."""
+        """Return whether this is a directory on which the resource mounts a file system."""
         return self.path[-1] in MOUNT_POINTS
 
 
 class DriftRule(NamedTuple):
-    """How long a resource that somebody changed by hand is left as it is, and which setting says
-    so. With 0 seconds it is corrected at once. `is_work` means that somebody is believed to work on
-    the resource, so its monitors are suspended meanwhile."""
+    """How long a manual change to a resource is tolerated, and the setting that determines this.
+
+    With 0 seconds, the change is corrected at once. `is_work` means that the change is assumed to
+    be maintenance work, so the resource's monitors are suspended meanwhile.
+    """
 
     pause_s: float
     setting: str
@@ -62,9 +65,10 @@ class DriftRule(NamedTuple):
 class Mirror(NamedTuple):
     """The properties of a mirrored disk that the checks need. Sizes are in bytes.
 
-    `two_servers` means that each side is one server. It has either `device` or `file` (the other
-    one is "") and `metadata`, the same on both, or its own one of the `devices`, which are pairs of
-    server and device. An undivided disk is one of the `volumes`, without a name.
+    `two_servers` means that each side of the mirror is a single server. Only one of `device` and
+    `file` is set. That path and `metadata` are the same on both servers, unless `devices` lists a
+    (server, device) pair for each server. A disk that is not divided has one unnamed entry in
+    `volumes`.
     """
 
     port: int
@@ -81,15 +85,15 @@ class Mirror(NamedTuple):
     engine: str = "own"
 
     def device_on(self, server: str) -> str:
-        """Return the device on this server; "" if the mirror uses a file."""
+        """Return the mirror's device on `server`, or "" if the mirror uses a file."""
         return dict(self.devices).get(server, self.device)
 
 
 class Attachment(NamedTuple):
-    """An address whose group moves when clients cannot reach it.
+    """An address whose group fails over when clients cannot connect to it.
 
-    `link` is a name for what carries it, equal on all servers: the `interface` if the spec has one,
-    else the address's subnet.
+    `link` identifies the address's network link in the same way on all servers. It is the spec's
+    `interface` if that is set, and otherwise the address's subnet.
     """
 
     address: str
@@ -127,19 +131,24 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
 
     @property
     def drift_rule(self) -> DriftRule:
-        """Return what follows from `driftPolicy`. Types with a rule of their own override this."""
+        """Return how manual changes to the resource are handled, according to `driftPolicy`.
+
+        Resource types with their own rule override this.
+        """
         pause_s = 0.0 if self.drift_policy == "correct" else math.inf
         return DriftRule(pause_s, f"driftPolicy: {self.drift_policy}")
 
     @property
     def one_writer(self) -> bool:
-        """Return whether a second writer would damage the data, so that only a proven stop is
-        safe."""
+        """Return whether a second writer would damage the resource's data.
+
+        If so, a takeover is safe only with proof that the old owner has stopped.
+        """
         return False
 
     @property
     def is_disk(self) -> bool:
-        """Return whether it is a mirrored or shared disk."""
+        """Return whether the resource is a mirrored or shared disk."""
         return False
 
     @property
@@ -149,14 +158,18 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
 
     @property
     def has_main_process(self) -> bool:
-        """Return whether one program runs as long as the resource is active. Types with one
-        override this."""
+        """Return whether one process runs for as long as the resource is active.
+
+        Resource types with such a process override this.
+        """
         return False
 
     @property
     def system_unit(self) -> str:
-        """Return the unit of systemd that runs while the resource is active; "" if there is none.
-        Types with one override this."""
+        """Return the systemd unit that runs while the resource is active, or "" if there is none.
+
+        Resource types with such a unit override this.
+        """
         return ""
 
     @property
@@ -166,62 +179,82 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
 
     @property
     def migration_port(self) -> int:
-        """Return the TCP port on which a server receives the running resource; 0 if it can't. Types
-        that can override this."""
+        """Return the TCP port for incoming live migrations, or 0 if the resource cannot migrate.
+
+        Resource types that support live migration override this.
+        """
         return 0
 
     @property
     def runs_in_unit(self) -> bool:
-        """Return whether the main process is kept by systemd, and not by a runner of our own. Types
-        that offer it override this."""
+        """Return whether systemd, instead of the agent's runner, supervises the main process.
+
+        Resource types that can use systemd override this.
+        """
         return False
 
     @property
     def lacks_consent(self) -> bool:
-        """Return whether the resource needs a file system that nobody has consented to create.
-        Types with file systems override this."""
+        """Return whether the resource needs a file system whose creation has not been approved.
+
+        Resource types with file systems override this.
+        """
         return False
 
     def uses(self) -> tuple[Use, ...]:
-        """Return disks and directories that no other resource may use. Types with any override
-        this."""
+        """Return the disks and directories that no other resource may use.
+
+        Resource types that use disks or directories override this.
+        """
         return ()
 
     def restores(self, path: str) -> bool:  # noqa: ARG002
-        """Return whether its start replaces what is at this path with a stored version."""
+        """Return whether starting the resource overwrites `path` with a stored version."""
         return False
 
     def data_directories(self) -> tuple[Use, ...]:
-        """Return directories that should be on a disk of the group. Types with any override
-        this."""
+        """Return the resource's data directories, which should be on a disk of its group.
+
+        Resource types with data directories override this.
+        """
         return ()
 
     def device_at(self, server: str, server_groups: Sequence[str]) -> str | None:  # noqa: ARG002
-        """Return the block device of the resource on this server, which is in `server_groups`; None
-        if there is none. Types with any override this."""
+        """Return the resource's block device on `server`, or None if it has none there.
+
+        `server_groups` are the server groups that contain the server. Resource types with block
+        devices override this.
+        """
         return None
 
     def side_of(self, server: str, server_groups: Sequence[str]) -> str | None:  # noqa: ARG002
-        """Return the name in `run/mirrors/<resource>` of the side that this server would serve.
-        `server_groups` are those of the group that contain the server. None means that the data are
-        not mirrored. Types with a mirror override this."""
+        """Return the name of the mirror side that `server` would serve, or None without a mirror.
+
+        The name is the one used in `run/mirrors/<resource>`. `server_groups` are those server
+        groups of the resource's group that contain the server. Resource types with a mirror
+        override this.
+        """
         return None
 
     def mirrored_groups(self) -> tuple[str, ...]:
-        """Return the server groups between which the resource is mirrored. Each has a disk that its
-        servers share, and the group of the resource needs exactly these. Types with any override
-        this."""
+        """Return the server groups between which the resource is mirrored.
+
+        The servers of each server group share one disk. The resource's group must list exactly
+        these server groups. Resource types that mirror between server groups override this.
+        """
         return ()
 
     def shared_disk(self, side: str) -> str:  # noqa: ARG002
-        """Return the disk that the servers of this one of the `mirrored_groups` share; "" for any
-        other name."""
+        """Return the shared disk of the server group `side`, or "" if there is no such side."""
         return ""
 
     def following(self, name: str) -> "ResourceSpec | None":  # noqa: ARG002
-        """Return what a server of the other server group runs for this resource (named `name`), in
-        a group of its own; see `decide.mirrors.hybrid`. None means nothing. Types with such a side
-        override this."""
+        """Return the spec of this resource's secondary side, or None if it has none.
+
+        `name` is this resource's name. The secondary side runs in a separate group, on a server of
+        the other server group; see `decide.mirrors.hybrid`. Resource types with such a side
+        override this.
+        """
         return None
 
     def mirror(self) -> Mirror | None:
@@ -230,13 +263,17 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         return None
 
     def addresses(self) -> tuple[str, ...]:
-        """Return the IP addresses that the resource makes reachable. Types with any override
-        this."""
+        """Return the IP addresses that the resource makes reachable.
+
+        Resource types with addresses override this.
+        """
         return ()
 
     def attachment(self) -> Attachment | None:
-        """Return the address whose reachability chooses the group's server. Types with one override
-        this."""
+        """Return the address whose reachability determines where the group runs, or None.
+
+        Resource types with such an address override this.
+        """
         return None
 
     def used_addresses(self) -> tuple[str, ...]:
@@ -245,9 +282,11 @@ class ResourceSpec(Model, defer_build=False):  # `SerializeAsAny` does not build
         return self.addresses()
 
     def refusals(self, networks: Sequence[str]) -> Iterator[tuple[Path, str]]:  # noqa: ARG002
-        """Yield (path, sentence) for settings that are refused in new specs, although stored specs
-        may have them. `networks` are those of the Cluster, with prefix lengths. Types with any
-        override this."""
+        """Yield (path, message) for each setting that is rejected in newly written specs.
+
+        Specs that are already stored may keep these settings. `networks` are the Cluster's
+        networks, with prefix lengths. Resource types with such settings override this.
+        """
         yield from ()
 
 

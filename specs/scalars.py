@@ -55,17 +55,19 @@ _NAME = re.compile(NAME_PATTERN.removesuffix("$") + r"\Z")
 
 
 def impact(impact_class: Impact, **extra: JsonValue) -> dict[str, JsonValue]:
-    """Declare what a change of the field restarts, for `Field(json_schema_extra=...)`. Third-party
-    types use it; `specs.declaration.field` says the same in fewer words.
+    """Return field metadata that declares what a change of the field restarts.
 
-    `extra` may have an `example` and a `default_text` (shown instead of the default value);
-    `explain` prints them.
+    Pass the result to `Field(json_schema_extra=...)`. Third-party types use this function;
+    `specs.declaration.field` is a shorter equivalent.
+
+    `extra` may contain an `example`, and a `default_text` to show instead of the default value.
+    `explain` prints both.
     """
     return {"impact": impact_class, **extra}
 
 
 def parse_duration(text: str) -> float:
-    """Return the seconds of `50ms`, `30s`, `1h30m`. Raises ValueError."""
+    """Convert a duration such as `50ms`, `30s` or `1h30m` to seconds. Raises ValueError."""
     position, total = 0, Decimal(0)
     stripped = text.strip()
     while match := _DURATION_PART.match(stripped, position):
@@ -92,7 +94,7 @@ def format_duration(seconds: float) -> str:
 
 
 def parse_size(text: str) -> int:
-    """Return the bytes of `4MiB`, `512B`, `1GB`. Raises ValueError."""
+    """Convert a size such as `4MiB`, `512B` or `1GB` to bytes. Raises ValueError."""
     match = _SIZE.fullmatch(text.strip())
     if not match:
         raise ValueError(f"{_shown(text)} is not a size; write it with a unit, such as 4MiB")
@@ -125,8 +127,10 @@ def parse_address(text: str) -> str:
 
 
 def parse_cidr(text: str) -> str:
-    """Return a network such as 10.77.1.0/24. Raises ValueError, which suggests the network that was
-    meant."""
+    """Parse a network such as 10.77.1.0/24.
+
+    Raises ValueError. If the text is a host address, the error suggests that host's network.
+    """
     try:
         network = ipaddress.ip_network(text, strict=False)
     except ValueError:
@@ -223,5 +227,5 @@ Port = Annotated[int, Field(ge=1, le=65535)]
 
 
 def is_plain_line(text: str) -> bool:
-    """Return whether text has no control characters. Unlike `isprintable`, any space will do."""
+    """Return whether the text has no control characters. Any Unicode space is allowed."""
     return text.isprintable() or all(c.isprintable() or category(c) == "Zs" for c in text)

@@ -1,7 +1,7 @@
-"""Schedules in the calendar syntax of systemd, such as `Mon..Fri 02:30 Europe/Berlin`.
+"""Parses schedules in systemd's calendar syntax, such as `Mon..Fri 02:30 Europe/Berlin`.
 
-A *tick* is a second that the schedule names. Without a time zone it is meant in UTC, because the
-servers of one cluster may be set to different zones.
+A *tick* is a point in time at which the schedule is due. A schedule without a time zone uses UTC,
+because the servers of one cluster may be set to different zones.
 """
 
 from collections.abc import Iterator
@@ -14,7 +14,7 @@ EXAMPLES = "hourly, '*:0/15' or 'Mon..Fri 02:30 Europe/Berlin'"
 
 
 def ticks_after(schedule: str, wall: float) -> Iterator[float]:
-    """Yield the ticks later than `wall`, in order."""
+    """Yield the times after `wall` at which the schedule is due, in order."""
     from oncalendar import TzIterator
 
     for moment in TzIterator(schedule, datetime.fromtimestamp(wall, UTC)):
@@ -28,9 +28,10 @@ def next_tick(schedule: str, wall: float) -> float | None:
 
 
 def last_tick(schedule: str, after: float, until: float) -> float | None:
-    """Return the last tick later than `after` and not later than `until`.
+    """Return the last time after `after`, and up to `until`, at which the schedule is due.
 
-    It bisects the span, which may hold millions of ticks.
+    Return None if there is no such time. A binary search is used, because the schedule may be due
+    millions of times in that range.
     """
     found = next_tick(schedule, after)
     if found is None or found > until:

@@ -34,7 +34,7 @@ WIDTH = 88
 
 
 def topics(types: TypeCatalogue) -> tuple[str, ...]:
-    """Return everything that `json_schema` and `explain` know."""
+    """Return the names of all topics that `json_schema` and `explain` accept."""
     of_types = (
         f"{family}/{name}" for family in _FAMILIES for name in types.names(_FAMILIES[family])
     )
@@ -58,7 +58,7 @@ def json_schema(topic: str, types: TypeCatalogue) -> dict[str, Any]:
 
 
 def _with_examples(part: Any) -> Any:
-    """Return a part of a JSON Schema where fields without an example show their default as one."""
+    """Return part of a JSON Schema, with the default as the example of each field that has none."""
     if isinstance(part, list):
         return [_with_examples(one) for one in part]
     if not isinstance(part, dict):
@@ -82,7 +82,7 @@ def _is_useful_example(default: Any) -> bool:
 
 
 def _with_any_type(kind: str, types: TypeCatalogue) -> type[Document]:
-    """Return the kind with a spec of any installed type."""
+    """Return the model of `kind`, with a `spec` that accepts any installed type."""
     family = _OPEN_KINDS[kind]
     models = [model_for(types, family, name) for name in types.names(family)]
     installed = [model for model in models if model is not None]
@@ -240,7 +240,7 @@ def _of_family(family: TypeFamily, types: TypeCatalogue) -> list[str]:
 
 
 def default_text(info: FieldInfo) -> str:
-    """Return the default as it would be written, or the words that stand for it."""
+    """Return a field's default as it is written in YAML, or the text that describes the default."""
     said = extra_of(info).get("default_text")
     if said is not None:
         return str(said)
@@ -269,8 +269,7 @@ def _attached(info: FieldInfo) -> Iterator[Any]:
 
 
 def _as_written(info: FieldInfo, value: Any) -> Any:
-    """Return a value in its written form. Durations and sizes look different in text, and the
-    field's own serialiser knows how."""
+    """Return a field's value as it is written in YAML, such as `30s` for a duration."""
     for item in _attached(info):
         if isinstance(item, PlainSerializer):
             form = cast(Callable[[Any], Any], item.func)

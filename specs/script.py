@@ -1,8 +1,8 @@
-"""Reads and checks a script in a spec: a file beside the YAML, or its text in place. It is kept as
-text.
+"""Reads and validates the scripts in specs, which are given inline or as files next to the YAML.
 
-Used by the types that run scripts and by the recovery of monitors. The loader passes the reader of
-files through `loading`. A dumped model has the text already and needs no reader.
+A script is always stored as text. Resource types that run scripts use this module, and so does the
+recovery of monitors. The loader supplies a file reader through `loading`. A serialised model
+already contains the text and needs no reader.
 """
 
 import hashlib
@@ -23,8 +23,10 @@ ReadFile = Callable[[str], bytes]
 
 
 class Files:
-    """The files that one document names. Each is read once, and `texts` are stored with the
-    document."""
+    """Reads the files that one document refers to, each only once.
+
+    Their contents are collected in `texts`, which is stored with the document.
+    """
 
     def __init__(self, read: ReadFile | None) -> None:
         self._read = read
@@ -40,7 +42,7 @@ class Files:
 
 
 def loading(files: Files) -> dict[str, Any]:
-    """Return the context for validating what a user wrote."""
+    """Return the pydantic validation context that lets a spec read scripts from `files`."""
     return {"files": files}
 
 
@@ -76,8 +78,10 @@ def _check(text: str) -> None:
 
 
 def interpreter(text: str) -> tuple[str, ...]:
-    """Return the program of the first line and at most one argument, as the kernel reads it; ()
-    without one."""
+    """Return the interpreter and its optional argument from a script's `#!` line.
+
+    The line is split as the kernel would split it. Return () if there is no such line.
+    """
     first = text.partition("\n")[0]
     program, _, argument = first.removeprefix("#!").strip().partition(" ")
     if not first.startswith("#!") or not program.startswith("/"):

@@ -36,8 +36,10 @@ class FencingSpec(Model):
 
 
 def fence_devices(level: Mapping[str, Any], path: Path = ()) -> Iterator[tuple[Path, Any]]:
-    """Yield the devices of one fence level, each with its path: the level itself, or the devices
-    that it combines (type `all`)."""
+    """Yield (path, device) for each device of one fence level.
+
+    A level of type `all` combines several devices. Any other level is a single device.
+    """
     parts = level.get("devices")
     if not isinstance(parts, list | tuple):
         yield path, level

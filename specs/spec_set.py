@@ -35,7 +35,7 @@ D = TypeVar("D", bound=Document)
 
 @dataclass(frozen=True, slots=True)
 class LoadedObject:
-    """One object: its validated model, its text exactly as written, and its place.
+    """One loaded object: its validated model, its exact text, and its position in the source file.
 
     `files` maps each file name in the text to the content of that file.
     """
@@ -74,7 +74,7 @@ class SpecSet:
         return cls(MappingProxyType({item.ref: item for item in ordered}))
 
     def merged(self, newer: "SpecSet", remove: Iterable[ObjectRef] = ()) -> "SpecSet":
-        """Return this set with the newer objects in place of the old ones, and without `remove`."""
+        """Return a copy of this set, with the objects in `newer` and without those in `remove`."""
         gone = set(remove)
         both = {**self.objects, **newer.objects}
         return SpecSet.of(item for ref, item in both.items() if ref not in gone)
@@ -89,7 +89,7 @@ class SpecSet:
 
     @cached_property
     def cluster(self) -> Cluster | None:
-        """Return the Cluster, or None unless there is exactly one, which the checks demand."""
+        """Return the Cluster object, or None if the set does not have exactly one."""
         found = list(self._named(Cluster).values())
         return found[0] if len(found) == 1 else None
 
@@ -133,10 +133,10 @@ class SpecSet:
         return {kind: sorted(self._named(model)) for kind, model in KINDS.items()}
 
     def why_missing(self, ref: ObjectRef) -> str:
-        """Say that there is no such object, and which one may be meant.
+        """Return a message that `ref` does not exist, with a similar name as a suggestion.
 
-        Of many names only the alphabetical neighbours are compared: one forgotten rename can leave
-        a dangling name for each of them.
+        In a large set, only alphabetically close names are compared. This keeps the check fast when
+        one incomplete rename has left many dangling references.
         """
         names = self._names.get(ref.kind, [])
         if len(names) <= _MAX_COMPARED:

@@ -10,9 +10,9 @@ _OTHER_KINDS = frozenset(
 
 
 def unit_name(value: object) -> object:
-    """Return the full name of a service. As for systemctl, ".service" may be left out.
+    """Return the full unit name of a systemd service, adding ".service" if it is missing.
 
-    Raises ValueError.
+    Raises ValueError if the value is not a service name.
     """
     if not isinstance(value, str):
         return value

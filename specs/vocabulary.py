@@ -1,4 +1,4 @@
-"""Derives from the models what a version can read, and from a document what it needs.
+"""Determines which spec features this version can read, and which features a document uses.
 
 A vocabulary maps each topic (`Group`, `resource/service`, `fence/ipmi`) to its terms. A term is a
 field (`failover.mode`), one of its fixed values (`failover.mode=ask`), or a form that its value may
@@ -25,7 +25,10 @@ _FENCE_LISTS = {("Server", "fencing.levels"), ("fence/all", "devices")}
 
 
 def vocabulary_of(types: TypeCatalogue) -> dict[str, list[str]]:
-    """Return all that this version reads. This imports every type."""
+    """Return the spec fields and values that this version can read, by kind or type.
+
+    This imports every installed type.
+    """
     found = {kind: sorted(_of_kind(kind)) for kind in KINDS if kind not in _TYPED_KINDS}
     for family in get_args(TypeFamily):
         for name in types.names(family):
@@ -34,8 +37,11 @@ def vocabulary_of(types: TypeCatalogue) -> dict[str, list[str]]:
 
 
 def needs_of(kind: str, spec: Mapping[str, Any], types: TypeCatalogue) -> Iterator[tuple[str, str]]:
-    """Yield (topic, term) for all that a valid `spec` uses, as it was written. The empty term
-    stands for the topic itself."""
+    """Yield (topic, term) for each feature that a valid `spec` uses, as it was written.
+
+    A topic is a kind or a type, and a term is one of its fields or values. An empty term means that
+    the topic itself is used.
+    """
     if kind in _TYPED_KINDS:
         return _typed_needs(_TYPED_KINDS[kind], spec, types)
     return _needs(kind, _of_kind(kind), "", spec, types)

@@ -1,8 +1,8 @@
-"""Calculates where the volumes of one mirrored disk are on it. Pure. Used by the checks and by the
-drivers.
+"""Calculates the position of each volume on a mirrored disk. Pure.
 
-The places follow from the list alone, so both servers and every apply find the same ones: each
-volume begins at the next whole MiB after the previous one.
+Each volume begins at the next whole MiB after the previous volume. The positions depend only on the
+list of volumes, so they are the same on both servers and after every apply. The checks and the
+drivers use this module.
 """
 
 from collections.abc import Iterable, Sequence
@@ -12,7 +12,7 @@ ALIGNMENT = 1 << 20
 
 
 class Extent(NamedTuple):
-    """The bytes of one volume. `name` is "" for a disk that is one volume."""
+    """The byte range of one volume on its disk. `name` is "" if the disk is not divided."""
 
     name: str
     offset: int
@@ -34,21 +34,26 @@ def layout(volumes: Iterable[tuple[str, int]]) -> tuple[Extent, ...]:
 
 
 def needed(extents: Sequence[Extent]) -> int:
-    """Return the size of the smallest disk that has room for all of them."""
+    """Return the size in bytes of the smallest disk that holds all `extents`."""
     return extents[-1].end if extents else 0
 
 
 class Move(NamedTuple):
-    """The effect of a changed list on data. `number` is the place in the new list that causes it
-    (None: there is none), and `text` one sentence about it."""
+    """A reason why a changed list of volumes would displace existing data.
+
+    `number` is the index of the responsible volume in the new list, or None if no entry of the new
+    list is responsible. `text` explains the problem in one sentence.
+    """
 
     number: int | None
     text: str
 
 
 def move(old: Sequence[Extent], new: Sequence[Extent]) -> Move | None:
-    """Explain why the new list would not find the data of the old volumes; None if it would. New
-    volumes may be added at the end, and the last one may grow."""
+    """Return why the layout `new` would displace data of the layout `old`, or None if it is safe.
+
+    It is safe to append volumes, and to enlarge the last volume.
+    """
     for number, was in enumerate(old):
         if number >= len(new):
             return Move(None, f"volume {was.name!r} has data and would be missing")

@@ -1,11 +1,13 @@
-"""The versions of one `config-sync` resource in the store.
+"""Keeps the file versions of one `config-sync` resource in the store.
 
-Contents and manifests are blobs, named by their digests. The head lists the versions, so a version
-of any size appears in one step. Every transaction compares the head, and a publisher's also the
-ownership of its group. A blob that no version needs is listed as `loose` until it is deleted, so an
-interrupted publication leaks nothing.
+File contents and manifests are stored as blobs, named by their digests. One record, the head, lists
+the versions, so a version of any size becomes visible in one step. Every transaction checks that
+the head is unchanged. A publisher's transaction also checks that the publisher still owns the
+group. A blob that no version needs is listed as `loose` until it is deleted, so an interrupted
+publication leaves no forgotten blobs.
 
-An archive is either plain, as older agents need it, or encrypted as a whole; its head tells which.
+An archive is either unencrypted, as older agents require, or encrypted as a whole. The head records
+which of the two applies.
 """
 
 import asyncio
@@ -44,11 +46,14 @@ class ArchiveError(Exception):
 
 
 class Overtaken(ArchiveError):
-    """The head or the ownership has changed since it was read. Nothing was published."""
+    """Nothing was published, because the version list or the group's owner has changed."""
 
 
 class DamagedHead(ArchiveError):
-    """The head is damaged, so no version can be found. `unchanged` holds until it is replaced."""
+    """The record that lists the versions (the head) is damaged, so no version can be found.
+
+    `unchanged` is a transaction condition that is true until the damaged record is replaced.
+    """
 
     def __init__(self, resource: str, unchanged: Unchanged) -> None:
         super().__init__(
@@ -61,8 +66,9 @@ class DamagedHead(ArchiveError):
 class Version(BaseModel):
     """One entry of the version history.
 
-    `author` is a server, or the person who `restored` an older version. `changed` names the first
-    of its `changes`.
+    `author` is the server that published the version, or the person who restored an older version.
+    `restored` is the number of that older version. `changes` counts the changes, and `changed`
+    names the first few of them.
     """
 
     model_config = ConfigDict(frozen=True, defer_build=True)
@@ -79,11 +85,11 @@ class Version(BaseModel):
 
 
 class Head(Record):
-    """config/<resource>/head: the versions, oldest first.
+    """The record config/<resource>/head, which lists the stored versions, oldest first.
 
-    `pending` means that an operator has chosen the newest one, and that no owner has written it to
-    its files yet. `converter` names the last run of `encrypt`: only that one may add or delete
-    blobs of another key.
+    `pending` means that an operator has chosen the newest version, and that the group's owner has
+    not yet written that version to its files. `converter` identifies the last run of `encrypt`.
+    Only that run may add or delete blobs that use a different encryption key.
     """
 
     model_config = ConfigDict(defer_build=True)
@@ -96,7 +102,7 @@ class Head(Record):
 
 @dataclass(frozen=True, slots=True)
 class Publisher:
-    """A server that publishes files as the presumed owner of the group at this epoch."""
+    """A server that publishes files because it believes that it owns the group at `epoch`."""
 
     server: str
     group: str
@@ -104,10 +110,10 @@ class Publisher:
 
 
 class ConfigArchive:
-    """Reads and writes the versions of one resource. Only one task may use it at a time.
+    """Reads and writes the stored versions of one resource.
 
-    Call `refresh` first: everything else works on the `head` that it has read. Methods raise
-    `StoreError` or `ArchiveError`.
+    Only one task may use an instance at a time. Call `refresh` first to load the list of versions
+    (`head`), which all other methods use. Methods raise `StoreError` or `ArchiveError`.
     """
 
     def __init__(
@@ -150,7 +156,10 @@ class ConfigArchive:
         return self.head.versions[-1].wall if self.head.versions else float("-inf")
 
     async def others(self, names: Iterable[str] | None) -> list["ConfigArchive"]:
-        """Return the archives of these other resources, or of all, including deleted ones."""
+        """Return the archives of the resources in `names`, or of all other resources.
+
+        The archives of deleted resources are included.
+        """
         if names is None:
             prefix = self._keys.config
             listing = await self._store.list(prefix, timeout_s=CALL_S, page_keys=LISTED_BLOBS)
@@ -162,7 +171,7 @@ class ConfigArchive:
         return self._store.watch(self._key)
 
     async def check_access(self) -> None:
-        """Raise `Denied` unless this server may publish. The test writes nothing."""
+        """Raise `Denied` if the store does not let this server publish. Nothing is written."""
         impossible = (Unchanged(self._key, 0), Unchanged(self._key, 1))
         await self._store.commit(Transaction(impossible, (Delete(self._blob("none", None)),)))
 
@@ -175,7 +184,7 @@ class ConfigArchive:
         return found
 
     async def newest(self) -> Manifest:
-        """Return the newest version, or an empty one."""
+        """Return the manifest of the newest version, or an empty manifest if there is none."""
         return await self.manifest(self.head.versions[-1]) if self.head.versions else Manifest()
 
     async def contents(self, digests: Iterable[str]) -> dict[str, bytes]:
@@ -185,7 +194,7 @@ class ConfigArchive:
         return dict(zip(wanted, found, strict=True))
 
     async def stored(self) -> frozenset[str]:
-        """Return the digests of all blobs that a version needs."""
+        """Return the digests of all blobs that the stored versions refer to."""
         self._digests = {
             version.manifest: await self._needed_by(version) for version in self.head.versions
         }
@@ -194,7 +203,11 @@ class ConfigArchive:
     async def publish(
         self, who: Publisher, new: Manifest, contents: Mapping[str, bytes], wall: float, keep: int
     ) -> Version:
-        """Add a version, and keep at most `keep`. `contents` has at least what the store lacks."""
+        """Publish the manifest `new` as the newest version, and return that version.
+
+        At most `keep` versions are kept. `contents` must include every file content that the store
+        does not have yet.
+        """
         text = new.model_dump_json(exclude_defaults=True).encode()
         if len(text) > FILE_BYTES:
             raise ArchiveError("the names and extended attributes take more than 1MiB")
@@ -226,7 +239,10 @@ class ConfigArchive:
             await self._commit((), batch, loose=loose[BATCH_KEYS:])
 
     async def choose(self, old: Version, person: str, wall: float) -> Version:
-        """Make an older version the newest again. The owner then writes it to its files."""
+        """Make the version `old` the newest again, and return the new history entry.
+
+        The server that owns the group then writes this version to its files.
+        """
         version = await self._next(await self.manifest(old), old.manifest, person, wall)
         version = version.model_copy(update={"restored": old.number})
         await self._commit((), (), versions=(*self.head.versions, version), pending=True)
@@ -242,10 +258,12 @@ class ConfigArchive:
         await self._store.commit(Transaction(only_if, everything), timeout_s=CALL_S)
 
     async def encrypt(self, key_id: str) -> None:
-        """Encrypt all versions with this key. The old blobs stay valid until the head changes.
+        """Encrypt all stored versions with the key `key_id`.
 
-        Every step rewrites the head, so either this or a concurrent publisher is `Overtaken`. Only
-        that step is then repeated, or files that keep changing would never be encrypted.
+        The old blobs stay valid until the head (the list of versions) switches to the new key.
+        Every step rewrites the head, so a concurrent publication makes one of the two writers fail
+        with `Overtaken`. Only the failed step is then repeated. Otherwise, files that keep changing
+        would never be encrypted.
         """
         if not self._revision:
             return
@@ -261,7 +279,10 @@ class ConfigArchive:
         await self._delete_other_blobs(run)
 
     async def _convert(self, run: str, new: Cipher | None, packed: Mapping[str, bytes]) -> None:
-        """Re-encrypt these blobs and any published meanwhile, then switch the head to the key."""
+        """Re-encrypt the blobs in `packed`, then switch the archive to the new key.
+
+        Blobs that are published in the meantime are re-encrypted too.
+        """
         copied: set[str] = set()
         for _ in range(RACES):
             if packed:
@@ -282,7 +303,10 @@ class ConfigArchive:
         raise self._overtaken()
 
     async def _undamaged(self, digests: Iterable[str]) -> dict[str, bytes]:
-        """Return the blobs that can be read, packed. If one was swept, the head has changed."""
+        """Return the compressed content of each readable blob, by digest.
+
+        Unreadable blobs are left out. If a blob was deleted as unused, the head has changed too.
+        """
         found = {}
         for digest in sorted(digests):
             with suppress(ArchiveError):
@@ -298,7 +322,7 @@ class ConfigArchive:
         raise self._overtaken()
 
     async def _resume(self, run: str) -> None:
-        """Read the head again. Raises `Overtaken` unless only versions have changed."""
+        """Reload the head. Raises `Overtaken` if more than its list of versions has changed."""
         await self.refresh()
         if not self._revision or self.head.converter != run:
             raise self._overtaken()
@@ -307,7 +331,7 @@ class ConfigArchive:
         return Overtaken(f"somebody else changed {self._resource} at the same time")
 
     async def _delete_other_blobs(self, run: str) -> None:
-        """Delete the encrypted blobs that have another key than the head."""
+        """Delete the encrypted blobs that do not use the archive's current key."""
         own = self._cipher.key_id if self._cipher else ""
         blobs = await self._listed(self._no_encrypted_blobs)
         others = [Delete(one.key) for one in blobs if key_id_in(one.value) != own]
@@ -360,7 +384,7 @@ class ConfigArchive:
         )
 
     async def _ownership(self, who: Publisher) -> tuple[Unchanged, ...]:
-        """Return the transaction conditions that the publisher still owns the group."""
+        """Return transaction conditions that hold only while `who` still owns the group."""
         group, release = self._keys.group(who.group), self._keys.release(who.group)
         (owned_at, owned), (released_at, released) = await asyncio.gather(
             self._record(group, Ownership), self._record(release, Release)
@@ -435,7 +459,7 @@ def _sorted(digests: Iterable[str]) -> tuple[str, ...]:
 
 
 def _batches(puts: Iterable[Put]) -> Iterator[list[Put]]:
-    """Yield at least one list, each small enough for a transaction."""
+    """Split `puts` into lists that each fit into a transaction. At least one list is yielded."""
     batch: list[Put] = []
     size = 0
     for put in puts:

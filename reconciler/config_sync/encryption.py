@@ -18,17 +18,20 @@ _ID_LENGTH, _NONCE_BYTES = 16, 12
 
 
 class Protection(Record):
-    """spec/protection: marks that all servers support encryption in the store.
+    """The record spec/protection, which marks that all servers support encryption in the store.
 
-    They can read encrypted files, and password hashes stored separately from the accounts.
-    `files_key` is the id of the key for the files.
+    All servers can then read encrypted files, and password hashes that are stored separately from
+    the accounts. `files_key` is the ID of the key that encrypts the files.
     """
 
     files_key: str
 
 
 def files_keys(cluster_key: str | bytes) -> list[str]:
-    """Return the keys for files in the text of a cluster.key, oldest first; none if damaged."""
+    """Return the file encryption keys from the text of a cluster.key file, oldest first.
+
+    The list is empty if the text is damaged.
+    """
     try:
         found = json.loads(cluster_key)
         derived = [key_for_files(key) for key in reversed(found["keys"])]
@@ -58,15 +61,15 @@ def id_of(key: str) -> str:
 
 
 def key_id_in(value: bytes) -> str:
-    """Return the id of the key that encrypted a stored value; "" for a plain one."""
+    """Return the ID of the key that encrypted a stored value, or "" if it is unencrypted."""
     header = value[len(_MARK) : len(_MARK) + _ID_LENGTH]
     return header.decode(errors="replace") if value.startswith(_MARK) else ""
 
 
 class Cipher:
-    """Encrypts with one key.
+    """Encrypts and decrypts stored values with one key.
 
-    A value is bound to its `place`, so it cannot be swapped for another.
+    Each value is bound to the place where it is stored, so two values cannot be swapped.
     """
 
     def __init__(self, key_id: str, keys: Iterable[str]) -> None:
@@ -79,9 +82,9 @@ class Cipher:
         self._aes = AESGCM(_derive(self._key, b"contents"))
 
     def name_of(self, digest: str) -> str:
-        """Return a blob's keyed name.
+        """Return the name under which a blob is stored: a keyed hash of its digest.
 
-        A plain digest would let an attacker guess a short password.
+        With the plain digest as the name, an attacker could guess a short password in the file.
         """
         return _derive(self._key, b"name " + digest.encode()).hex()
 
@@ -90,7 +93,7 @@ class Cipher:
         return self._header + nonce + self._aes.encrypt(nonce, value, place.encode())
 
     def decrypt(self, value: bytes, place: str) -> bytes:
-        """Return the plain value; empty if it is damaged."""
+        """Return the decrypted value, or empty bytes if the value is damaged."""
         from cryptography.exceptions import InvalidTag
 
         body = value[len(self._header) :]

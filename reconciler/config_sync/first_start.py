@@ -1,8 +1,9 @@
-"""Finds local changes that are older than a server's baseline. Pure.
+"""Finds local changes that were made before a server first recorded its files. Pure.
 
-Until a server has run the resource, a missing file may have been deleted or never been there. The
-history and the file times tell these apart. They only decide whether a start warns, never what it
-writes, so a wrong clock cannot spread a file.
+Until a server has run the resource, a missing file may have been deleted, or may never have
+existed. The version history and the file times distinguish these cases. The result only decides
+whether a start logs a warning. It never decides what is written, so a wrong clock cannot cause a
+file to be copied to other servers.
 """
 
 from collections.abc import Mapping, Sequence
@@ -20,9 +21,10 @@ Suspects = Sequence[tuple[Entry, bool, float]]
 
 
 def suspects(scan: Scan, version: Manifest, known: frozenset[str], baseline: Baseline) -> Suspects:
-    """Return the entries that differ from the version, except those with unknown content.
+    """Return the local entries that differ from `version` and may be local changes.
 
-    Unknown content always causes a warning.
+    Entries whose content the store does not have are left out, because they cause a warning in any
+    case.
     """
     local, unread = {one.where: one for one in scan.entries}, unread_paths(scan)
     stored, removals = {one.where: one for one in version.entries}, _removals(scan)
@@ -48,7 +50,10 @@ def suspects(scan: Scan, version: Manifest, known: frozenset[str], baseline: Bas
 
 
 def newer_than_store(found: Suspects, history: History) -> frozenset[tuple[str, str]]:
-    """Return the differences that neither match an older version nor predate the first one."""
+    """Return (path, key) of the differences in `found` that `history` does not explain.
+
+    A difference is explained if it matches an older version, or predates the first version.
+    """
     left = {one.where: (one, is_missing, at) for one, is_missing, at in found}
     for manifest, replaced_at in history:
         stored = {one.where: one for one in manifest.entries}
@@ -60,7 +65,7 @@ def newer_than_store(found: Suspects, history: History) -> frozenset[tuple[str, 
 
 
 def _removals(scan: Scan) -> Mapping[str, float]:
-    """Return the directories that were modified after everything in them, and when."""
+    """Return the modification time of each directory that is newer than all its entries."""
     latest: dict[str, float] = {}
     for path, times in scan.times.items():
         latest[_parent(path)] = max(times.changed, latest.get(_parent(path), 0.0))

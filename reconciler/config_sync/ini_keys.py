@@ -14,7 +14,7 @@ from reconciler.config_sync.key_syntax import (
 
 
 class _File:
-    """A parsed text."""
+    """The parsed text of an INI file."""
 
     def __init__(self, text: str, *, mysql: bool) -> None:
         self.text, self._mysql = text, mysql
@@ -73,7 +73,11 @@ def write(text: str, key: str, value: str) -> str:
 
 
 def _edited(file: _File, key: str, values: list[str], *, keep_comments: bool) -> str:
-    """Edit from the end, so that positions stay valid. A repeated option keeps its places."""
+    """Return the file's text with the option `key` set to `values`.
+
+    Edits are made from the end of the text, so that earlier positions stay valid. The occurrences
+    of a repeated option stay where they are.
+    """
     text, found = file.text, file.find(key)
     if added := values[len(found) :]:
         text = _inserted(file, key, added)

@@ -23,10 +23,11 @@ _MYSQL_COMMENTED = re.compile(r"""(?:"[^"]*"|'[^']*'|[^#"'])*?(?<![ \t])([ \t]+#
 
 @dataclass(slots=True)
 class Option:
-    """One option, or a section's header if `name` is empty.
+    """One option of an INI file, or a section header if `name` is empty.
 
-    `start:end` is its text without indentation, inline comment and line ending; its last line ends
-    at `after`. `ambiguous_line` is the number of a line that may or may not continue a value.
+    `start:end` is the range of the option's text, without indentation, inline comment and line
+    ending. `after` is the position after the option's last line. `ambiguous_line` is the number of
+    a line that may or may not continue a value.
     """
 
     section: str
@@ -39,7 +40,10 @@ class Option:
 
 
 def is_mysql(text: str) -> bool:
-    """Return whether this is a MySQL option file: no continuation lines, and `-` equals `_`."""
+    """Return whether the text is a MySQL option file.
+
+    Such files have no continuation lines, and treat `-` and `_` in names as equal.
+    """
     return bool(_MYSQL_SECTION.search(text))
 
 
@@ -91,7 +95,7 @@ def _split(line: str, *, mysql: bool) -> tuple[str, str, str]:
 
 
 def _continues(value: str, line: str, *, is_deeper: bool) -> bool | None:
-    """Return whether a line belongs to the value before it, or None if dialects disagree."""
+    """Return whether `line` continues the preceding value, or None if INI dialects disagree."""
     is_open = is_deeper and value[-1:] in ("", ",", "\\")
     if _HEADER.fullmatch(line):
         return None if is_open else False

@@ -1,4 +1,4 @@
-"""What the editors of INI, YAML and JSON keys share. Pure."""
+"""Helpers that the editors of INI, YAML and JSON keys share. Pure."""
 
 import re
 
@@ -20,12 +20,12 @@ def newline_at(text: str, position: int) -> str:
 
 
 def dedent(value: str, indent: str) -> str:
-    """Make the continuation lines of a value independent of the file that they come from."""
+    """Remove the file's indentation from the continuation lines of a value."""
     return re.sub(rf"\n[ \t]{{0,{len(indent)}}}", "\n", NEWLINE.sub("\n", value))
 
 
 def reindent(value: str, indent: str, newline: str) -> str:
-    """Reverse `dedent` for another file."""
+    """Give a value's continuation lines the indentation and line ending of the target file."""
     return re.sub(r"\n(?=[^\n])", f"\n{indent}", value).replace("\n", newline)
 
 

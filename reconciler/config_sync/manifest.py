@@ -55,11 +55,11 @@ class Selection(BaseModel):
 
 
 class Entry(BaseModel):
-    """A file, directory, symbolic link, or one key of a file.
+    """A synchronised file, directory or symbolic link, or one key of a file.
 
-    `digest` names its content; that of a link is its target. `user` and `group` are names, since
-    numbers may differ between servers. The values of `xattrs` are hexadecimal. The `mode` of a key
-    only says whether everybody may read it.
+    `digest` identifies the content; the content of a link is its target. `user` and `group` are
+    names, because numeric IDs may differ between servers. The values of `xattrs` are hexadecimal.
+    For a key, `mode` only says whether everybody may read it.
     """
 
     model_config = ConfigDict(frozen=True, defer_build=True)
@@ -84,8 +84,9 @@ class Entry(BaseModel):
 class Manifest(Record):
     """The list of files in one version.
 
-    A path that `selections` cover and `entries` lack did not exist, unless it is at or below a path
-    that is `unknown`. `deleted_keys` are the (path, key) that an owner has removed.
+    If `selections` cover a path but `entries` do not list it, the path did not exist. The exception
+    is a path at or below one of the paths in `unknown`. `deleted_keys` lists (path, key) for each
+    key that was removed on the group's owner.
     """
 
     model_config = ConfigDict(defer_build=True)
@@ -105,11 +106,12 @@ History = Sequence[tuple[Manifest, float]]
 
 
 class Baseline(Manifest):
-    """One server's files as they last matched the store, or as it first saw them.
+    """One server's files as they last matched the store, or as the server first saw them.
 
-    `matched` gives the last version known to have each digest. `in_use` is set from a start until a
-    clean stop. `is_inherited` means that parts were recorded under another resource's name.
-    `started` is what this server has had as the owner; the rest it has only seen.
+    `matched` maps each digest to the last version known to contain it. `in_use` is true from a
+    start of the resource until a clean stop. `is_inherited` means that parts were recorded under
+    another resource's name. `started` lists the selections that this server has used as the group's
+    owner. It has only observed the other selections.
     """
 
     matched: dict[str, int] = Field(default_factory=dict)
@@ -120,9 +122,10 @@ class Baseline(Manifest):
 
 @dataclass(frozen=True, slots=True)
 class Conflicts:
-    """The overwritten `paths`, keyed by the directory of their copies.
+    """Local files that were overwritten, and of which copies were saved.
 
-    New ones appear in `looked`.
+    `paths` maps each directory of copies to the overwritten paths. `looked` lists the directories
+    in which new copies would appear.
     """
 
     paths: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
@@ -131,14 +134,15 @@ class Conflicts:
 
 @dataclass(frozen=True, slots=True)
 class Scan:
-    """The current state of a server's selected files.
+    """The current state of the files that a resource synchronises on this server.
 
-    `contents` are by digest. `skipped` says for each path that cannot be published why;
-    `is_unfinished` means that one of them is still being written. `directories` are those to watch,
-    with their inodes. What is `settled` need not be read again.
+    `contents` maps digests to file contents. `skipped` maps each path that cannot be published to
+    the reason. `is_unfinished` means that a skipped file is still being written. `directories` maps
+    the directories to watch to their inodes. `settled` caches the entries of files that need not be
+    read again.
 
-    `unsupported` are the skipped files that are not damaged, only too large or ambiguous. In the
-    folders that are `over_limit`, only the paths that were synchronised before have been read.
+    `unsupported` lists the skipped files that are intact, but too large or ambiguous. In the
+    folders listed in `over_limit`, only previously synchronised paths have been read.
     """
 
     selections: tuple[Selection, ...]
@@ -156,11 +160,12 @@ class Scan:
 
 @dataclass(frozen=True, slots=True)
 class RestorePlan:
-    """What to write and remove. The paths in `save` hold something that no version has.
+    """The files to write and remove in order to restore a version.
 
-    `kept` and `conflicts` are the paths whose local changes stay and are overruled. `stamps` are
-    those of the scan that the plan is based on. `before` has a line for the state of each entry
-    that changes.
+    `save` lists the paths whose content is in no stored version. `kept` lists the paths whose local
+    changes are kept, and `conflicts` those whose local changes are overwritten. `stamps` are the
+    file stamps from the scan that the plan is based on. `before` has one line for each entry that
+    changes, which describes its previous state.
     """
 
     selections: tuple[Selection, ...]
@@ -196,7 +201,10 @@ def is_within(path: str, others: Iterable[str]) -> bool:
 
 
 def skip_emptied(scan: Scan, previous: Manifest) -> Scan:
-    """Skip each listed folder that has lost all its files: an unmounted disk looks like that."""
+    """Return the scan with each selected folder marked as skipped if it has lost all its files.
+
+    Such a folder may be on a disk that is not mounted.
+    """
     emptied = {
         one.path: "it has no files any more; if that is intended, create one, such as .keep"
         for one in empty_folders(scan)
@@ -216,7 +224,7 @@ def empty_folders(scan: Scan) -> list[Selection]:
 
 
 def next_manifest(scan: Scan, previous: Manifest) -> Manifest:
-    """Return the version to publish. What had to be skipped stays as it was published before."""
+    """Return the manifest to publish. Skipped paths keep their entries from `previous`."""
     kept = [
         entry
         for entry in previous.entries
@@ -262,7 +270,7 @@ def unpublished(scan: Scan) -> list[str]:
 def differences(
     old: Iterable[Entry], new: Iterable[Entry]
 ) -> list[tuple[Entry | None, Entry | None]]:
-    """Return (old, new) for everything that differs, a directory before what is in it."""
+    """Return (old entry, new entry) for each difference. A directory precedes its contents."""
     before, after = ({entry.where: entry for entry in entries} for entries in (old, new))
     pairs = ((before.get(where), after.get(where)) for where in sorted({*before, *after}))
     return [(one, other) for one, other in pairs if one is not other and one != other]

@@ -1,7 +1,8 @@
-"""Decides what a start takes from the store, and which local changes it keeps. Pure.
+"""Decides which stored files a start restores, and which local changes it keeps. Pure.
 
-Each server has a baseline: its files as they were when they last matched the store, or when it
-first saw them. Comparing both sides with it shows which one has changed, without using clocks.
+Each server has a baseline: its files as they were when they last matched the store, or when the
+server first saw them. The local files and the stored version are both compared with the baseline.
+This shows which of them has changed, without using clocks.
 """
 
 from collections.abc import Mapping
@@ -35,12 +36,14 @@ def plan_restore(
     damaged: frozenset[str] = frozenset(),
     suspected: frozenset[_Where] = frozenset(),
 ) -> RestorePlan:
-    """Plan how to update a server's files to a version, for paths that it and the spec cover.
+    """Plan how to update a server's files to `version`.
 
-    `known` are the digests that the store has. Without a `baseline` no local change is kept,
-    because an operator has chosen this version. `oldest` is the number of the oldest stored
-    version. Local changes of `damaged` paths are not kept. What is `suspected` of a local change
-    that the baseline does not show is a conflict.
+    Only paths that both the version and the spec cover are changed. `known` holds the digests that
+    the store has. `oldest` is the number of the oldest stored version.
+
+    If `baseline` is None, an operator has chosen this version, and no local change is kept. Local
+    changes of the paths in `damaged` are never kept. Entries in `suspected` may have a local change
+    that the baseline does not show, and count as conflicts.
     """
     changes = _changes(scan, version, known)
     kept, conflicts = (
@@ -88,7 +91,7 @@ def half_written(scan: Scan, version: Manifest, contents: Mapping[str, bytes]) -
 
 
 def overlay(older: Manifest, newer: Manifest) -> Manifest:
-    """Combine two manifests. The older one counts only where the newer one says nothing."""
+    """Combine two manifests. `older` is used only for paths that `newer` does not describe."""
     entries = {one.where: one for one in older.entries if not describes(newer, one)}
     entries |= {one.where: one for one in newer.entries}
     unknown = {
@@ -108,7 +111,7 @@ def overlay(older: Manifest, newer: Manifest) -> Manifest:
 def next_baseline(
     scan: Scan, version: Manifest, number: int, baseline: Baseline, *, is_owner: bool
 ) -> Baseline:
-    """Return the next baseline, updated for entries that match the version or are new."""
+    """Return `baseline`, updated with the scanned entries that match `version` or are new."""
     unread = unread_paths(scan)
     stored = {entry.where: entry for entry in version.entries}
     entries = {one.where: one for one in baseline.entries if is_covered(one, scan.selections)}
@@ -157,7 +160,7 @@ def _as_found(here: Entry | None, wanted: Entry | None) -> str:
 def _local_changes(
     scan: Scan, changes: _Changes, baseline: Baseline, damaged: frozenset[str]
 ) -> tuple[set[_Where], set[_Where]]:
-    """Return the local changes that stay, and those that the version overrules."""
+    """Return two sets: the local changes to keep, and those that the stored version overwrites."""
     before, unread = {entry.where: entry for entry in baseline.entries}, unread_paths(scan)
     changed, kept = set(), set()
     for where, (here, wanted) in changes.items():
@@ -183,7 +186,7 @@ def _local_changes(
 
 
 def unread_paths(scan: Scan) -> set[str]:
-    """Return the paths that were skipped, and the listed folders without files."""
+    """Return the paths that the scan skipped, and the selected folders that contain no files."""
     return {*scan.skipped, *(one.path for one in empty_folders(scan))}
 
 
@@ -193,5 +196,8 @@ def describes(manifest: Manifest, entry: Entry) -> bool:
 
 
 def _same(one: Entry | None, other: Entry | None) -> bool:
-    """Compare two entries. A key's mode is ignored, as it is that of each server's own file."""
+    """Return whether two entries are equal.
+
+    The mode of a single key is ignored, because it comes from each server's own file.
+    """
     return one.digest == other.digest if one and other and one.key else one == other

@@ -16,7 +16,10 @@ from reconciler.config_sync.merge import overlay
 
 @dataclass(frozen=True, slots=True)
 class Sources:
-    """A resource's `own` archive, and all `archives` that have its files, oldest first."""
+    """The archives that hold a resource's files.
+
+    `own` is the resource's own archive. `archives` lists all that hold the files, oldest first.
+    """
 
     own: ConfigArchive
     archives: tuple[ConfigArchive, ...]
@@ -25,17 +28,17 @@ class Sources:
         return reduce(overlay, [await one.newest() for one in self.archives])
 
     async def stored(self) -> frozenset[str]:
-        """Return the digests in this resource's archive and in newer ones.
+        """Return the digests in this resource's archive and in newer archives of its files.
 
-        Older archives do not count: this resource may never have seen their content.
+        Older archives are ignored, because this resource may never have seen their content.
         """
         current = self.archives[self.archives.index(self.own) :]
         return frozenset().union(*[await one.stored() for one in current])
 
     async def history(self) -> History:
-        """Return the versions.
+        """Return the manifest of each version with the time when it was replaced, oldest first.
 
-        An empty manifest stands for the time before the first, if stored.
+        If version 1 is still stored, an empty manifest represents the time before it.
         """
         found: list[tuple[Manifest, float]] = []
         versions = [(one, version) for one in self.archives for version in one.head.versions]

@@ -17,7 +17,10 @@ _BOM = "\ufeff"
 
 
 def read_keys(content: bytes, form: Format, keys: Iterable[str]) -> dict[str, bytes]:
-    """Return the text of each key that the file has. Without keys this only checks the file."""
+    """Return the text of each of `keys` that the file contains, by key.
+
+    If `keys` is empty, the file is only validated.
+    """
     text, keys = _text(content).removeprefix(_BOM), tuple(keys)
     if not text.strip():
         raise ValueError("it is empty")
@@ -31,10 +34,11 @@ def read_keys(content: bytes, form: Format, keys: Iterable[str]) -> dict[str, by
 
 
 def write_keys(content: bytes, form: Format, values: Mapping[str, bytes | None]) -> bytes:
-    """Return the file with these values of `read_keys`. None removes a key.
+    """Return the file's content with the keys set to `values`.
 
-    Only the text of these keys is replaced. The result is parsed again, and `UnsupportedContent`
-    is raised unless it has the new values and everything else reads as before.
+    The values have the form that `read_keys` returns; None removes a key. Only the text of these
+    keys is replaced. The result is parsed again, and `UnsupportedContent` is raised unless it has
+    the new values and everything else is unchanged.
     """
     _require_narrow_encoding(content)
     whole = _text(content)

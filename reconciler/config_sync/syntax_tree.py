@@ -21,7 +21,7 @@ _JSON_TOKEN = re.compile(r'"(?:[^"\\]|\\.)*"|[{}\[\]]|[^\s,:{}\[\]]+')
 
 @dataclass(slots=True)
 class Node:
-    """A value at `start:end`.
+    """A YAML or JSON value that occupies the range `start:end` of the text.
 
     The `children` of a mapping alternate between names and values. `text` is a scalar's content or
     an alias's name, and `target` is what an alias refers to.
@@ -61,7 +61,7 @@ def validate(text: str, form: Format) -> None:
 
 
 def parse(text: str, form: Format) -> Node:
-    """Return the root, which is null for a YAML file without content."""
+    """Parse the text and return its root node. An empty YAML file yields a null node."""
     with _syntax_errors(form):
         roots = _json_roots(text) if form == "json" else _yaml_roots(text)
         roots = [root for root in roots if root.content() != [("plain", "", "", 0)]]

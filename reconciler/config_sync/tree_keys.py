@@ -89,7 +89,7 @@ def _content(member: _Member | None) -> object:
 
 
 def _others(node: Node, names: tuple[str, ...]) -> Iterator[object]:
-    """Yield everything but the key and the mappings that lead to it."""
+    """Yield the document's content, except for the key at `names` and its parent mappings."""
     for label, value in node.members:
         if label.text != names[0]:
             yield len(names), label.content(), value.content()
@@ -147,9 +147,10 @@ def _indent(text: str, node: Node) -> str:
 
 
 def _span(text: str, member: _Member) -> tuple[int, int, int]:
-    """Return where the colon and anchor end, and where the value starts and ends.
+    """Return three positions: the end of the colon and anchor, and the value's start and end.
 
-    The anchor is not part of the value, because the aliases of each server's file need their own.
+    The anchor is not part of the value, because each server's file must keep the anchors that its
+    own aliases refer to.
     """
     head, end = _skip(_ANCHOR, text, after_colon(text, member[0])), member[1].end
     return head, min(_skip(_GAP, text, head), end), end

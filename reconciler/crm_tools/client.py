@@ -14,7 +14,7 @@ UNAVAILABLE = 102
 
 
 def main(path: str, tool: str, arguments: list[str]) -> int:
-    """Print the answer, and return its exit code."""
+    """Send the tool call to the cluster agent, print the answer, and return the exit code."""
     request = {
         "tool": tool,
         "arguments": arguments,

@@ -109,7 +109,10 @@ class ClusterView:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """An attribute to write, or to remove if `value` is None. If `kept`, it survives a reboot."""
+    """An attribute to write, or to remove if `value` is None.
+
+    If `kept` is true, the attribute survives a reboot.
+    """
 
     where: str
     name: str
@@ -128,7 +131,7 @@ class Answer:
 
 
 def answer(call: Call, view: ClusterView) -> Answer:
-    """Return the answer to a call."""
+    """Return the output, exit code and attribute change that result from a tool call."""
     if call.tool not in _OPTIONS:
         hint = _SAY.get(call.tool, "clusterctl does not know it")
         return Answer(UNIMPLEMENTED, errors=f"{call.tool}: not here: {hint}\n")

@@ -28,7 +28,7 @@ LAB_LOGS = Path("/var/log/clusterctl")
 
 
 def _waited(seconds: float) -> bool:
-    """Wait, and return whether answers are still wanted."""
+    """Wait up to `seconds`, and return whether the requester still wants answers."""
     return not select.select([sys.stdin], [], [], seconds)[0]
 
 
@@ -42,7 +42,7 @@ def _files(query: dict[str, Any]) -> Iterator[LogFile]:
 
 
 def newest_that_fit(lines: list[Line], room: float) -> tuple[list[Line], float]:
-    """Return the last of `lines` that fit into the byte limit, and the bytes that remain."""
+    """Return the last `lines` that fit into `room` bytes, and the number of bytes left over."""
     first = len(lines)
     while first and (size := len(json.dumps(lines[first - 1])) + 2) <= room:
         first, room = first - 1, room - size

@@ -15,7 +15,10 @@ _FENCE_AGENTS = ("usr/sbin", "etc/clusterctl/fence-agents")
 
 
 def read(root: Path = Path("/")) -> dict[str, dict[str, str]]:
-    """Map each kind to its values, and each value to a remark, which may be empty."""
+    """Return the values that a spec may name on this server, by kind (such as disks).
+
+    Each value maps to a short description, which may be empty.
+    """
     units = (path for top in _UNITS for path in root.glob(f"{top}/systemd/system/*.service"))
     agents = _programs(root, "usr/lib/ocf/resource.d/*/[!.]*")
     fences = (path for top in _FENCE_AGENTS for path in _programs(root, f"{top}/fence_*"))
@@ -46,7 +49,10 @@ def _interfaces() -> Iterator[tuple[str, str]]:
 
 
 def _disks(root: Path) -> Iterator[tuple[str, str]]:
-    """Yield each disk with its size and use, under a name that survives a reboot if it has one."""
+    """Yield the name of each disk, with a description of its size and use.
+
+    A name that survives a reboot is preferred.
+    """
     links = sorted(root.glob("dev/disk/by-id/*"))  # wwn-... is last, and the same on all servers
     stable = {link.resolve().name: f"/dev/disk/by-id/{link.name}" for link in links}
     found = _json_of(

@@ -1,4 +1,4 @@
-"""Stores this server's recent decisions, one file each: a summary, then the full decision."""
+"""Stores this server's recent decisions. Each file holds a summary, then the full decision."""
 
 import base64
 import json
@@ -14,7 +14,10 @@ _FOLDER = "decisions"
 
 
 def write(state_directory: Path, name: str, wall: float, summary: str, whole: str) -> None:
-    """Add a decision, and remove the oldest. Names must sort by time. Raises `OSError`."""
+    """Store one decision, and remove the oldest stored decisions. Raises `OSError`.
+
+    The caller must choose `name` so that the names sort by time.
+    """
     folder = state_directory / _FOLDER
     folder.mkdir(mode=0o700, exist_ok=True)
     for old in sorted(folder.iterdir())[: 1 - KEPT]:
@@ -24,7 +27,10 @@ def write(state_directory: Path, name: str, wall: float, summary: str, whole: st
 
 
 def read(state_directory: Path, name: str) -> list[Line]:
-    """Return (time, name, summary) of each decision, or with `name` that full decision, packed."""
+    """Return (time, name, summary) for each stored decision.
+
+    If `name` is given, return only that decision, in full and in the form that `unpack` reads.
+    """
     found = []
     for path in sorted((state_directory / _FOLDER).glob(name or "[0-9]*")):
         with suppress(OSError, ValueError), path.open() as file:  # a power loss may empty one

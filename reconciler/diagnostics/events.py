@@ -1,4 +1,4 @@
-"""Reads this server's local event log, which reaches further back than the store."""
+"""Reads this server's local event log, which keeps older events than the store does."""
 
 import json
 from contextlib import suppress
@@ -8,7 +8,7 @@ from reconciler.diagnostics.log_file import Line
 
 
 def read(state_directory: Path, since: float, until: float) -> list[Line]:
-    """Return the events of a time range in order, each with its record as the text."""
+    """Return the events from `since` to `until`, in order. Each line's text is the event record."""
     found: list[Line] = []
     for name in ("events.1.jsonl", "events.jsonl"):
         with suppress(FileNotFoundError), (state_directory / name).open("rb") as file:

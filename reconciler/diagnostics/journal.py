@@ -17,9 +17,10 @@ _PIPE_BYTES = 2**20
 
 
 class Journal:
-    """The journal of some units. `units` maps each unit to the source label of its lines.
+    """Reads the journal of some systemd units, with the same interface as `LogFile`.
 
-    It is used like a `LogFile`, and has no lines on a server without systemd.
+    `units` maps each unit to the source label of its lines. On a server without systemd, no lines
+    are returned.
     """
 
     def __init__(self, units: Mapping[str, str]) -> None:

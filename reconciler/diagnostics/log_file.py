@@ -22,7 +22,10 @@ _OWN_TIME = re.compile(rb'"(?:timestamp|ts)": ?"([^"]+)"')  # the agent's and et
 
 
 class LogFile:
-    """One log, which need not exist yet. `problem` describes a read error of the last call."""
+    """Reads one log file, which need not exist yet.
+
+    `problem` describes the read error of the last call, if there was one.
+    """
 
     def __init__(self, path: Path, source: str) -> None:
         self._path, self._source = path, source
@@ -31,7 +34,10 @@ class LogFile:
         self.problem, self.has_failed = "", False
 
     def tail(self, count: int, since: float, until: float) -> list[Line]:
-        """Return the last lines within the time range. `news` continues after them."""
+        """Return the last `count` lines within the time range.
+
+        A later call of `news` returns the lines that follow them.
+        """
         found = [line for line in self._unread(patient=False) if since <= line[0] <= until]
         if len(found) >= count:
             self.problem = ""
@@ -93,7 +99,10 @@ def shortened(text: str) -> str:
 
 
 def _identity(path: Path, file: BinaryIO) -> tuple[int, bytes]:
-    """Identify a file across renames. A new one may get the inode of one that was just removed."""
+    """Return a value that identifies an open file even after a rename.
+
+    The inode alone is not enough, because a new file may reuse the inode of a removed file.
+    """
     first = b""
     with suppress(FileNotFoundError), Path(stamps_path(str(path))).open("rb") as stamps:
         first = stamps.read(STAMP.size)

@@ -84,6 +84,6 @@ def _processes() -> Iterator[tuple[int, _Process]]:
 
 
 def _server_ticks() -> tuple[int, int]:
-    """Return the idle ticks and all ticks."""
+    """Return the idle and the total CPU time of this server, in clock ticks."""
     ticks = [int(word) for word in (PROC / "stat").read_text().split(maxsplit=9)[1:9]]
     return ticks[3] + ticks[4], sum(ticks)

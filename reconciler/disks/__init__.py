@@ -1,6 +1,6 @@
-"""All access to shared block devices: inspection, reservations and SCSI commands.
+"""Inspects shared block devices, manages their reservations and sends SCSI commands.
 
-This runs in separate processes (`python -S -m reconciler.disks`), because a process that waits for
-a dead disk can neither be ended nor answer. Standard library only. The agent uses it through
-`adapters.linux.disks`, the probes of monitors through `reconciler.probe`.
+This code runs in separate processes (`python -S -m reconciler.disks`), because a process that waits
+for a dead disk cannot be killed and cannot respond. It uses the standard library only. The agent
+calls it through `adapters.linux.disks`, and monitors call it through `reconciler.probe`.
 """

@@ -38,7 +38,7 @@ def main(arguments: Sequence[str]) -> int:
 
 
 def look(name: str) -> Mapping[str, Any]:
-    """Return what the disk is and who uses it, for `ports.disks.DiskView`.
+    """Return a description of the disk and its users, with the fields of `ports.disks.DiskView`.
 
     Raises `Unusable` and `OSError`.
     """

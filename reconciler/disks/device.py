@@ -28,7 +28,7 @@ _ABSENT = (errno.ENOENT, errno.ENXIO, errno.ENODEV)
 
 
 def node_of(name: str) -> str:
-    """Return the kernel's node behind a stable name, such as /dev/sdb. Raises `Unusable`."""
+    """Resolve a stable device name to its device node, such as /dev/sdb. Raises `Unusable`."""
     node = os.path.realpath(name)
     try:
         mode = os.stat(node).st_mode
@@ -76,7 +76,7 @@ def multipath_maps(node: str) -> list[str]:
 
 
 def is_running(node: str) -> bool:
-    """Return whether the kernel uses a path. If its state is unknown, the answer is True."""
+    """Return whether the kernel uses this path to a disk. An unknown state counts as True."""
     state = _text(f"{SYS}/{number_of(node)}/device/state").strip()
     return state in ("", "running", "live")
 
@@ -100,9 +100,10 @@ def uses(node: str) -> Iterator[str]:
 
 
 def content(node: str) -> tuple[str, int | None]:
-    """Return why the content is not a plain file system, and the mounts since its last full check.
+    """Read the device, and return a problem with its content and its mount count.
 
-    This reads the device.
+    The problem says why the content is not a plain file system. The count is the number of mounts
+    since the last full file system check.
     """
     with open(node, "rb", buffering=0) as opened:
         head = opened.read(_HEAD)
@@ -132,7 +133,7 @@ def is_taken(node: str) -> bool:
 
 
 def in_fstab(node: str, table: str = "/etc/fstab") -> int:
-    """Return the number of the line that mounts the device at boot, or 0."""
+    """Return the number of the fstab line that mounts the device at boot, or 0 if there is none."""
     lines = _text(table).splitlines()
     for number, line in enumerate(lines, start=1):
         words = line.split()
@@ -145,7 +146,7 @@ def in_fstab(node: str, table: str = "/etc/fstab") -> int:
 
 
 def foreign_mounts(number: str) -> list[int]:
-    """Return processes of other mount namespaces in which the device is mounted."""
+    """Return the IDs of processes in other mount namespaces where the device is mounted."""
     own, seen, found = os.stat("/proc/self/ns/mnt").st_ino, set(), []
     for name in os.listdir("/proc"):
         with suppress(OSError):  # the process ended meanwhile

@@ -15,7 +15,7 @@ _TIMEOUT_S = 5.0
 
 
 def keep_registered(maps: Iterable[str], key: int) -> None:
-    """Set the key of these maps, which are kernel names such as dm-3."""
+    """Tell multipathd the reservation key of `maps`, which are kernel names such as dm-3."""
     for name in maps:
         # aptpl: the last registration decides for all of them whether they survive a power loss of
         # the storage. A unit that does not support this refuses it, and the path stays as it was.
@@ -24,9 +24,10 @@ def keep_registered(maps: Iterable[str], key: int) -> None:
 
 
 def forget(maps: Iterable[str]) -> None:
-    """Clear the key of these maps before it is unregistered.
+    """Make multipathd forget the reservation key of `maps`.
 
-    Otherwise a path that returns in between would restore it.
+    Call this before the key is unregistered. Otherwise multipathd would register the key again on a
+    path that recovers in between.
     """
     for name in maps:
         _told("unsetprstatus", "map", name)

@@ -39,11 +39,11 @@ class Mount:
 
     @property
     def subtree(self) -> str:
-        """The part of its file system that it shows. NFS reports that in the source."""
+        """The part of the file system that this mount exposes. For NFS, the source names it."""
         return "/" + self.source.partition(":/")[2] if self.kind.startswith("nfs") else self.root
 
     def is_of(self, share: str) -> bool:
-        """Return whether it shows this share, such as nas:/export, or a directory below it."""
+        """Return whether this mount exposes `share`, such as nas:/export, or a directory in it."""
         shown, wanted = f"{self.source.rstrip('/')}{self.root}/", f"{share.rstrip('/')}/"
         if share.startswith("//"):  # SMB ignores case
             shown, wanted = shown.casefold(), wanted.casefold()
@@ -88,7 +88,10 @@ def other_namespaces() -> list[Namespace]:
 
 
 def visible_mounts() -> Iterator[tuple[int, Mount]]:
-    """Yield the mounts of each namespace with one of its processes. This enters no namespace."""
+    """Yield (process ID, mount) for the mounts of each namespace, without entering any.
+
+    The process is one of those that run in the namespace.
+    """
     seen = set()
     for pid in (os.getpid(), *_pids()):
         with suppress(OSError):  # the process has ended
@@ -100,7 +103,7 @@ def visible_mounts() -> Iterator[tuple[int, Mount]]:
 
 
 def detach(space: Namespace, mount: Mount) -> bool:
-    """Detach a mount with those below it. Return False if it is hidden, locked or gone."""
+    """Detach a mount and its submounts. Return False if the mount is hidden, locked or gone."""
     with suppress(ProcessLookupError), _inside(space):
         if _identity(mount.directory)[1] != mount.id:
             return False
@@ -113,9 +116,9 @@ def detach(space: Namespace, mount: Mount) -> bool:
 
 
 def users(devices: Set[int], mount_ids: Set[int], but: Set[int] = frozenset()) -> set[int]:
-    """Return the processes that have a file of these file systems or mounts open or mapped.
+    """Return the IDs of processes that have a file on `devices` or `mount_ids` open or mapped.
 
-    Files of the mounts in `but` do not count.
+    Files on the mounts listed in `but` are ignored.
     """
     found = set()
     for pid in _pids():
@@ -132,7 +135,10 @@ def users(devices: Set[int], mount_ids: Set[int], but: Set[int] = frozenset()) -
 
 
 def _identity(path: str) -> tuple[int, int]:
-    """Return (device, mount id), or (-1, -1). This does not ask a file server, which may hang."""
+    """Return (device, mount ID) of a path, or (-1, -1) if they cannot be determined.
+
+    No request goes to a file server, because that could hang.
+    """
     result = ctypes.create_string_buffer(_STATX.size)
     if _LIBC.statx(_AT_FDCWD, os.fsencode(path), _AT_STATX_DONT_SYNC | _AT_NO_AUTOMOUNT, 0, result):
         return -1, -1
@@ -155,7 +161,10 @@ def _opened(path: str) -> Iterator[int]:
 
 @contextmanager
 def _inside(space: Namespace) -> Iterator[None]:
-    """Enter a namespace for a block. Raises `ProcessLookupError` if it is gone."""
+    """Run a `with` block inside a mount namespace.
+
+    Raises `ProcessLookupError` if the namespace no longer exists.
+    """
     with _opened("/proc/self/ns/mnt") as home, _opened("/") as root:
         for path in space.paths:
             with suppress(FileNotFoundError, ProcessLookupError), _opened(path) as target:

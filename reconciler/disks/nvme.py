@@ -52,18 +52,18 @@ class Answer:
 
 
 class Namespace(Protocol):
-    """A namespace. Tests replace it."""
+    """The interface for sending commands to an NVMe namespace. Tests supply a fake."""
 
     def send(
         self, opcode: int, cdw10: int, out: bytes = b"", size: int = 0, cdw11: int = 0
     ) -> Answer:
-        """Send one command, with data to the device or up to `size` bytes from it."""
+        """Send one NVMe command, which writes `out` to the device or reads up to `size` bytes."""
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """All registered keys, and (key, type) of the holder."""
+    """A reservation report: all registered keys, and the key and type of the reservation."""
 
     keys: tuple[int, ...]
     holder: tuple[int, int] | None
@@ -74,7 +74,7 @@ def is_nvme(node: str) -> bool:
 
 
 class Device:
-    """A namespace that is a block device of this server."""
+    """An NVMe namespace that is a block device on this server."""
 
     def __init__(self, node: str) -> None:
         self._node = node
@@ -122,9 +122,9 @@ def report(unit: Namespace) -> Report:
 
 
 def _parse(data: bytes, *, extended: bool) -> Report:
-    """Parse a report. It is little-endian, unlike SCSI.
+    """Parse an NVMe reservation report, which is little-endian, unlike SCSI data.
 
-    The extended form has longer host ids, after the key.
+    In the extended form, the host IDs are longer and follow the key.
     """
     kind, count = data[4], struct.unpack_from("<H", data, 5)[0]
     first, step, key_at = (64, 64, 8) if extended else (24, 24, 16)
@@ -160,12 +160,12 @@ def take(unit: Namespace, key: int) -> None:
 
 
 def drop(unit: Namespace, key: int) -> None:
-    """Unregister this host if `key` is its own. Its reservation ends with that."""
+    """Unregister this host if it is registered with `key`. This also releases its reservation."""
     unit.send(REGISTER, UNREGISTER, struct.pack("<QQ", key, 0))
 
 
 def why_not_held(unit: Namespace, key: int) -> str:
-    """Return why `key` is not held, like `reservation.why_not_held`. This only reads."""
+    """Return why `key` does not hold the reservation, or "" if it does. Nothing is changed."""
     found = report(unit)
     if key not in found.keys or found.holder != (key, WRITE_EXCLUSIVE_REGISTRANTS):
         newer = newer_epochs(found.keys, key)
@@ -179,7 +179,10 @@ def why_not_held(unit: Namespace, key: int) -> str:
 
 
 def hold(unit: Namespace, key: int) -> str:
-    """Preempt old keys again, like `reservation.hold`. This never registers a key."""
+    """Preempt any older keys that have reappeared, without ever registering a key.
+
+    Return why `key` does not hold the reservation, or "" if it does.
+    """
     reason = why_not_held(unit, key)
     if not reason:
         for other in older(report(unit).keys, key):
@@ -190,9 +193,9 @@ def hold(unit: Namespace, key: int) -> str:
 
 
 def _register(unit: Namespace, key: int) -> None:
-    """Register this host. A registration of its own with another, older key is replaced.
+    """Register `key` for this host, replacing an older key of the same host.
 
-    Some namespaces cannot keep registrations over their own power loss.
+    Some NVMe namespaces cannot keep registrations across a power loss.
     """
     for kept in (_KEEP_OVER_POWER_LOSS, 0):
         for action, old in ((NEW, 0), (REPLACE | _IGNORE_KEY, 0)):

@@ -1,10 +1,10 @@
 """Frees a file system from the mount namespaces and processes that still hold it.
 
 A container, or a unit with `PrivateTmp=`, has its own copy of each mount. While a copy exists,
-`umount` succeeds without writing anything, and the file system stays alive. The steps go from
-harmless to harmful: a process that only inherited a copy is ended only if nothing else helps.
+`umount` succeeds without writing anything, and the file system stays mounted. The least harmful
+steps are tried first: a process that only inherited a copy is killed only if nothing else helps.
 
-The agent runs this as a child process with one JSON argument, because any step may hang.
+The agent runs this module as a child process with one JSON argument, because any step may hang.
 """
 
 import errno
@@ -35,7 +35,7 @@ _GONE = (errno.ENXIO, errno.ENOENT, errno.ENODEV, errno.ENOTCONN, errno.ECONNABO
 
 
 class StillHeld(Exception):
-    """The file system is still alive on this server."""
+    """The file system is still mounted or in use somewhere on this server."""
 
 
 class Release:
@@ -48,10 +48,11 @@ class Release:
     def disk(
         self, disk: str, directories: Sequence[str], offset: int | None, wait_s: float
     ) -> None:
-        """Free a disk that was unmounted from `directories` in this namespace.
+        """Free a disk that was already unmounted from `directories` in this mount namespace.
 
-        The proof is an exclusive open. The kernel allows that only after it has written the file
-        system back and closed it, whoever held it and however. That may take `wait_s`.
+        The disk counts as free when it can be opened exclusively. The kernel allows that only after
+        it has written back and closed the file system, no matter who was using it. This method
+        waits up to `wait_s` seconds for the kernel to finish.
         """
         nodes = list(_open_devices(disk, offset))
 
@@ -82,13 +83,14 @@ class Release:
             raise StillHeld(f"{disk} is still in use on this server{_holders(is_copy)}")
 
     def copies(self, directory: str, *, binds: bool) -> None:
-        """Remove the copies of a mount of this namespace. The mount itself stays.
+        """Remove the copies that other namespaces have of the mount on `directory`.
 
-        Several mounts of one NFS export share a device number. A mount that may be a copy of
-        another one of them is left alone. A hidden or locked copy stays for `leftovers`, but its
-        users are ended.
+        The original mount stays. Several mounts of one NFS export share a device number, so a mount
+        that may be a copy of a different original is not removed. A hidden or locked copy is left
+        for `leftovers` to remove, but the processes that use it are killed.
 
-        `binds` also removes its bind mounts in this namespace. It must not be a bind mount itself.
+        If `binds` is true, bind mounts of the original in this namespace are removed too. The
+        original must then not be a bind mount itself.
         """
         mounts = namespaces.own_mounts()
         ours = next((m for m in reversed(mounts) if m.directory == directory), None)
@@ -114,8 +116,9 @@ class Release:
     def leftovers(self, directory: str, source: str, ours: Mount | None, *, force: bool) -> None:
         """Remove the copies of a network file system that was unmounted in this namespace.
 
-        `ours` is the mount that it was. If that is not known, only a mount of `source` on the same
-        directory is a copy. Only `force` ends processes that merely inherited a copy.
+        `ours` describes the removed mount. If `ours` is None, only a mount of `source` on the same
+        directory counts as a copy. Processes that merely inherited a copy are killed only if
+        `force` is true.
         """
         mounts = namespaces.own_mounts()
 
@@ -137,7 +140,7 @@ class Release:
             raise StillHeld(f"{directory} is still in use on this server{_holders(is_copy)}")
 
     def _end_detached_users(self, ours: Mount) -> None:
-        """End the users of copies that were unmounted lazily, and so are in no mount table."""
+        """Kill the processes that use lazily unmounted copies, which no mount table lists."""
         tables = [namespaces.own_mounts(), *(s.mounts for s in namespaces.other_namespaces())]
         listed = [mount for table in tables for mount in table if mount.device == ours.device]
         # If another directory of the file system is mounted too, they may be users of that.
@@ -163,7 +166,10 @@ class Release:
             pass
 
     def _end_namespaces(self, is_copy: Callable[[Mount], bool]) -> None:
-        """End what keeps a copy that cannot be removed. The alternative is to reset the server."""
+        """Kill the processes whose namespace holds a copy of the mount that cannot be removed.
+
+        The only alternative would be to reset the server.
+        """
         self._end(lambda: {p for s, _ in _copies(is_copy) if 1 not in s.pids for p in s.pids})
 
     def _end(self, find: Callable[[], set[int]]) -> None:
@@ -222,7 +228,7 @@ def _open_devices(disk: str, offset: int | None) -> Iterator[str]:
 
 
 def _is_copy(mount: Mount, ours: Mount, others: Sequence[Mount]) -> bool:
-    """Return whether a mount is a copy of ours, and cannot be a copy of one of the others."""
+    """Return whether `mount` is a copy of `ours`, and cannot be a copy of any of `others`."""
     if mount.device != ours.device or not _is_within(mount.subtree, ours.subtree):
         return False
     siblings = (other for other in others if other.device == ours.device)
@@ -282,7 +288,10 @@ def _wait(condition: Callable[[], bool], timeout_s: float) -> bool:
 
 
 def main(argument: str) -> int:
-    """Print the processes that were ended, or the reason for a failure."""
+    """Free a file system, and print the killed processes or the reason for a failure.
+
+    Return the exit code.
+    """
     request = json.loads(argument)
     release = Release(request["grace_s"])
     try:

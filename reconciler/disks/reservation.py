@@ -28,13 +28,14 @@ _EPOCH_BITS = _COUNTER_BITS + _GENERATION_BITS
 
 
 class Refused(Exception):
-    """The unit must not be taken, or could not be. The message is one sentence."""
+    """The disk must not be reserved, or the attempt failed. The message is one sentence."""
 
 
 def key_of(resource: str, epoch: int) -> int:
-    """Return the 64-bit key of a resource at an epoch. Raises `Refused` if the epoch does not fit.
+    """Return the 64-bit reservation key of a resource at an epoch.
 
-    `resource` is the name within one cluster.
+    `resource` is a name that identifies the resource within one cluster. Raises `Refused` if the
+    epoch does not fit into the key.
     """
     generation, counter = epoch >> _EPOCH_COUNTER_BITS, epoch & ((1 << _EPOCH_COUNTER_BITS) - 1)
     if generation >> _GENERATION_BITS or counter >> _COUNTER_BITS or epoch <= 0:
@@ -44,16 +45,16 @@ def key_of(resource: str, epoch: int) -> int:
 
 
 def epoch_in(key: int) -> int:
-    """Return the epoch in one of our own keys."""
+    """Return the epoch that is encoded in a reservation key made by `key_of`."""
     order = _order(key)
     return order >> _COUNTER_BITS << _EPOCH_COUNTER_BITS | order & ((1 << _COUNTER_BITS) - 1)
 
 
 def take(paths: Sequence[Path], key: int) -> None:
-    """Make `key` the only one that may write, through all paths. This is idempotent.
+    """Reserve the disk so that only `key` may write to it, on all paths. This is idempotent.
 
-    Raises `Refused` if a newer key or a foreign one is registered, and `scsi.ScsiError` if the unit
-    does not obey. In both cases `key` is no longer registered, unless the unit cannot be reached.
+    Raises `Refused` if a newer key or a foreign key is registered, and `scsi.ScsiError` if the disk
+    rejects a command. In both cases `key` is no longer registered, unless the disk is unreachable.
     """
     refuse_others(scsi.read_keys(paths[0]), key)
     try:
@@ -76,9 +77,9 @@ def take(paths: Sequence[Path], key: int) -> None:
 
 
 def drop(paths: Sequence[Path], key: int) -> None:
-    """Unregister `key` on every path that has it. Its reservation ends with that.
+    """Unregister `key` on every path that has it. This also releases its reservation.
 
-    A path that does not answer keeps the key, but nothing can write over it either.
+    A path that does not respond keeps the key, but nothing can be written over that path.
     """
     for path in paths:
         command, parameters = scsi.reserve_out(scsi.REGISTER, key, 0)
@@ -86,7 +87,7 @@ def drop(paths: Sequence[Path], key: int) -> None:
 
 
 def why_not_held(paths: Sequence[Path], key: int) -> str:
-    """Return why `key` no longer keeps others from writing, or "". This only reads."""
+    """Return why `key` no longer blocks other writers, or "" if it does. Nothing is changed."""
     keys = scsi.read_keys(paths[0])
     if key not in keys or scsi.read_holder(paths[0]) != (key, scsi.WRITE_EXCLUSIVE_REGISTRANTS):
         newer = newer_epochs(keys, key)
@@ -100,9 +101,10 @@ def why_not_held(paths: Sequence[Path], key: int) -> str:
 
 
 def hold(paths: Sequence[Path], key: int) -> str:
-    """Preempt old keys again, and return the same as `why_not_held`.
+    """Preempt any older keys that have reappeared, and check the reservation.
 
-    An old key can come back from a server that was suspended in the middle of a start. This never
+    Return why `key` no longer blocks other writers, or "" if it does. An older key can reappear
+    when a server resumes after being suspended in the middle of a start. This function never
     registers a key, because a preempted server must not restore its own access.
     """
     reason = why_not_held(paths, key)
@@ -119,22 +121,25 @@ def hold(paths: Sequence[Path], key: int) -> str:
 
 
 def is_newer(other: int, key: int) -> bool | None:
-    """Return whether another key is newer, or None if it belongs to somebody else."""
+    """Return whether `other` is newer than `key`, or None if `other` is a foreign key."""
     return _order(other) > _order(key) if other >> _EPOCH_BITS == key >> _EPOCH_BITS else None
 
 
 def older(keys: Sequence[int], key: int) -> list[int]:
-    """Return the older keys of this resource, which may be preempted."""
+    """Return those of `keys` that belong to the same resource as `key` and are older.
+
+    These keys may be preempted.
+    """
     return sorted(other for other in set(keys) - {key} if is_newer(other, key) is False)
 
 
 def newer_epochs(keys: Sequence[int], key: int) -> list[int]:
-    """Return the epochs of this resource after that of `key`, in order."""
+    """Return the sorted epochs of those `keys` of the same resource that are newer than `key`."""
     return sorted(epoch_in(other) for other in keys if is_newer(other, key))
 
 
 def refuse_others(keys: Sequence[int], key: int) -> None:
-    """Raise `Refused` for a key of somebody else, or of a newer epoch."""
+    """Raise `Refused` if `keys` include a foreign key, or a key with a newer epoch than `key`."""
     for other in keys:
         if other >> _EPOCH_BITS != key >> _EPOCH_BITS:
             raise Refused(f"it is reserved by somebody else, with key {other:#018x}")
@@ -147,7 +152,7 @@ def _order(key: int) -> int:
 
 
 def _register(path: Path, key: int) -> None:
-    """Register the key. Some units cannot keep registrations over their own power loss."""
+    """Register `key` on one path. Some disks cannot keep registrations across a power loss."""
     for persist in (True, False):
         command, parameters = scsi.reserve_out(scsi.REGISTER_AND_IGNORE, 0, key, persist=persist)
         answer = scsi.patient(path, command, parameters)
@@ -159,9 +164,9 @@ def _register(path: Path, key: int) -> None:
 
 
 def _become_holder(path: Path, key: int) -> None:
-    """Take the reservation.
+    """Take the reservation for `key`.
 
-    If another server has changed it since we read it, the unit refuses the command.
+    The disk refuses the command if another server has changed the reservation since it was read.
     """
     holder = scsi.read_holder(path)
     if holder is None:

@@ -50,10 +50,10 @@ class NoScsi(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The answer of the device.
+    """A device's response to a SCSI command.
 
-    `status` is the status of SAM. `host` and `driver` come from the transport, and are 0 on
-    success. `key`, `asc` and `ascq` are from the sense data of a check condition.
+    `status` is the SCSI status code. `host` and `driver` come from the transport, and are 0 on
+    success. `key`, `asc` and `ascq` come from the sense data of a check condition.
     """
 
     status: int
@@ -79,15 +79,15 @@ class Answer:
 
 
 class Path(Protocol):
-    """One path to a logical unit. Tests replace it."""
+    """The interface for sending commands over one path to a logical unit. Tests supply a fake."""
 
     def send(self, command: bytes, out: bytes = b"", size: int = 0) -> Answer:
-        """Send one command, with data to the device or up to `size` bytes from it."""
+        """Send one SCSI command, which writes `out` to the device or reads up to `size` bytes."""
         ...
 
 
 class Device:
-    """A path that is a block device of this server."""
+    """A path to a SCSI logical unit, accessed through a block device on this server."""
 
     def __init__(self, node: str) -> None:
         self._node = node
@@ -135,14 +135,17 @@ _COMMAND_AT = struct.calcsize("@iiBBHIP")
 
 
 def request(command: bytes, data: int, length: int, sense: int, *, to_device: bool) -> bytes:
-    """Return a complete sg_io_hdr. `data` and `sense` are addresses; the command's is set later."""
+    """Return a packed sg_io_hdr structure for the SG_IO ioctl.
+
+    `data` and `sense` are memory addresses. The address of the command is filled in later.
+    """
     way = _NONE if not length else _TO_DEVICE if to_device else _FROM_DEVICE
     head = (ord("S"), way, len(command), _SENSE_BYTES, 0, length, data, 0, sense, TIMEOUT_MS)
     return _HEADER.pack(*head, *([0] * 12))
 
 
 def parse_sense(sense: bytes) -> tuple[int, int, int]:
-    """Return (sense key, asc, ascq) of the fixed or descriptor format, or zeros."""
+    """Return (sense key, ASC, ASCQ) from sense data, or zeros if its format is unknown."""
     kind = sense[0] & 0x7F
     if kind in (0x70, 0x71):
         return sense[2] & 0x0F, sense[12], sense[13]
@@ -152,7 +155,7 @@ def parse_sense(sense: bytes) -> tuple[int, int, int]:
 
 
 def reserve_in(action: int) -> bytes:
-    """Return the 10 bytes of a PERSISTENT RESERVE IN for `_ALLOCATED` bytes."""
+    """Return the 10-byte PERSISTENT RESERVE IN command, which asks for `_ALLOCATED` bytes."""
     return struct.pack(">BB5xHx", _PR_IN, action, _ALLOCATED)
 
 
@@ -206,11 +209,11 @@ def patient(path: Path, command: bytes, out: bytes = b"", size: int = 0) -> Answ
 
 
 def answering(paths: Sequence[Path]) -> Sequence[Path]:
-    """Return the paths that carry a command to the unit, or all if none does.
+    """Return the paths over which the disk responds, or all paths if it responds on none.
 
-    A dead path must not prevent the use of a disk: nothing can write over a path that is not
-    registered. The same goes for a path whose port is *unavailable* (ALUA), which answers but
-    accepts no reservation.
+    A dead path must not prevent the use of a disk, because nothing can be written over an
+    unregistered path. A path whose ALUA port state is *unavailable* counts as dead: it responds,
+    but accepts no reservation.
     """
     return [path for path in paths if _carries(path)] or paths
 

@@ -1,7 +1,8 @@
-"""DRBD as a mirror engine: translates its states, and decides when it needs the store's approval.
+"""Supports DRBD 8.4 and 9 as a mirror engine.
 
-Pure: text and state in, text and questions out. `adapters.linux.drbd` runs the programs. Standard
-library only. Versions 8.4 and 9.
+This package translates DRBD's states, and decides when DRBD needs the store's approval to continue.
+Its functions are pure, and use the standard library only. `adapters.linux.drbd` runs the DRBD
+programs.
 """
 
 PROGRAMS = ("drbdadm", "drbdsetup", "drbdmeta")

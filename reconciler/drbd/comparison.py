@@ -17,11 +17,11 @@ _UNDER_WAY = ("VerifyS", "VerifyT")
 
 @dataclass(frozen=True, slots=True)
 class Comparison:
-    """One comparison of both sides, requested by operation `id`.
+    """One online verification of both sides of a DRBD mirror, requested by operation `id`.
 
-    `generation` is that of the data at its beginning. `done` bytes were compared, and `different`
-    parts differ. With `repair` these are copied at the end. `ended` is the reason of the end, or ""
-    while the comparison runs.
+    `generation` is the data generation at the start of the verification. `done` is the number of
+    bytes compared, and `different` the number of parts that differ. With `repair`, those parts are
+    copied at the end. `ended` says why the verification ended, and is "" while it runs.
     """
 
     id: str
@@ -60,10 +60,10 @@ def why_not(state: State) -> str:
 def looked_at(
     known: Comparison, state: State, ids: Generations, percent: float | None
 ) -> Comparison:
-    """Return the comparison, updated from DRBD's current state.
+    """Return the comparison `known`, updated from DRBD's current state.
 
-    A changed generation reveals that the peer was lost meanwhile, even if it is back: DRBD starts a
-    new one whenever it continues alone.
+    DRBD starts a new data generation whenever it continues without its peer. A changed generation
+    therefore shows that the peer was lost, even if it has reconnected since.
     """
     if known.ended:
         return known

@@ -18,11 +18,13 @@ class Unfit(ValueError):
 class Wanted:
     """The desired configuration of one DRBD resource.
 
-    `local` is this machine's host name, which DRBD looks for; `peer` is any other word. `first`
-    determines the node IDs of version 9, and must be true on exactly one side. `size` is in bytes,
-    `limit` in bytes per second (0: none), and `timeout_s` is the peer timeout. `alone` is the
-    marker file which says that the record names only this side; `split` is the one that a split
-    brain creates.
+    `local` is this machine's host name, by which DRBD finds its own section. `peer` may be any
+    different name. `first` determines the node IDs in DRBD 9, and must be true on exactly one side.
+    `size` is in bytes, `limit` in bytes per second (0: no limit), and `timeout_s` is the peer
+    timeout.
+
+    `alone` is the path of a marker file that exists while the store lists only this side as up to
+    date. `split` is the path of a marker file that is created after a split brain.
     """
 
     name: str
@@ -50,10 +52,11 @@ def device_of(port: int) -> str:
 
 
 def render(wanted: Wanted) -> str:
-    """Return the text of the resource file. Raises `Unfit`.
+    """Return the text of the DRBD resource file. Raises `Unfit`.
 
-    I/O freezes when the peer is lost, and resumes only when the handler or the agent confirms that
-    the record names only this side. A split brain is never resolved automatically.
+    With this configuration, I/O freezes when the peer is lost. It resumes only when the fence
+    handler or the agent confirms that the store lists only this side as up to date. A split brain
+    is never resolved automatically.
     """
     for text in (wanted.name, wanted.local, wanted.peer, wanted.disk, wanted.metadata):
         if not _WORD.match(text):
@@ -79,7 +82,7 @@ resource "{wanted.name}" {{{_options(wanted)}
 
 
 def _options(wanted: Wanted) -> str:
-    """Return the options. Version 9 would otherwise promote a side when its device is opened."""
+    """Return the `options` section, which stops DRBD 9 from promoting a side automatically."""
     return "\n  options {\n    auto-promote no;\n  }" if wanted.version >= (9, 0) else ""
 
 
@@ -135,5 +138,8 @@ def _side(wanted: Wanted, host: str, address: str, number: int) -> str:
 
 
 def metadata_bytes(size: int) -> int:
-    """Return a metadata size for either version: superblock, activity log, one bit per 4 KiB."""
+    """Return the bytes of metadata that DRBD 8.4 or 9 needs for `size` bytes of data.
+
+    This covers the superblock, the activity log, and one bit for each 4 KiB.
+    """
     return (1 << 20) + size // (1 << 14) // 4096 * 4096

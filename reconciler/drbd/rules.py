@@ -20,7 +20,7 @@ _FOLLOWING = ("Consistent", "UpToDate")
 
 @dataclass(frozen=True, slots=True)
 class Ask:
-    """A request to record that this side is current `alone`, or that `both` sides are.
+    """A request to record in the store that only this side, or both sides, are up to date.
 
     `hold` means that the agent must suspend writes until the request is answered, because DRBD does
     not do so itself.
@@ -34,15 +34,15 @@ class Ask:
 def header_of(
     name: str, state: State, ids: Generations, *, begun: str, isolated_until: float | None
 ) -> Header:
-    """Return DRBD's state as a header of the built-in engine.
+    """Convert DRBD's state to the `Header` that the built-in mirror engine uses.
 
-    `isolated_until` is a wall-clock second, or None if this side is not a snapshot. `begun` is an
-    ID that this side generated for its first start, before anything was written.
+    `isolated_until` is the wall-clock time until which this side is a snapshot, or None. `begun` is
+    a generation ID that this side created for its first start, before anything was written.
 
-    Older IDs count as pending: the record may name the ancestor of a newer generation, which
-    contains all of its data. A stale side is rejected because the record does not list it. DRBD
-    itself marks what a lost server may not have flushed, so a secondary never loses the order of
-    writes.
+    Older generation IDs are reported as pending, because the mirror's record may name an ancestor
+    of the current generation, which contains all of the ancestor's data. A stale side is still
+    rejected, because the record does not list it. A secondary is never reported to have lost the
+    order of writes, because DRBD itself marks the blocks that a lost server may not have flushed.
     """
     fresh = ids.never_written or (bool(begun) and ids.current == begun)
     older = tuple(one for one in (ids.base, *ids.history) if one)
@@ -65,12 +65,13 @@ def header_of(
 
 @dataclass(frozen=True, slots=True)
 class Known:
-    """What this side knows about the record. It is kept for as long as DRBD runs.
+    """What this side knows about the mirror's record in the store, kept while DRBD runs.
 
-    `alone`: the record names only this side, and DRBD knows that. `told` is the generation of the
-    last request. `both`: the record named both sides after that. `held`: writes were suspended for
-    a request and have not been resumed. `repairs`: both sides are connected but were found to
-    differ, so they must reconnect.
+    `alone` means that the record lists only this side, and that DRBD has been told so. `told` is
+    the generation sent with the last request to change the record. `both` means that the record
+    listed both sides after that request. `held` means that writes were suspended for a request and
+    have not been resumed. `repairs` means that the connected sides were found to differ, so they
+    must reconnect.
     """
 
     alone: bool
@@ -81,7 +82,7 @@ class Known:
 
 
 def question(state: State, ids: Generations, known: Known) -> Ask | None:
-    """Return the change of the record that this side must request now, if any."""
+    """Return the change of the mirror's record that this side must request now, or None."""
     if not state.serves:
         return None
     if known.alone:
@@ -101,21 +102,24 @@ def question(state: State, ids: Generations, known: Known) -> Ask | None:
 
 
 def may_name_both(state: State, ids: Generations, asked: Ask) -> bool:
-    """Return whether the record may name both sides. Call it after removing the marker file.
+    """Return whether the mirror's record may list both sides as up to date.
 
-    From then on DRBD freezes when it loses the peer. A peer that was lost earlier may have missed
-    writes.
+    Call this after removing the marker file that lets DRBD continue alone. Only from then on does
+    DRBD freeze I/O when it loses the peer. A peer that was lost earlier may have missed writes.
     """
     return state.serves and state.both_current and ids.current == asked.generation
 
 
 def stands_still(state: State, *, held: bool) -> bool:
-    """Return whether writes are suspended for us. We never resume what an operator suspended."""
+    """Return whether writes are suspended by DRBD's fencing policy or by the agent (`held`).
+
+    A suspension by an operator does not count, so that the agent never resumes it.
+    """
     return "fencing" in state.suspended or (held and "user" in state.suspended)
 
 
 def over(state: State, refusal: str) -> str:
-    """Return why the primary has ended, or "" if it has not."""
+    """Return why this primary can no longer serve I/O, or "" if it can or is not serving."""
     if not state.serves:
         return ""
     if refusal:
@@ -160,7 +164,7 @@ def details(
 
 
 def stage(state: State) -> str:
-    """Return the primary's stage (alone, joining, both), or "" on a secondary."""
+    """Return the primary's replication stage ("alone", "joining", "both"), or "" on a secondary."""
     if not state.serves:
         return ""
     if state.both_current:

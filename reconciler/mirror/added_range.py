@@ -1,6 +1,7 @@
 """Checks that the range which a growing mirror would overwrite holds only zeros.
 
-The agent calls `side.grow` repeatedly until the scan has ended. The engine's loop reads in between.
+The agent calls `side.grow` repeatedly until the scan is complete. Between these calls, the engine's
+event loop continues the scan.
 """
 
 import math
@@ -32,11 +33,11 @@ class Scanning(OSError):
 
 @dataclass(slots=True)
 class AddedRange:
-    """The scans of one side, by (old size, new size).
+    """Scans the ranges that growing would add to one side of a mirror, to check that they are zero.
 
-    The data begins at byte `shift` of the device or file `path`. `directory` is the engine's
-    directory. `has_command` is set while a zeroing command that was shown to the user is still
-    valid.
+    There is one scan for each pair of old and new size. The mirror's data begins at byte `shift` of
+    the device or file `path`. `directory` is the engine's directory. `has_command` is true while a
+    zeroing command that was shown to the user is still valid.
     """
 
     path: str = ""
@@ -49,7 +50,10 @@ class AddedRange:
     _was_busy: bool = False
 
     def check(self, data: Readable, begin: int, end: int) -> None:
-        """Return only if the whole range was read and is zero. Raises `Scanning` and `OSError`."""
+        """Check that the bytes from `begin` to `end` are all zero.
+
+        Raises `Scanning` while the scan is incomplete, and `OSError` if the check fails.
+        """
         self._expire()
         scan, _ = self._scans.get((begin, end), (BlankScan(end, begin), 0.0))
         was_refused = bool(scan.found)
@@ -108,10 +112,11 @@ class AddedRange:
         self._scans = {key: one for key, one in self._scans.items() if one[1] >= oldest}
 
     def _command(self, begin: int, scan: BlankScan) -> str:
-        """Return a command that zeroes the rest of the range, and can never hit the mirror's data.
+        """Return a shell command that zeroes the rest of the range without risk to mirrored data.
 
-        It names a link that is removed before the mirror grows, so it fails if it is repeated
-        later. It zeroes the block that stops the scan last, so the mirror cannot grow meanwhile.
+        The command writes through a link that is removed before the mirror grows, so it fails if it
+        is repeated later. The block at which the scan stopped is zeroed last, so the mirror cannot
+        grow while the command runs.
         """
         link = os.path.join(self.directory, f"added-{begin}")
         is_device = not os.path.isfile(self.path)

@@ -7,7 +7,7 @@ _NOT_ZERO = re.compile(rb"[^\0]")
 
 
 class Bitmap:
-    """Bits 0 to `length` - 1, and how many of them are set."""
+    """A bitmap with bits 0 to `length` - 1, which keeps count of the bits that are set."""
 
     def __init__(self, length: int) -> None:
         self.length = length

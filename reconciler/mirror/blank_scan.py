@@ -1,6 +1,7 @@
-"""Scans, in steps, all that a first copy, a resize or mkfs would overwrite. This may take hours.
+"""Scans the whole range that a first copy, a resize or mkfs would overwrite for existing data.
 
-`content.describe` reads only a sample. Raw data without a signature can lie anywhere else.
+The scan runs in steps and may take hours. It is needed because `content.describe` reads only a
+sample, and raw data without a signature can be anywhere on the disk.
 """
 
 import shlex
@@ -29,9 +30,10 @@ def zeroing_command(path: str, begin: int, end: int, *, is_device: bool) -> str:
 
 @dataclass(slots=True)
 class BlankScan:
-    """A scan up to byte `size`, which has seen only zeros before `offset`.
+    """A scan that checks whether the first `size` bytes of a disk are all zero.
 
-    `found` describes the data that stopped it, which begins at `found_at`.
+    All bytes before `offset` are known to be zero. If the scan has stopped at data, `found`
+    describes that data and `found_at` is its offset.
     """
 
     size: int

@@ -48,7 +48,7 @@ class BlockFile(Protocol):
         ...
 
     def view(self, offset: int, length: int) -> "bytes | memoryview":
-        """Read like `read`, but return a view that is only valid until the next call."""
+        """Read `length` bytes at `offset` into a view that is valid only until the next call."""
         ...
 
     def write(self, offset: int, data: "bytes | bytearray | memoryview") -> None:
@@ -120,7 +120,7 @@ class OsBlockFile:
 
     @property
     def opened_as(self) -> str:
-        """A path to the open file that stays valid even if another file takes its name."""
+        """A path to the open file that stays valid even if the file is replaced under its name."""
         return f"/proc/self/fd/{self._fd}"
 
     def _measure(self) -> int:

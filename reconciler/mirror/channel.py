@@ -34,7 +34,7 @@ _BUFFER = 4 << 20
 
 
 def at_once(connection: socket.socket, timeout_s: float) -> None:
-    """Send without delay (no Nagle), and let the kernel give up after `timeout_s` of silence."""
+    """Disable Nagle's algorithm, and make the connection fail after `timeout_s` of silence."""
     connection.setblocking(False)
     with suppress(OSError):  # refused for the sockets that tests use
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
@@ -126,7 +126,7 @@ class Channel:
     def send(
         self, op: Op, payload: bytes | memoryview = b"", offset: int = 0, seq: int = 0
     ) -> None:
-        """Queue or send one message; see `wire.Link`."""
+        """Send one message to the peer, or queue it. `wire.Link` describes the guarantees."""
         if not self.is_open or self._failure:
             return
         if op in self.packs:
@@ -248,9 +248,10 @@ class Channel:
             self.push()
 
     def forgive(self) -> None:
-        """Restart the peer timeout.
+        """Restart the timer that measures how long the peer has been silent.
 
-        Called when this process was late itself, so the silence says nothing about the other side.
+        The engine calls this after it was delayed itself, when silence does not prove that the peer
+        has failed.
         """
         self.heard_at = time.monotonic()
 
@@ -276,7 +277,8 @@ class Channel:
 class KeepAlive:
     """A thread that sends keepalives on a channel while the engine waits for its disk.
 
-    It only sends between `begin` and `end`, so never at the same time as the engine.
+    The thread sends only between calls of `begin` and `end`, so it never sends at the same time as
+    the engine.
     """
 
     def __init__(self, every_s: float) -> None:

@@ -33,7 +33,7 @@ class Checking:
     _flying: list[int] = field(default_factory=list)
 
     def pump(self, acked: int) -> None:
-        """Send more digests.
+        """Send the digests of further chunks to the secondary for comparison.
 
         `acked` is the highest message number that the other side has acknowledged.
         """

@@ -32,7 +32,10 @@ from reconciler.mirror.opening import room
 
 @dataclass(frozen=True, slots=True)
 class Asked:
-    """One control request. Commands that return None respond later by calling `answer`."""
+    """One request on the control socket.
+
+    A command handler that returns None must respond later by calling `answer`.
+    """
 
     engine: Engine
     request: dict[str, Any]
@@ -59,12 +62,12 @@ def serve(engine: Engine) -> None:
 
 
 def full_status(engine: Engine) -> dict[str, Any]:
-    """Return the complete status, for display and for the resource driver.
+    """Return the mirror's complete status, for display and for the resource driver.
 
-    Sizes are in bytes, rates in bytes per second. `data_as_of` is the recovery point: the
-    wall-clock second up to which this side certainly has all data. None means up to now, or unknown
-    on a side that has no primary. `room` is the size of the device (0 for a file), and `peer_size`
-    the size of the other side while it is connected.
+    Sizes are in bytes, and rates in bytes per second. `data_as_of` is the recovery point: the
+    wall-clock time up to which this side certainly has all data. It is None if the side is up to
+    date. On a side without a primary, None means unknown. `room` is the size of the device (0 for a
+    file). `peer_size` is the size of the other side while that side is connected.
     """
     header, primary = engine.disk.metadata.header, engine.primary
     block = 1 << engine.disk.metadata.geometry.block_shift
@@ -229,11 +232,11 @@ def _discard(asked: Asked) -> dict[str, Any]:
 
 
 def _accept(asked: Asked) -> dict[str, Any]:
-    """Allow this side to become primary without the newest data, on an operator's request.
+    """Allow this side to become primary without the newest data, at an operator's request.
 
-    This clears everything that forbids its promotion, except for an unfinished copy. The generation
-    that this side holds does not change. With `first`, a side that never got a copy may be promoted
-    too.
+    Every obstacle to the promotion is cleared, except for an unfinished copy. The side's data
+    generation does not change. If the request sets `first`, even a side that never received a copy
+    may be promoted.
     """
     engine, header = asked.engine, asked.engine.disk.metadata.header
     if engine.primary is not None:

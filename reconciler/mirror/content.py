@@ -19,11 +19,12 @@ _EXT_64BIT = 0x80
 
 @dataclass(frozen=True, slots=True)
 class Superblock:
-    """A file system of `size` bytes.
+    """Facts from the superblock of a file system of `size` bytes.
 
-    `sequence` grows with use and never decreases: the lifetime writes of ext4, the log position of
-    xfs, the transaction number of btrfs. `written_at` is the wall-clock time of the last superblock
-    update. Both are 0 if the file system does not keep them.
+    `sequence` is a counter that grows with use and never decreases. It is the lifetime writes of
+    ext4, the log position of xfs, or the transaction number of btrfs. `written_at` is the
+    wall-clock time of the last superblock update. Each of the two is 0 if the file system does not
+    record it.
     """
 
     kind: str
@@ -63,7 +64,7 @@ def superblock(disk: BlockFile, offset: int = 0) -> Superblock | None:
 
 
 def file_systems(disk: BlockFile) -> Iterator[tuple[int, int]]:
-    """Yield (offset, size) of the file systems that follow each other like a mirror's volumes."""
+    """Yield (offset, size) of consecutive file systems laid out like a mirror's volumes."""
     offset = 0
     for _ in range(MAX_FILE_SYSTEMS):
         found = superblock(disk, offset) if offset < disk.size else None

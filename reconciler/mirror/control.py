@@ -35,14 +35,14 @@ class Client:
         self.watches = self.attends = False
 
     def tell(self, line: dict[str, Any]) -> None:
-        """Send a line if possible. A client that does not read misses it."""
+        """Send one JSON line to the client. The line is dropped if the client is not reading."""
         json_lines.try_send(self.socket, line)
 
 
 class Control:
-    """The listening socket.
+    """The engine's listening control socket.
 
-    `do` is called for each request, with the function that sends its answer.
+    For each request, the callback `do` receives the request and a function that sends the answer.
     """
 
     def __init__(self, path: str, poll: Poll, do: Do) -> None:
@@ -100,14 +100,14 @@ class Control:
             client.tell({"ok": False, "error": f"{type(error).__name__}: {error}"})
 
     def ask(self, question: dict[str, Any]) -> None:
-        """Ask the agent a question. It replaces an earlier question that is still open."""
+        """Send a question to the agent, replacing any earlier question that is still unanswered."""
         self._question = question
         for client in self.clients.values():
             if client.attends:
                 client.tell(question)
 
     def withdraw(self) -> None:
-        """Forget the open question."""
+        """Withdraw the question that the agent has not answered yet."""
         self._question = None
 
     def changed(self, status: dict[str, Any]) -> None:

@@ -37,17 +37,17 @@ class Copying:
         self._budget, self._budget_at = 0.0, 0.0
 
     def begin(self, asynchronous: bool, full: bool) -> None:
-        """Start a session. The dirty bitmap says what has to be copied."""
+        """Start copying to a newly connected peer. The dirty bitmap lists the blocks to copy."""
         self.end()
         self.full = full
         self.in_order = not asynchronous or self._disk.metadata.dirty.count <= SMALL
         self._cursor, self.copied, self.started_at = 0, 0, None
 
     def mark(self, verdict: Verdict, target: Header, dirty: bytes, blank: bool) -> None:
-        """Mark everything that the peer lacks in the dirty bitmap, durably.
+        """Mark all blocks that the peer lacks in the dirty bitmap, durably.
 
-        The peer's generation is recorded as a base too, so that the bitmap is still valid for it
-        later.
+        The peer's data generation is added to the header's `bases`, so that the bitmap can still be
+        used when that peer reconnects later.
         """
         metadata, header = self._disk.metadata, self._disk.metadata.header
         if verdict.meeting is Meeting.FULL:

@@ -26,7 +26,10 @@ MAX_BACKOFF_S = 2.0
 
 
 class Dialing:
-    """One connection, or one attempt to connect, at a time. `address` is the one in use."""
+    """Maintains the primary's connection to the secondary, with one attempt at a time.
+
+    `address` is the secondary's address that is currently in use.
+    """
 
     def __init__(
         self,
@@ -188,7 +191,7 @@ class Dialing:
             self._drop(f"{verdict.meeting.value}: {verdict.reason}")
 
     def _bound(self) -> tuple[str, int, str, str]:
-        """Return the values that a proof of identity is bound to."""
+        """Return the values that go into the handshake's proof of identity."""
         return self.settings.resource, self._primary.epoch, self._their_nonce, self._nonce
 
     def _send(self, op: Op, data: dict[str, object]) -> None:
@@ -214,12 +217,15 @@ class Dialing:
         self._next_at, self._pause = 0.0, BACKOFF_S
 
     def cut(self, reason: str) -> None:
-        """End the connection at once: the other side is known to be gone."""
+        """Close the connection at once, because the secondary is known to be down."""
         if self.channel is not None:
             self.channel.gone(reason)
 
     def forget_closed(self) -> None:
-        """Clean up after the primary closed its link because its queue was full or it stopped."""
+        """Clean up a connection that the primary role has closed itself.
+
+        The primary does that when its send queue is full, or when it stops.
+        """
         if self.channel is not None and not self.channel.is_open:
             self.channel = None
             self._later("closed by this side")

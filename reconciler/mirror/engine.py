@@ -45,7 +45,7 @@ class EngineError(Exception):
 
 
 class Engine:
-    """One mirror on this server. `run` serves until `quit` is set."""
+    """The replication engine of one mirror on this server. `run` loops until `quit` is set."""
 
     def __init__(self, settings: Settings) -> None:
         self.settings = settings
@@ -114,10 +114,10 @@ class Engine:
         self._close()
 
     def _active_s(self) -> float:
-        """Return how long to busy-poll for the next request.
+        """Return how many seconds to busy-poll for the next request.
 
-        A writer with a single request in flight pays the latency of every wake-up. With many
-        requests in flight it does not.
+        Polling helps a writer with a single request in flight, which would otherwise be delayed by
+        every wake-up of the engine. A writer with many requests in flight does not need it.
         """
         applied, self.listening.applied = self.listening.applied, 0
         few = applied == 1 if self.primary is None else len(self.primary.requests) <= 1
@@ -179,7 +179,7 @@ class Engine:
         self._tell_changes()
 
     def _seal(self) -> None:
-        """Check the seal of an idle disk, or create it."""
+        """Verify the fingerprint (seal) of an idle disk, or store one if there is none."""
         # A shared disk may belong to another server by now, so it gets no unsolicited write.
         if not self.settings.shared and not self.failure:
             with suppress(OSError):  # a disk that fails is noticed at its next use
@@ -187,7 +187,7 @@ class Engine:
                 seal(self.disk)
 
     def _check_seal(self) -> None:
-        """Call this before the disk is used. Raises `OSError`."""
+        """Check that no other program has changed the disk, before using it. Raises `OSError`."""
         if drop_lineage_if_changed(self.disk):
             self.listening.scan = None
             self.tell("mirror_changed_outside")
@@ -293,7 +293,7 @@ class Engine:
         self.tell("mirror_failed", reason=reason)
 
     def prepare(self, named: str) -> str:
-        """Leave the secondary role and create a new generation.
+        """Leave the secondary role, create a new data generation, and return its ID.
 
         Raises `OSError` and `EngineError`.
         """
@@ -312,9 +312,9 @@ class Engine:
         return generation
 
     def promote(self, epoch: int, generation: str) -> None:
-        """Become primary and export the disk.
+        """Become primary and export the disk. Raises `OSError` and `EngineError`.
 
-        The record names `generation` already. Raises `OSError` and `EngineError`.
+        The mirror's record in the store must already name `generation`.
         """
         header = self.disk.metadata.header
         if self.primary is not None:
@@ -349,8 +349,8 @@ class Engine:
     def stop(self, answer: Answer, limit_s: float = STOP_LIMIT_S) -> None:
         """Stop being primary, after the last user of the exported file has closed it.
 
-        The secondary has `limit_s` to flush and respond. If it does not, the blocks that it lacks
-        are recorded.
+        The secondary has `limit_s` seconds to flush and respond. If it does not respond, the blocks
+        that it lacks are recorded as dirty.
         """
         if self.primary is None:
             clean = self.disk.metadata.header.clean
@@ -399,16 +399,16 @@ class Engine:
         self.tell("mirror_isolated", seconds=round(seconds))
 
     def rejoin(self) -> None:
-        """Give up the snapshot. The difference is copied when the peer connects."""
+        """Resume replication after `isolate`. Changed blocks are copied when the peer connects."""
         if self.disk.metadata.header.isolated:
             self.disk.metadata.save(isolated=False)
             self.tell("mirror_rejoined")
 
     def grow(self, size: int) -> None:
-        """Enlarge this side. If the other side is connected, it must have grown already.
+        """Enlarge this side to `size` bytes. A connected peer must have been enlarged first.
 
-        On the primary this reconnects, so that both sides compare their states. Raises `OSError`,
-        which includes `Scanning`, and `EngineError`.
+        A primary then reconnects, so that both sides compare their states again. Raises
+        `EngineError` and `OSError`, including its subclass `Scanning`.
         """
         old, primary = self.disk.metadata.header.size, self.primary
         if size < old:
@@ -443,7 +443,7 @@ class Engine:
             self.control.changed(status)
 
     def brief(self) -> dict[str, Any]:
-        """Return the fields that the agent gets at each change."""
+        """Return the short status that is sent to the agent whenever the mirror's state changes."""
         primary = self.primary
         return {
             "role": "primary" if primary is not None else "secondary",

@@ -31,9 +31,10 @@ _BACKGROUND = 64
 
 
 class Requests(Protocol):
-    """Handler of the kernel's requests.
+    """The interface that handles the kernel's I/O requests for the exported file.
 
-    It passes each `token` to `FuseFile.reply` or `FuseFile.reply_data` exactly once.
+    Each request has a `token`. The handler must pass it to `FuseFile.reply` or
+    `FuseFile.reply_data` exactly once.
     """
 
     def read(self, token: int, offset: int, length: int) -> None: ...
@@ -48,7 +49,7 @@ class Requests(Protocol):
 
 
 class FuseFile:
-    """A regular file that is mounted on `path` from the constructor on. Raises `OSError`."""
+    """A regular file served through FUSE. The constructor mounts it on `path`. Raises `OSError`."""
 
     def __init__(self, path: str, size: int, requests: Requests) -> None:
         self.path, self._size, self._requests = path, size, requests
@@ -172,7 +173,7 @@ class FuseFile:
 
 
 def unmount(path: str) -> None:
-    """Detach any FUSE file that is mounted on `path`, such as one of a dead engine."""
+    """Detach any FUSE file that is mounted on `path`, such as one left by a crashed engine."""
     libc = ctypes.CDLL(None, use_errno=True)
     while libc.umount2(path.encode(), _MNT_DETACH) == 0:
         pass

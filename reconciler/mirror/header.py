@@ -50,11 +50,14 @@ class Header:
 
     @property
     def seal_without_time(self) -> str:
-        """Return the seal without the modification time, so that only content is compared."""
+        """Return the disk's fingerprint without its modification time, to compare content only."""
         return f"{self.seal.rsplit(':', 2)[0]}:0:0" if self.seal else ""
 
     def with_generation(self, generation: str) -> "Header":
-        """Return a header that begins a new generation. The old one becomes a base of the peer."""
+        """Return a copy of this header that begins a new data generation.
+
+        The previous generation is added to `bases`, the generations that the peer may still hold.
+        """
         bases = (*(b for b in self.bases if b != self.current), self.current)
         if len(bases) > KEPT:
             bases = (bases[0], *bases[-KEPT + 1 :])  # the peer most likely holds the first one

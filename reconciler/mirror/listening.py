@@ -33,7 +33,7 @@ MAX_HANDSHAKES = 4
 
 
 class IncomingPeer:
-    """One accepted connection, until it ends."""
+    """One incoming connection from a peer that wants to replicate to this side."""
 
     def __init__(self, owner: "Listening", connection: socket.socket) -> None:
         """Start the handshake. Raises `OSError` if the certificates cannot be used."""
@@ -150,9 +150,9 @@ class IncomingPeer:
 
 
 class Listening:
-    """All accepted connections.
+    """Accepts and tracks the incoming replication connections of one mirror.
 
-    `why_not` returns the reason why this side may not be a secondary now, or None.
+    The callback `why_not` returns why this side may not be a secondary now, or None if it may.
     """
 
     def __init__(
@@ -178,7 +178,7 @@ class Listening:
         self._is_scanning = False
 
     def open(self) -> None:
-        """Listen on every address that exists. Call it again for those that appear later."""
+        """Listen on each configured address that exists. Call it again to add new addresses."""
         self.failure = ""
         bound = {found.getsockname()[0] for found in self.sockets.values()}
         for address in self.settings.listen:
@@ -249,7 +249,10 @@ class Listening:
         return session
 
     def continue_scan(self) -> bool:
-        """Read a little more of the disk before a first copy. Return whether more is left."""
+        """Scan a little more of the disk for existing data before a first copy overwrites it.
+
+        Return whether more remains to be scanned.
+        """
         if self._is_scanning and self.scan is not None:
             self._is_scanning = False
             if self._needs_scan() and self._why_not() is None:

@@ -33,10 +33,10 @@ class MetadataDamaged(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Geometry:
-    """Sizes as powers of two, and the dimensions of the activity log.
+    """The block and extent sizes (as powers of two), and the dimensions of the activity log.
 
-    `log_extents` is the most extents that the log holds. `log_pages` bounds the size of the data:
-    one page covers 32512 extents.
+    `log_extents` is the maximum number of extents in the log. `log_pages` limits the size of the
+    mirror, because one page covers 32512 extents.
     """
 
     block_shift: int = 16
@@ -67,11 +67,11 @@ def _nothing() -> Iterable[int]:
 
 
 class Metadata:
-    """The metadata of an open disk.
+    """The metadata of an open mirror side: header, activity log and dirty bitmap.
 
-    Every method that promises durability returns after a flush, and raises `OSError`. `unflushed`
-    returns the blocks written since both sides last flushed. The writer sets it, and each bitmap
-    that goes to disk includes these blocks.
+    Every method that promises durability returns only after a flush, and may raise `OSError`.
+    `unflushed` is a callback that the writer sets. It returns the blocks written since both sides
+    last flushed. These blocks are included whenever the bitmap is saved.
     """
 
     def __init__(self, file: BlockFile, geometry: Geometry, header: Header) -> None:
@@ -174,9 +174,10 @@ class Metadata:
         self._pages.flush()
 
     def _ahead(self, extent: int) -> int:
-        """Return how many extents to log ahead of a sequential writer: as many as it has written.
+        """Return how many extents to add to the activity log ahead of a sequential writer.
 
-        After a crash they are copied even if nobody wrote them, hence the upper limit.
+        That is as many as the writer has already written, up to a limit. The limit exists because
+        logged extents are copied after a crash even if they were never written.
         """
         most, behind = self.geometry.log_extents // 8, 0
         while behind < most and extent - behind - 1 in self.log:
@@ -225,7 +226,8 @@ class Metadata:
     def settle(self) -> None:
         """Empty the activity log, durably.
 
-        Call this when both sides are flushed, or when the bitmap covers everything.
+        Call this only when both sides are flushed, or when the dirty bitmap covers every block that
+        the peer may lack.
         """
         self.save_bitmap()
         if self.log:
@@ -235,10 +237,10 @@ class Metadata:
     # -- size ----------------------------------------------------------------------------------
 
     def grow(self, size: int, dirty: Iterable[tuple[int, int]] = ()) -> None:
-        """Add room for more data at the end.
+        """Extend the metadata to cover `size` bytes of data.
 
-        `dirty` are runs of blocks (first, end) in the new part, or next to it. The header with the
-        new size is written last, so nothing has changed if any step fails.
+        `dirty` lists runs of blocks (first, end) to mark as dirty, in or next to the new part. The
+        header with the new size is written last, so a failure leaves the old size in effect.
         """
         geometry = self.geometry
         if geometry.extents(size) > geometry.log_pages * BITS:

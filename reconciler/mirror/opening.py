@@ -1,8 +1,8 @@
-"""Opens the disk of one side when its engine starts: the data, and the metadata that belongs to it.
+"""Opens the data and the metadata of one side of a mirror when its engine starts.
 
-Metadata is only created where nothing exists, and data only together with its metadata. If the data
-is missing later, its disk must be missing. On a shared disk the metadata precedes the data, so that
-the disk is not mistaken for a plain file system.
+Metadata is only created where nothing exists yet, and a data file is only created together with its
+metadata. Data that is missing later therefore means that its disk is missing. On a shared disk, the
+metadata precedes the data, so that the disk is not mistaken for a plain file system.
 """
 
 import errno
@@ -90,10 +90,10 @@ def room(settings: Settings) -> int:
 
 
 def _claim(path: str) -> None:
-    """Open a device exclusively for as long as this engine lives.
+    """Open a device exclusively until this engine exits.
 
-    Otherwise a mounted file system, swap or LVM could write beside the mirror. An engine that is
-    ending may still hold the device, so this tries again for a moment.
+    Otherwise a mounted file system, swap or LVM could write to the device and bypass the mirror. A
+    previous engine that is exiting may still hold the device, so a failed open is retried briefly.
     """
     for _ in range(CLAIM_TRIES):
         try:
@@ -121,7 +121,7 @@ def _refuse_missing_devices(settings: Settings) -> None:
 
 
 def _refuse_foreign_file(path: str) -> None:
-    """Raise before a file that is not metadata is enlarged."""
+    """Raise an error if the file at `path` holds other data, before it is enlarged for metadata."""
     with closing(OsBlockFile.open(path, 0)) as file:
         try:
             Metadata.open(file)
@@ -151,7 +151,7 @@ def _refuse_lost_data(settings: Settings, file: OsBlockFile) -> None:
 
 
 def _has_traces(file: OsBlockFile) -> bool:
-    """Return whether there is data where a damaged file system would have left some."""
+    """Return whether the file has nonzero bytes where file systems keep their signatures."""
     parts = (file.read(offset, length) for offset, length in places_of(file.size))
     return any(part != bytes(len(part)) for part in parts)
 

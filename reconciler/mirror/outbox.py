@@ -7,7 +7,10 @@ _PIECE = 1 << 20
 
 
 class Outbox:
-    """A queue of `size` bytes. `path` is the history file of an asynchronous mirror, or None."""
+    """A send queue that currently holds `size` bytes.
+
+    `path` is the history file into which an asynchronous mirror's queue overflows, or None.
+    """
 
     def __init__(self, path: str | None = None, memory_limit: int = 16 << 20) -> None:
         self._parts: deque[bytes | memoryview] = deque()
@@ -35,9 +38,9 @@ class Outbox:
         self._in_memory += len(data)
 
     def first(self) -> bytes | memoryview:
-        """Return the next bytes to send, at least one while `size` > 0.
+        """Return the next bytes to send. The result is not empty unless the queue is empty.
 
-        Raises `OSError` if the history cannot be read.
+        Raises `OSError` if the history file cannot be read.
         """
         if not self._parts:
             self._refill()

@@ -17,9 +17,10 @@ _MAGIC = b"CMP1"
 
 
 class PageFile:
-    """Pages by index.
+    """A file of small pages, which are read and written by index.
 
-    A `write` is durable after `flush`. Several writes before one flush are not atomic together.
+    A `write` is durable after `flush`. Each page is written atomically, but a crash may keep only
+    some of the pages written since the last flush.
     """
 
     def __init__(self, file: BlockFile) -> None:

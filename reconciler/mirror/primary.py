@@ -30,10 +30,11 @@ UNFLUSHED_LIMIT = 1 << 14
 
 
 class PendingRequests:
-    """Requests of the kernel that have not been answered yet.
+    """I/O requests from the kernel that the primary has not answered yet.
 
-    Waiting requests are complete on this side and need the peer's acknowledgement. Held requests
-    arrived while this side was suspended and have not begun; `None` as their data means a flush.
+    A *waiting* request is complete on this side and needs the peer's acknowledgement. A *held*
+    request arrived while this side was suspended and has not been started. A held request whose
+    data is None is a flush.
     """
 
     def __init__(self, reply: Callable[[int, int], None]) -> None:
@@ -73,11 +74,11 @@ class PendingRequests:
 
 
 class UnflushedBlocks:
-    """Blocks written since both sides were last known to be flushed.
+    """The blocks written since both sides were last known to be flushed.
 
-    A block counts from the moment it is sent: the peer may have acknowledged it from a cache that a
-    power loss empties. Each flush that is sent seals the blocks before it; they are forgotten when
-    the peer acknowledges that flush.
+    A block is included from the moment it is sent, because the peer may acknowledge it from a
+    volatile cache. Each flush request covers all blocks sent before it. Those blocks are removed
+    when the peer acknowledges that flush.
     """
 
     def __init__(self) -> None:
@@ -88,13 +89,13 @@ class UnflushedBlocks:
         self._open.update(blocks)
 
     def seal(self, seq: int) -> None:
-        """Assign all blocks so far to the flush with number `seq`, which is being sent."""
+        """Record that the flush with message number `seq` covers all blocks written so far."""
         if self._open:
             self._sealed.append((seq, self._open))
             self._open = set()
 
     def flushed(self, seq: int) -> None:
-        """Forget the blocks up to number `seq`: they are durable on both sides."""
+        """Forget the blocks covered by flushes up to `seq`, which are durable on both sides."""
         while self._sealed and self._sealed[0][0] <= seq:
             self._sealed.popleft()
 
@@ -144,10 +145,10 @@ class Primary:
         self.handed_over = False
 
     def start(self, generation: str) -> None:
-        """Start accepting requests for `generation`, which the record already names.
+        """Start accepting requests for `generation`, which the mirror's record already names.
 
-        The header and all data are durable when this returns, because readers rely on them from
-        then on.
+        The header and all data are durable when this method returns, because readers rely on them
+        from then on.
         """
         self._data.flush()
         header = self._metadata.header
@@ -236,8 +237,8 @@ class Primary:
     def _only_marks(self) -> bool:
         """Return whether an asynchronous mirror is still catching up.
 
-        It then only marks blocks as dirty, and copies them later. Its writes must arrive in order,
-        which is possible only once the peer has caught up.
+        During that time, written blocks are only marked as dirty and are copied later. The peer
+        must receive writes in order, which is possible only once it has caught up.
         """
         return self.asynchronous and self.stage is Stage.ALONE and not self.copying.in_order
 
@@ -295,7 +296,7 @@ class Primary:
         return verdict
 
     def pump(self) -> None:
-        """Continue the copy as far as the limits allow now.
+        """Continue the background copy to the peer, as far as the limits currently allow.
 
         Call this after an acknowledgement, when the link has room again, and periodically.
         """
@@ -317,10 +318,10 @@ class Primary:
             self._complete(link)
 
     def _complete(self, link: Link) -> None:
-        """Finish a copy after everything was sent.
+        """Finish the background copy after all blocks were sent.
 
-        First both sides flush, while no request waits for the peer. Then the peer is told that it
-        is complete, and from there on every answer waits for it.
+        First both sides flush, while requests are still answered without waiting for the peer. Then
+        the peer is told that its copy is complete. From then on, every answer waits for the peer.
         """
         if self._last_flush == 0:
             if self._flush_both():
@@ -382,7 +383,7 @@ class Primary:
             self._suspend()
 
     def _suspend(self) -> None:
-        """Stop answering requests, and ask whether this side may continue alone."""
+        """Stop answering requests, and ask the agent whether this side may continue alone."""
         self.suspended = True
         self._question += 1
         generation = self._world.new_id()
@@ -403,7 +404,7 @@ class Primary:
         return self._seq
 
     def cut(self, reason: str) -> None:
-        """End the connection. The engine connects again."""
+        """Close the connection to the peer. The engine will reconnect."""
         if self.link is not None:
             self.link.close()
             self.lost(reason)
@@ -411,9 +412,9 @@ class Primary:
     # -- the record keeper's answers ---------------------------------------------------------------
 
     def answered(self, number: int, refusal: str | None) -> None:
-        """Handle the record keeper's answer. `refusal` None grants the request.
+        """Handle the agent's answer to request `number` to change the mirror's record.
 
-        An answer to an older question is ignored.
+        The request was granted if `refusal` is None. An answer to an older request is ignored.
         """
         if number != self._question or self.over:
             return
@@ -452,7 +453,7 @@ class Primary:
             self._depose(f"the other side has seen the newer epoch {floor}")
 
     def fail(self, reason: str) -> None:
-        """End the primary because its disk failed. Every request fails from now on."""
+        """Stop serving permanently because the local disk failed. All further requests fail."""
         self._world.tell("mirror_failed", reason=reason)
         self.abort(reason)
 
@@ -461,7 +462,7 @@ class Primary:
         self.abort(reason)
 
     def abort(self, reason: str) -> None:
-        """Let every request fail from now on, so that a hanging unmount ends."""
+        """Fail all further requests, so that a hanging unmount can finish."""
         self.over, self.suspended = self.over or reason, False
         self.requests.answer_all(errno.EIO)
         if self.link is not None:
@@ -473,8 +474,8 @@ class Primary:
     def stop(self) -> None:
         """Stop gracefully, after the last user has closed the disk.
 
-        `stopped` becomes True once both sides are flushed, or once it is recorded what the peer
-        lacks.
+        `stopped` becomes True once both sides are flushed, or once the blocks that the peer lacks
+        have been recorded as dirty.
         """
         if self._stopping or self.over:
             return

@@ -1,8 +1,9 @@
 """Detects changes that other programs make to a side's disk while no engine writes to it.
 
 The dirty bitmap does not cover such changes, so a resync would leave the sides different. An idle
-side therefore keeps a fingerprint of its disk in the header: the *seal*. The engine removes it
-before its own first write. A side whose seal does not match loses its lineage.
+side therefore keeps a fingerprint of its disk in the header: the *seal*. The engine removes the
+seal before its own first write. If the seal does not match, the side's generation history is
+erased, so that its data no longer counts as a copy of the mirror.
 """
 
 import hashlib
@@ -24,7 +25,10 @@ SAMPLE_BYTES = 64 << 10
 
 
 def seal(disk: Disk) -> None:
-    """Store the fingerprint of a side that has a lineage and no seal yet. Raises `OSError`."""
+    """Store a fingerprint (seal) of the disk in its header. Raises `OSError`.
+
+    This applies only to a side that has a generation history and no seal yet.
+    """
     header = disk.metadata.header
     if not header.fresh and not header.seal:
         offsets = sorted({offset - offset % SAMPLE_BYTES for offset in disk.last_writes})
@@ -33,15 +37,15 @@ def seal(disk: Disk) -> None:
 
 
 def sampled_offsets(header: Header) -> list[int]:
-    """Return the offsets of the last writes before the seal was made."""
+    """Return the disk offsets that were last written before the fingerprint was taken."""
     return [int(offset) for offset in header.seal.partition(":")[0].split()]
 
 
 def drop_lineage_if_changed(disk: Disk) -> bool:
-    """Compare the disk with its seal, and return whether it has changed. Raises `OSError`.
+    """Return whether the disk differs from its stored fingerprint. Raises `OSError`.
 
-    A changed side counts as existing data that was never mirrored. It is neither promoted nor
-    overwritten until an operator decides.
+    If it differs, the side's generation history is erased, so it counts as existing data that was
+    never mirrored. The side is then neither promoted nor overwritten until an operator decides.
     """
     header = disk.metadata.header
     if not header.seal:

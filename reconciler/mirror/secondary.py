@@ -12,7 +12,7 @@ from reconciler.mirror.wire import Message, Op, ProtocolError
 
 
 class Refused(Exception):
-    """This side does not accept the session. `floor` is the highest epoch that it has seen."""
+    """This side refuses to replicate from a primary. `floor` is the highest epoch seen here."""
 
     def __init__(self, reason: str, floor: int) -> None:
         super().__init__(reason)
@@ -20,9 +20,9 @@ class Refused(Exception):
 
 
 class Secondary:
-    """One replication session with a primary at `epoch`.
+    """The secondary role during one replication session with a primary at `epoch`.
 
-    `size` is the size of the primary, if known. This side may be larger already.
+    `size` is the size of the primary's disk, if known. The local disk may already be larger.
     """
 
     def __init__(self, disk: Disk, epoch: int, server: str, size: int = 0) -> None:
@@ -38,7 +38,10 @@ class Secondary:
         self.to_copy = 0
 
     def state(self) -> tuple[Header, bytes, bool]:
-        """Return what the primary compares: header, dirty bitmap, and whether all data is zeros."""
+        """Return this side's header, its dirty bitmap, and whether all its data is zeros.
+
+        The primary uses these to decide what to copy.
+        """
         metadata = self.disk.metadata
         return metadata.header, bytes(metadata.dirty.bytes), self.disk.data.is_blank()
 
@@ -90,7 +93,7 @@ class Secondary:
         self.begun = True
 
     def write(self, message: Message) -> None:
-        """Apply a WRITE or a COPY."""
+        """Write the data of a WRITE or COPY message to the local disk."""
         header = self.disk.metadata.header
         if not self.begun or header.clean:
             raise ProtocolError("a write arrived before the session began")

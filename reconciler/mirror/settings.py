@@ -57,9 +57,9 @@ class Settings:
 
     @property
     def ping_s(self) -> float:
-        """Seconds between keepalives. The primary waits up to `timeout_s` for one.
+        """Seconds between keepalives. The primary waits up to `timeout_s` for a keepalive.
 
-        The other engine may have been started earlier, with the default timeout.
+        The interval also suits a peer that was started earlier and still uses the default timeout.
         """
         return min(self.timeout_s, _USUAL_TIMEOUT_S) / 4
 
@@ -90,14 +90,14 @@ class Settings:
 
 
 def proves(keys: list[bytes], found: str, who: str, *rest: Any) -> bool:
-    """Return whether `found` was made with one of the keys; see `proof`."""
+    """Return whether the peer's challenge response `found` was made with one of `keys`."""
     return any(hmac.compare_digest(proof(key, who, *rest), found) for key in keys)
 
 
 def proof(key: bytes, who: str, resource: str, epoch: int, mine: str, theirs: str) -> str:
-    """Return the answer of `who` ("source" or "target") to a challenge.
+    """Return the response of `who` ("source" or "target") to an authentication challenge.
 
-    It binds both nonces and the epoch.
+    The response depends on the epoch and on both nonces, `mine` and `theirs`.
     """
     text = "\0".join((who, resource, str(epoch), mine, theirs))
     return hmac.new(key, text.encode(), hashlib.sha256).hexdigest()

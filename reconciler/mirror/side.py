@@ -33,20 +33,26 @@ class Disk:
 
 
 class Front(Protocol):
-    """The interface to the disk's users. Each token is answered once; `error` is an errno."""
+    """The interface through which the primary answers the I/O requests of the disk's users.
+
+    Each request has a token, and is answered exactly once. `error` is an errno value.
+    """
 
     def reply(self, token: int, error: int = 0) -> None: ...
 
 
 class RecordKeeper(Protocol):
-    """Commits the record `run/mirrors/<resource>`. Its answer arrives as `Primary.answered`."""
+    """The interface for asking the agent to change the record `run/mirrors/<resource>`.
+
+    The agent's answer arrives as a call of `Primary.answered`.
+    """
 
     def ask_alone(self, generation: str, number: int) -> None:
-        """Ask whether this side may acknowledge writes alone, as this new generation."""
+        """Ask whether this side may acknowledge writes without its peer, in a new `generation`."""
         ...
 
     def ask_both(self, generation: str, number: int) -> None:
-        """Ask whether the peer, which has everything of this generation, may be current too."""
+        """Ask to record the peer as up to date too, now that it has all data of `generation`."""
         ...
 
 
@@ -73,11 +79,11 @@ def used_runs(data: BlockFile, begin: int, end: int, shift: int) -> Iterator[tup
 
 
 def grow(disk: Disk, size: int) -> bool:
-    """Enlarge this side to `size`, durably. Return False if it is that large already.
+    """Enlarge this side to `size` bytes, durably. Return False if it is already that large.
 
-    The new part must be zeros; this raises `Scanning` until all of it was read. Its allocated
-    blocks count as different, because an older peer has not checked its own. If this raises
-    `OSError`, the mirror has not changed.
+    The added range must hold only zeros. `Scanning` is raised until the whole range has been read.
+    Allocated blocks in the range are marked as dirty, because a peer of an older release has not
+    checked its own range. If `OSError` is raised, the mirror has not changed.
     """
     header = disk.metadata.header
     old = header.size
@@ -97,11 +103,11 @@ def grow(disk: Disk, size: int) -> bool:
 
 
 def prepare(disk: Disk, named: str, generation: str) -> None:
-    """Save a new generation before the record is asked to name it.
+    """Save the new `generation` in the header, before the mirror's record is changed to it.
 
-    The record currently names `named`. After a crash it may name either generation, so this side
-    remembers both. The caller has left the secondary role, and the data received until then becomes
-    durable.
+    The record currently names the generation `named`. After a crash the record may name either
+    generation, so this side remembers both. The caller must have left the secondary role. All data
+    received until then is flushed.
     """
     disk.data.flush()
     header = disk.metadata.header

@@ -13,7 +13,7 @@ _XFS_LARGEST_GROUP = (1 << 28) - 1
 
 
 def places_of(size: int) -> Iterator[tuple[int, int]]:
-    """Yield (offset, length) of the places to read on a disk of `size` bytes."""
+    """Yield (offset, length) of each place that may hold a signature, on a disk of `size` bytes."""
     yield from ((at, _CHUNK) for at in range(0, min(size, _HEAD), _CHUNK))
     yield max(0, size - _TAIL), _TAIL
     copies = {*_ext_copies(size), *_BTRFS_COPIES, *_xfs_copies(size)}

@@ -1,4 +1,4 @@
-"""The bytes of a connection, plain or encrypted with the cluster's certificates, for `channel`.
+"""Byte streams for `channel`, either plain or encrypted with the cluster's certificates.
 
 No call blocks: `BlockingIOError` means that nothing can be done now.
 """
@@ -16,8 +16,8 @@ Parts = Sequence[bytes | memoryview]
 class Stream(Protocol):
     """A non-blocking stream of bytes.
 
-    With `one_piece`, data that could not be sent must be passed again unchanged, not cut
-    differently.
+    If `one_piece` is true, a send that could not complete must be retried with exactly the same
+    data.
     """
 
     one_piece: bool

@@ -57,7 +57,7 @@ class Link(Protocol):
 
     @property
     def backlog(self) -> int:
-        """Bytes that were passed to `send` and not yet accepted by the network."""
+        """The number of bytes that were passed to `send` but not yet accepted by the network."""
         ...
 
     def send(
@@ -115,7 +115,7 @@ def compressed(op: Op, payload: bytes | memoryview) -> tuple[Op, bytes | memoryv
 
 
 def decompressed(message: Message) -> Message:
-    """Return the original message. Raises `ProtocolError`."""
+    """Return the message with its payload decompressed. Raises `ProtocolError`."""
     stream = zlib.decompressobj()
     try:
         payload = stream.decompress(message.payload, LIMIT)
@@ -132,7 +132,11 @@ _LARGE = 64 << 10
 
 
 class Inbox:
-    """Splits received bytes into messages. Fill `room()`, call `filled`, then read `messages()`."""
+    """Splits received bytes into messages.
+
+    The caller receives data into the buffer from `room`, reports the number of bytes to `filled`,
+    and then iterates over `messages`.
+    """
 
     def __init__(self) -> None:
         self._buffer = bytearray(4 * _LARGE)
@@ -187,7 +191,7 @@ class Inbox:
                 yield Message(_OPS[op], self._view[begin : begin + length], offset, seq)
 
     def _begin_large(self, length: int) -> None:
-        """Move the received part of a large payload to its own buffer. The rest follows there."""
+        """Move the received part of a large payload to its own buffer, which receives the rest."""
         if len(self._large) < length:
             self._large = memoryview(mmap.mmap(-1, max(length, 1 << 20)))
         here = min(length, self._end - self._begin)

@@ -19,7 +19,10 @@ _stuck: dict[Hashable, tuple[int, float]] = {}
 
 
 class NoAnswer(Exception):
-    """The child did not answer in time. `hangs_s` is how long an earlier one has been hanging."""
+    """The child process did not answer in time.
+
+    `hangs_s` is the number of seconds for which an earlier child has been hanging.
+    """
 
     def __init__(self, hangs_s: float | None = None) -> None:
         super().__init__("no answer in time")
@@ -27,7 +30,10 @@ class NoAnswer(Exception):
 
 
 async def answer_of(what: Hashable, work: Callable[[], Answer], timeout_s: float) -> Answer:
-    """Return the result of `work`. `what` names the target it may hang on. Raises `NoAnswer`."""
+    """Run `work` in a forked child and return its result. Raises `NoAnswer`.
+
+    `what` names the target, such as a disk, on which the child may hang.
+    """
     if what in _stuck:
         pid, since = _stuck[what]
         if not _is_over(pid):
@@ -65,7 +71,10 @@ def _read(result: int, said: bytearray, ended: "asyncio.Future[None]") -> None:
 
 
 async def _reaped(pid: int) -> bool:
-    """Wait briefly for a killed child to exit, which it does unless it is blocked on a disk."""
+    """Wait briefly for a killed child, and return whether it has exited.
+
+    A killed child exits unless it is blocked on a disk.
+    """
     for _ in range(20):
         if _is_over(pid):
             return True

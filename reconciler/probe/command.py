@@ -1,10 +1,9 @@
-"""Runs one command as a probe.
+"""Runs one command as a probe. The command's exit code determines the result.
 
-Its exit code is the result, and none of its children outlives it.
-
-Each command has a supervisor (the holder), which is a fork of this process. It is a subreaper that
-inherits every orphan of the command, in its own cgroup where the server allows that. It has its own
-deadline, so that cleanup does not depend on this process staying alive.
+No child process outlives the command. Each command has a supervisor (the holder), which is a fork
+of the probe process. The supervisor is a subreaper, so it inherits every orphan of the command. It
+uses a separate cgroup where the server allows that. It also enforces its own deadline, so that
+cleanup works even if the probe process dies.
 """
 
 import asyncio
@@ -56,7 +55,11 @@ async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
 
 
 def _judge(said: bytes, settings: Mapping[str, Any], timeout_s: float) -> Answer:
-    """Parse the supervisor's report: `word number` on one line, then the end of the output."""
+    """Turn the supervisor's report into a probe result.
+
+    The report's first line has a word and a number, such as `exited 0`. The rest is the last part
+    of the command's output.
+    """
     head, _, rest = said.partition(b"\n")
     word, _, number = head.decode(errors="replace").partition(" ")
     output = rest.decode(errors="replace")
@@ -95,7 +98,10 @@ async def _reap(pid: int) -> None:
 
 
 def _fork_holder(settings: Mapping[str, Any], limit_s: float) -> tuple[int, int, int]:
-    """Fork the supervisor. Return its result pipe, a pipe whose closing stops it, and its PID."""
+    """Fork the command's supervisor, and return (result pipe, stop pipe, PID).
+
+    Closing the stop pipe stops the supervisor.
+    """
     result, answer = os.pipe2(os.O_CLOEXEC)
     watched, leash = os.pipe2(os.O_CLOEXEC)
     pid = os.fork()
@@ -133,7 +139,10 @@ def _write_all(answer: int, data: bytes) -> None:
 
 
 def _close_all_but(*kept: int) -> None:
-    """Close inherited descriptors: a copy of another command's stop pipe would keep it alive."""
+    """Close all inherited file descriptors except the given ones.
+
+    An open copy of another command's stop pipe would prevent that command from being stopped.
+    """
     last = 2
     for number in sorted(kept):
         os.closerange(last + 1, number)
@@ -184,7 +193,10 @@ def _input(text: str) -> int:
 
 
 class _Output:
-    """Collects a command's output with secrets masked. Keeps its end, and may log all of it."""
+    """Collects a command's output, with secrets masked.
+
+    Only the last part is kept in memory. The whole output can be written to a log.
+    """
 
     def __init__(self, settings: Mapping[str, Any]) -> None:
         self.log = _open_log(settings)
@@ -207,7 +219,10 @@ class _Output:
 
 
 def _open_log(settings: Mapping[str, Any]) -> OutputLog | None:
-    """Open the log. Return None if there is none or it is not writable, which stops no command."""
+    """Open the command's log file, or return None if none is set or it is not writable.
+
+    An unwritable log does not prevent the command from running.
+    """
     if not settings.get("log"):
         return None
     path, limit, older = settings["log"]
@@ -232,10 +247,10 @@ def _kill_all(place: str | None) -> None:
 
 
 def _has_children() -> bool:
-    """Reap exited children, and return whether any remain.
+    """Reap exited children, and return whether any children remain.
 
-    This process inherits every orphan of the command. So without a child nothing is left, and there
-    is no need to scan all processes of the server.
+    This process inherits every orphan of the command. If it has no children, no descendant of the
+    command is left, and there is no need to scan all processes of the server.
     """
     try:
         while os.waitpid(-1, os.WNOHANG)[0]:

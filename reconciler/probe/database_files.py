@@ -1,7 +1,8 @@
 """Finds the files of a running PostgreSQL or MariaDB that are not on the disks of its group.
 
-It looks at the server's process instead of its settings, so it needs no account, and it does not
-matter how a path was set. It works in a forked child, because a disk may not answer.
+The probe inspects the database process instead of its settings. It therefore needs no database
+account, and it finds a path however that path was configured. It runs in a forked child, because a
+disk may hang.
 """
 
 import json
@@ -48,9 +49,10 @@ async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
 
 
 def outside(disks: Sequence[str], cgroups: Sequence[str], pids: Sequence[int]) -> list[str] | None:
-    """Return the first paths that a failover would leave behind; None if no database runs.
+    """Return the first few database paths outside `disks`, or None if no database runs.
 
-    A database is the group's if its data directory is on a disk, or if the group started it.
+    A failover would leave these paths behind. A database belongs to the group if its data directory
+    is on one of `disks`, or if the group started it.
     """
     servers = dict(_servers())
     if not servers:
@@ -91,9 +93,9 @@ class _Places:
         return next(known, Path("/"))
 
     def is_on_disk(self, path: Path) -> bool:
-        """Return whether a path is on a group's disk.
+        """Return whether a path is on one of the group's disks.
 
-        Bind mounts count; nested file systems do not.
+        A bind mount of such a disk counts. Another file system mounted below the disk does not.
         """
         point = self._mount_of(path)
         mounted = [self._mounts[disk] for disk in self._disks if disk in self._mounts]
@@ -134,15 +136,18 @@ def _is_started(pid: int, cgroups: Sequence[str], pids: Sequence[int]) -> bool:
 
 
 def _is_data(directory: Path) -> bool:
-    """Return whether this is a data directory. A starting server is still in another directory."""
+    """Return whether `directory` is the data directory of a database.
+
+    A database server that is still starting has a different working directory.
+    """
     return (directory / "PG_VERSION").exists() or (directory / "mysql/user.frm").exists()
 
 
 def _links(data: Path, ignored: Sequence[str] = ()) -> Iterator[Path]:
-    """Yield where the links in the data directory and in its subdirectories lead.
+    """Yield the targets of the links in the data directory and its subdirectories.
 
-    These are WAL, tablespaces, databases and tables, also those that are not open now. InnoDB
-    keeps its links in `.isl` files.
+    The links may point to WAL, tablespaces, databases and tables, whether or not these are
+    currently open. InnoDB stores its links in `.isl` files.
     """
     with os.scandir(data) as listed:
         directories = [data, *(Path(entry) for entry in listed if entry.is_dir())]

@@ -18,10 +18,11 @@ _MARK = b"clusterctl disk monitor\n"
 
 
 async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
-    """Run one disk probe.
+    """Run one disk probe and return its result.
 
-    Settings: action ("write", "read", "ready"), path; bytes and full_is_fault for writing, mount
-    (nothing is written unless something is mounted there), minimum (paths) for "ready".
+    The setting `action` is "write", "read" or "ready", and `path` is the file or device. "write"
+    also uses `bytes`, `full_is_fault` and `mount`; nothing is written unless a file system is
+    mounted on `mount`. "ready" uses `minimum`, the number of paths that must be ready.
     """
     what = (str(settings["action"]), str(settings["path"]))
     try:
@@ -45,7 +46,7 @@ def _act(settings: Mapping[str, Any]) -> Answer:
 
 
 def write(settings: Mapping[str, Any]) -> Answer:
-    """Write a file, read it back, compare. Raises `OSError`."""
+    """Write a test file, read it back, and compare the two. Raises `OSError`."""
     path, size = str(settings["path"]), int(settings["bytes"])
     mount = settings.get("mount")
     if mount and not os.path.ismount(str(mount)):
@@ -132,7 +133,10 @@ def ready(settings: Mapping[str, Any]) -> Answer:
 
 
 def judge(answers: Mapping[str, scsi.Answer], minimum: int) -> Answer:
-    """Evaluate the response. A reservation held by another server is not a disk fault."""
+    """Return the probe result for the TEST UNIT READY responses of a disk's paths.
+
+    At least `minimum` paths must be ready. A reservation held by another server is not a fault.
+    """
     fine = [p for p, said in answers.items() if said.is_good or said.status == scsi.CONFLICT]
     told = "; ".join(f"{path}: {said}" for path, said in answers.items() if path not in fine)
     text = f"{len(fine)} of {len(answers)} paths are ready"
@@ -157,7 +161,10 @@ def _buffer(size: int) -> mmap.mmap:
 
 
 def _each(size: int, step: int, act: Callable[[int, memoryview], int], buffer: mmap.mmap) -> None:
-    """Carry out the transfer. Raises `OSError`, also if it was only partial."""
+    """Read or write `size` bytes by calling `act` for each chunk of `step` bytes.
+
+    Raises `OSError` if a chunk fails or is transferred only in part.
+    """
     with memoryview(buffer) as whole:
         for at in range(0, size, step):
             with whole[: min(step, size - at)] as part:

@@ -55,7 +55,7 @@ async def probe(settings: Settings, timeout_s: float) -> Answer:
 
 
 def examine(settings: Settings) -> Answer:
-    """Run all checks that are not ignored. The output has a line for each."""
+    """Run all health checks that are not ignored. The result's output has one line per check."""
     found: dict[str, list[str]] = {"move": [], "warn": []}
     lines, failed = [], []
     for name, reaction in settings["checks"].items():
@@ -100,7 +100,7 @@ def _text(path: str) -> str:
 
 
 def _number(path: str) -> int:
-    """Return 0 for a sensor or counter that is absent or asleep."""
+    """Read a number from a sensor or counter file. Return 0 if the device is absent or asleep."""
     try:
         return int(_text(path))
     except (OSError, ValueError):
@@ -139,7 +139,10 @@ def _free_space(settings: Settings) -> Iterator[str]:
 
 
 def _disk_errors(settings: Settings) -> Iterator[str]:
-    """Yield errors of the checked disks only: a shared disk rightly rejects all but its owner."""
+    """Yield the I/O errors of the disks that this monitor checks.
+
+    Other disks are ignored, because a shared disk correctly rejects every server but its owner.
+    """
     window = settings["error_window"]
     logged = _logged_errors(window)
     for path in _directories(settings):
@@ -160,7 +163,10 @@ def _devices_of(path: str) -> set[str]:
 
 
 def _with_lower(link: str) -> set[str]:
-    """Return a block device, the disk of a partition, and the members of LVM and RAID devices."""
+    """Return the names of a block device and of the devices that it is built on.
+
+    These are the disk of a partition, and the members of LVM and RAID devices.
+    """
     place = os.path.realpath(link)
     lower = glob.glob(f"{place}/slaves/*")
     if os.path.exists(f"{place}/partition"):
@@ -169,7 +175,7 @@ def _with_lower(link: str) -> set[str]:
 
 
 def _logged_errors(window_s: float) -> set[str]:
-    """Return the devices that the kernel has complained about within the window."""
+    """Return the devices for which the kernel logged errors in the last `window_s` seconds."""
     since_us = (time.monotonic() - window_s) * 1e6
     return {
         "".join(found.groups(""))
@@ -197,7 +203,10 @@ def _controllers() -> list[str]:
 
 
 def note_corrected_errors() -> None:
-    """Keep the counts of the last day, and the one before. Reading them touches no hardware."""
+    """Record each memory controller's count of corrected errors, without accessing hardware.
+
+    The samples of the last 24 hours are kept, plus the last sample before that period.
+    """
     now = time.monotonic()
     for place in _controllers():
         counts, count = _corrected.setdefault(place, deque()), _number(f"{place}/ce_count")
@@ -210,7 +219,10 @@ def note_corrected_errors() -> None:
 
 
 def _corrected_before(place: str, count: int) -> int:
-    """Return the count of a day ago, or else the oldest that is known."""
+    """Return a memory controller's count of corrected errors as it was a day ago.
+
+    If no sample is that old, the oldest known count is returned.
+    """
     return _corrected[place][0][1] if place in _corrected else count
 
 
@@ -248,7 +260,10 @@ def _thermal(settings: Settings) -> Iterator[str]:
 
 
 def _sensor_name(sensor: str) -> str:
-    """Name a sensor by its chip or the type of its zone: their numbers change between boots."""
+    """Return a stable name for a sensor, taken from its chip or its thermal zone type.
+
+    The kernel's sensor numbers are not used, because they change between boots.
+    """
     folder, file = os.path.split(sensor)
     for label in ("name", "type"):
         with suppress(OSError):

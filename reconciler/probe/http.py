@@ -41,9 +41,10 @@ async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
 
 
 async def ask(settings: Settings, judge: Callable[[Settings, Reply], Answer]) -> Answer:
-    """Send one request and return the response.
+    """Send one HTTP request, and return the result that `judge` gives for the response.
 
-    Settings: url, address, method, host, headers, content, user, password; see `probe.tls`.
+    Settings: url, address, method, host, headers, content, user, password. `probe.tls` lists the
+    TLS settings.
     """
     parts = urlsplit(str(settings["url"]))
     secure = parts.scheme == "https"

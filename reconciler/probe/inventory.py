@@ -42,11 +42,11 @@ class _Found:
 
 
 async def probe(settings: Mapping[str, Any], timeout_s: float) -> Answer:
-    """Check prerequisites or file stamps, and return the result as JSON.
+    """Check prerequisites or detect file changes, and return the result as JSON.
 
-    Settings: either `paths`, whose stamps are returned; or `checks` with the previously known
-    `versions`. Each check lists prerequisites as (code, name, path, directory, compared), and what
-    is mounted later.
+    If the settings have `paths`, the result holds a change stamp for each path. Otherwise they have
+    `checks`, and the previously known file `versions`. Each check lists its prerequisites as (code,
+    name, path, directory, compared), and the directories that are mounted later.
     """
     needs = settings.get("needs") or [each for each, _ in settings.get("checks", ())]
     what = ("inventory", json.dumps([needs, settings.get("paths")]))
@@ -88,7 +88,10 @@ def check(
     mounted_later: Sequence[str],
     known: Mapping[str, Sequence[str]],
 ) -> dict[str, Any]:
-    """Check each prerequisite. `known` caches (stamp, version) by file, so none is read twice."""
+    """Check each prerequisite in `needs`, and return the findings.
+
+    `known` caches (stamp, version) for each file, so that no file is read twice.
+    """
     lacks: list[tuple[str, str]] = []
     facts: dict[str, str] = {}
     versions: dict[str, tuple[str, str]] = {}
@@ -128,7 +131,7 @@ def _program(name: str, path: str, directory: str) -> _Found:
 
 
 def _first_line(file: str) -> str:
-    """Return what follows `#!`, or ""."""
+    """Return the rest of a script's first line after `#!`, or "" if the file has no such line."""
     try:
         with open(file, "rb") as opened:
             first = opened.read(MAX_FIRST_LINE).partition(b"\n")[0]
@@ -152,7 +155,10 @@ def _interpreter(line: str, path: str, directory: str) -> _Found:
 
 
 def _entry(code: str, table: str, exists: Callable[[str], object]) -> Callable[..., _Found]:
-    """Look for a name that the system knows from `table`, or from a directory service."""
+    """Return a function that checks whether a name, such as a user name, exists.
+
+    The name may come from the file `table`, or from a directory service.
+    """
 
     def look(name: str, path: str, directory: str) -> _Found:
         del path, directory
@@ -174,7 +180,7 @@ def _user_group(name: str) -> object:
 
 
 def _path(code: str, fits: Callable[[str], bool]) -> Callable[..., _Found]:
-    """Check that a path exists and satisfies `fits`."""
+    """Return a function that checks whether a path exists and satisfies `fits`."""
 
     def look(name: str, path: str, directory: str) -> _Found:
         del path
@@ -188,7 +194,7 @@ def _path(code: str, fits: Callable[[str], bool]) -> Callable[..., _Found]:
 
 
 def _unit(name: str, path: str, directory: str) -> _Found:
-    """Look for a unit of systemd, and for the files that change it."""
+    """Look for a systemd unit, and for the files that override its settings."""
     del path, directory
     prefix, at, _ = name.partition("@")
     names = (name, f"{prefix}@.{name.rpartition('.')[2]}") if at else (name,)
@@ -272,7 +278,10 @@ def _port(name: str, path: str, directory: str) -> _Found:
 
 
 def _listeners(table: str) -> list[str]:
-    """Return the addresses of listening sockets, which the kernel lists before all others."""
+    """Return the addresses of the listening sockets in a socket table of the kernel.
+
+    The kernel lists listening sockets before all others.
+    """
     found = []
     try:
         with open(table, encoding="ascii") as opened:

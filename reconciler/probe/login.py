@@ -1,7 +1,8 @@
 """Provides secrets to a probe, masks them in its result, and backs off after a refused login.
 
-After a refusal the probe runs with `anonymous` set: it goes as far as it can without the account,
-so that a service that dies meanwhile is still noticed. All monitors of one account share this.
+After a refused login, the probe runs with `anonymous` set. It then checks as much as it can without
+logging in, so that a failure of the service is still noticed. All monitors that use the same
+account share the backoff.
 """
 
 import asyncio
@@ -38,10 +39,10 @@ class _Account:
     refusals: int = 0
 
     def is_refused(self, retry_s: float) -> bool:
-        """Return whether logins are still suspended after a refusal.
+        """Return whether logins are still suspended after a refused login.
 
-        The backoff doubles each time, because Oracle locks an account at the tenth refusal, however
-        far apart they are.
+        The backoff doubles each time, because Oracle locks an account after ten failed logins, no
+        matter how much time lies between them.
         """
         return time.monotonic() - self.refused_at < retry_s * 2.0 ** (self.refusals - 1)
 
@@ -52,11 +53,14 @@ def _account(*_identity: object) -> _Account:
 
 
 def guarded(check: Check) -> Check:
-    """Wrap a check, which may raise `Finding`, as a probe. Its timeout excludes queueing time.
+    """Wrap `check`, which may raise `Finding`, as a probe that handles secrets and logins.
 
-    Settings: user, login_retry (seconds); password and secret, each {"file": …} or {"text": …};
-    login_file, for a command that reads its login itself; keeps_time, for a check that ends in
-    time by itself, because only it knows what silence means.
+    Time spent waiting in the queue does not count towards the probe's timeout.
+
+    The settings are `user`, `login_retry` (seconds), `password` and `secret`. Each of the last two
+    is {"file": …} or {"text": …}. `login_file` is set for a command that reads its own credentials.
+    `keeps_time` is set for a check that enforces its own timeout, because only that check can
+    interpret a missing response.
     """
     return partial(_probe, check)
 
@@ -136,7 +140,7 @@ async def _answer(check: Check, settings: Settings, timeout_s: float) -> Answer:
 
 
 def _without(secret: str, text: str) -> str:
-    """Hide a secret, also where the text was cut in the middle of it."""
+    """Return `text` with `secret` masked, including a partial secret at its start or end."""
     text = text.replace(secret, "***")
     for size in range(min(len(secret), len(text)), _MIN_PART - 1, -1):
         if text.endswith(secret[:size]):
@@ -153,7 +157,7 @@ def _version(path: str | None) -> tuple[str | None, float]:
 
 
 def _read(source: Settings) -> tuple[str, int]:
-    """Return a secret, and when its file was changed."""
+    """Return a secret, and the time when its file was last changed."""
     path, text, changed_ns = source.get("file"), source.get("text", ""), 0
     if path:
         try:

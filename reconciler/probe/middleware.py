@@ -79,12 +79,12 @@ def _tuxedo(output: str, names: list[str]) -> Verdict | None:
 
 
 def _is_program(shown: str, name: str) -> bool:
-    """Compare with a name that tmadmin may have cut. Its columns have no fixed width."""
+    """Return whether `shown`, which tmadmin may have truncated, is the program `name`."""
     return shown in (name, name[:14]) or (shown.endswith("+") and name.startswith(shown[:-1]))
 
 
 def _websphere(output: str, names: list[str]) -> Verdict | None:
-    """Read the message ids of serverStatus.sh."""
+    """Determine the state of WebSphere servers from the message IDs that serverStatus.sh prints."""
     if denied := re.search(r"ADMN0022E|ADMU0002E", output):
         return Result.DENIED, f"the login in soap.client.props was refused ({denied[0]})"
     if "ADMU0522E" in output:
@@ -121,7 +121,10 @@ _READERS: Mapping[str, Callable[[str, list[str]], Verdict | None]] = {
 
 
 async def weblogic(settings: Settings, _timeout_s: float) -> Answer:
-    """Ask the REST interface, or without a login the ReadyApp URL. Settings: as for `http`."""
+    """Probe WebLogic through its REST interface, or through the ReadyApp URL if no login is set.
+
+    The settings are the same as for the `http` probe.
+    """
     path = "/weblogic/ready"
     if settings.get("user"):
         path = "/management/weblogic/latest/serverRuntime?links=none&fields=state,healthState"

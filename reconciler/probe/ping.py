@@ -70,7 +70,7 @@ def _socket(family: socket.AddressFamily) -> socket.socket:
 async def _echo(
     link: socket.socket, family: socket.AddressFamily, token: bytes, number: int
 ) -> bool:
-    """Return True at the first reply to any of our echoes, or False when none can arrive."""
+    """Return True at the first reply to one of our pings, or False if no reply can arrive."""
     request, reply, _ = _ECHO[family]
     loop = asyncio.get_running_loop()
     payload = _PAYLOAD + token

@@ -68,7 +68,7 @@ def _is_named(pid: int, name: str, uid: int | None) -> bool:
 
 
 async def until_exit(settings: Mapping[str, Any], _timeout_s: float) -> Answer:
-    """Answer when one of the processes has ended. Settings: pids."""
+    """Wait until one of the processes in the setting `pids` has exited, then return a result."""
     loop, ended = asyncio.get_running_loop(), asyncio.Event()
     with ExitStack() as opened:
         for pid in settings["pids"]:

@@ -45,7 +45,7 @@ def timed_out(timeout_s: float) -> Answer:
 
 
 class Finding(Exception):
-    """Ends a probe with this result."""
+    """An exception that stops a probe early and carries the probe's result."""
 
     def __init__(self, result: Result, reason: str, output: str = "") -> None:
         super().__init__(reason)
@@ -53,7 +53,7 @@ class Finding(Exception):
 
 
 def peer_of(settings: Settings) -> str:
-    """Return the socket, or the address and port, as messages name them."""
+    """Return the probe's target as text for messages: a socket path, or an address and port."""
     if settings.get("socket"):
         return str(settings["socket"])
     address, port = settings["address"], settings["port"]
@@ -61,9 +61,9 @@ def peer_of(settings: Settings) -> str:
 
 
 def no_connection(settings: Settings, error: OSError) -> Finding:
-    """Explain a failed connection.
+    """Return the `Finding` that describes a failed connection attempt.
 
-    Local descriptor or DNS problems are not the service's failure.
+    A local lack of file descriptors, or a DNS problem, does not count as a failure of the service.
     """
     is_ours = error.errno in (errno.EMFILE, errno.ENFILE)
     # The name in a URL is part of what its monitor checks.

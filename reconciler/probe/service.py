@@ -1,8 +1,8 @@
 """Reads JSON-line requests from the agent, runs the probes, and responds to each by its ID.
 
-Request: {"id", "probe", "settings", "timeout"}; answer: {"id", "healthy", "reason", "output"};
-{"cancel": id} ends a probe without an answer.
-Probes run side by side; each is given up at its timeout. Ends when the agent closes its side.
+A request is {"id", "probe", "settings", "timeout"}, and an answer is {"id", "healthy", "reason",
+"output"}. {"cancel": id} cancels a probe without an answer. Probes run concurrently, and each is
+cancelled at its timeout. The process exits when the agent closes the connection.
 """
 
 import asyncio
@@ -136,9 +136,9 @@ async def run(name: str, settings: Mapping[str, Any], timeout_s: float) -> Answe
 
 
 def _isolate() -> None:
-    """Drop all that was inherited except the connection.
+    """Close all inherited descriptors except the agent's connection, and ignore SIGINT and SIGHUP.
 
-    Only its end or a kill ends this process.
+    The process then runs until that connection closes or the process is killed.
     """
     os.closerange(CONTROL + 1, 1 << 16)
     os.set_inheritable(CONTROL, False)

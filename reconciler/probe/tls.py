@@ -49,7 +49,7 @@ def server_name(settings: Settings) -> str:
 
 
 def failure(settings: Settings, error: ssl.SSLError) -> Finding:
-    """Explain a failed handshake.
+    """Return the `Finding` that describes a failed TLS handshake.
 
     A server that just disconnects is not counted as a TLS problem.
     """
@@ -75,7 +75,10 @@ def with_expiry(answer: Answer, certificate: bytes | None, settings: Settings) -
 
 
 def _validity(certificate: bytes) -> list[datetime]:
-    """Read the dates from the DER: `ssl` decodes only certificates that it has verified."""
+    """Return the validity dates of a DER certificate.
+
+    They are parsed here because `ssl` decodes only certificates that it has verified.
+    """
     signed = ber.elements(ber.elements(certificate)[0][1])[0][1]
     _algorithm, _issuer, dates, *_ = (v for tag, v in ber.elements(signed) if tag == ber.SEQUENCE)
     return [

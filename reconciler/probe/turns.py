@@ -67,7 +67,10 @@ def _monitor(_row: str | None) -> _Monitor:
 
 
 async def in_turn(settings: Settings, probe: Callable[[], Awaitable[Answer]]) -> Answer:
-    """Run the probe when it gets a slot. If it gets none, the result is not a failure."""
+    """Run `probe` once the limit on concurrent probes of its service allows it.
+
+    If the probe never gets its turn, the result does not count as a failure.
+    """
     service = [settings.get(key) for key in ("address", "port", "socket", "source")]
     if not any(service):  # a management command
         return await probe()

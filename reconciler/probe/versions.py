@@ -8,7 +8,7 @@ _DPKG = "/var/lib/dpkg"
 
 
 def version(file: str) -> str:
-    """Return a short text that is equal where the file is the same."""
+    """Return a short version text for a file, which is the same on servers with the same file."""
     real = os.path.realpath(file)
     return _of_package(real) or _digest(real)
 
@@ -40,7 +40,7 @@ def _installed(package: str) -> str:
 
 
 def _read(path: str) -> bytes:
-    """Return the content between two line ends, or b"" if it cannot be read."""
+    """Return a file's content with a newline added at each end, or b"" if it cannot be read."""
     try:
         with open(path, "rb") as opened:
             return b"\n" + opened.read() + b"\n"

@@ -1,7 +1,8 @@
-"""Runs the checks that need a blocking client library in workers: see `probe.clients`.
+"""Runs the checks that need a blocking client library in worker processes (`probe.clients`).
 
-There is one worker for each library, started at its first probe. A worker in which a check does not
-end is retired: new checks go to a new one, and it is killed when nobody waits for it any more.
+Each library has one worker, which is started for the first probe that needs it. If a check hangs,
+its worker is replaced, and new checks go to the replacement. The old worker is killed once no probe
+is waiting for it.
 """
 
 import asyncio
@@ -28,7 +29,11 @@ _workers: dict[tuple[object, ...], "_Worker"] = {}
 
 
 async def check(settings: Settings, timeout_s: float) -> Answer:
-    """Run a check in a worker. Settings: client (its module), environment, and the client's own."""
+    """Run a check in a worker process and return its result.
+
+    The setting `client` names the module in `probe.clients`, and `environment` is the worker's
+    environment. All other settings are specific to the client.
+    """
     deadline = time.monotonic() + timeout_s - min(MARGIN_S, timeout_s / 10)
     client, environment = settings["client"], settings.get("environment") or {}
     # An ODBC driver may hold a lock while it hangs, so each data source has its own worker.

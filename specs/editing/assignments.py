@@ -1,4 +1,4 @@
-"""Reads assignments such as `failover.maxFailures=5`, and makes them in the text of an object."""
+"""Parses assignments such as `failover.maxFailures=5`, and applies them to YAML text."""
 
 import re
 from collections.abc import Collection, Sequence
@@ -22,7 +22,7 @@ _OF_METADATA = ("labels", "annotations")
 
 @dataclass(frozen=True, slots=True)
 class Assignment:
-    """A field and its value as it was typed. None removes the field."""
+    """A field and its new value, as typed on the command line. None removes the field."""
 
     path: Path
     typed: str | None
@@ -42,7 +42,7 @@ class Assignment:
         return cls(path, typed if equals else None)
 
     def value(self) -> Any:
-        """Return the value. A `#` or `: ` in it is text, although YAML would read it otherwise."""
+        """Return the parsed value. Unlike in YAML, `#` and `: ` are treated as ordinary text."""
         if not self.typed:
             return self.typed
         data = data_of(self.typed)
@@ -82,7 +82,10 @@ def _edited(source: Source, assignments: Sequence[Assignment], as_text: Collecti
 
 
 def _require_known(model: type[BaseModel], path: Path) -> None:
-    """Refuse to remove a misspelt field, which would look as if it had worked."""
+    """Raise an error if `path` is not a field of `model`.
+
+    Otherwise, removing a misspelt field would appear to succeed.
+    """
     for depth, key in enumerate(path):
         known = [name for one in models_at(model, path[:depth]) for name in fields_of(one)]
         if known and key not in known and to_camel(str(key)) not in known:

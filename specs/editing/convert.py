@@ -56,7 +56,7 @@ def _canonical(item: LoadedObject) -> str:
 
 
 def _other_names(written: Any, understood: Any, path: Path) -> Iterator[tuple[Path, str]]:
-    """Yield the keys and types that were understood under another name, inner ones first."""
+    """Yield (path, canonical name) for each key or type written under an alias, innermost first."""
     if isinstance(written, list) and isinstance(understood, list):
         for number, pair in enumerate(zip(written, understood, strict=False)):
             yield from _other_names(*pair, (*path, number))

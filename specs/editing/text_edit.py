@@ -31,7 +31,7 @@ class EditError(ValueError):
 
 @dataclass(slots=True)
 class _Node:
-    """The span of a value. The `parts` of a mapping are its keys and values in turn."""
+    """The position of a YAML value in the text. A mapping's `parts` alternate keys and values."""
 
     start: int
     end: int
@@ -48,7 +48,7 @@ class _Node:
 
 
 def data_of(text: str) -> Any:
-    """Return the data of a document, with a copy for each alias; None if it is not valid."""
+    """Return a YAML document's data with aliases expanded, or None if the text is not valid."""
     parsed = parse(Text(text, 1))
     return None if parsed.faults else json.loads(json.dumps(parsed.data))
 
@@ -56,7 +56,8 @@ def data_of(text: str) -> Any:
 def with_value(text: str, path: Path, value: Any) -> str:
     """Return the text with `value` at `path`, or without that key if `value` is None.
 
-    Missing mappings are added, and the position behind a list's end appends. Raises `EditError`.
+    Missing mappings are created. An index just past the end of a list appends to the list. Raises
+    `EditError`.
     """
     old = data_of(text)
     new = _assigned(old, path, value, ())
@@ -70,8 +71,10 @@ def with_value(text: str, path: Path, value: Any) -> str:
 
 
 def with_key(text: str, path: Path, key: str) -> str:
-    """Return the text with another name for the key at `path`. Raises `LookupError` behind an
-    alias."""
+    """Return the text with the key at `path` renamed to `key`.
+
+    Raises `LookupError` if the path leads through a YAML alias.
+    """
     old, _ = _find(text, path[:-1]).entries()[path[-1]]
     return text[: old.start] + _inline(key, text) + text[old.end :]
 
@@ -205,7 +208,7 @@ def _block(key: str | int, value: Any) -> list[str]:
 
 
 def _inline(value: Any, document: str = "") -> str:
-    """Return a value on one line: as JSON for a JSON document, else with few quotes."""
+    """Format a value on one line: as JSON in a JSON document, else as YAML with minimal quoting."""
     if not document.lstrip().startswith("{"):
         if isinstance(value, list):
             return f"[{', '.join(map(_inline, value))}]"

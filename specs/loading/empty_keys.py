@@ -1,8 +1,8 @@
-"""Refuses keys without a value, for example because all entries of a list were commented out.
+"""Rejects keys without a value, for example a list whose entries were all commented out.
 
-An absent key has a default, which may be far more than was meant: no `servers` means all servers.
-So an empty key is an error, even if the key is optional. The loader calls this for texts from
-users, not for stored texts, because an older version accepted them.
+Treating such a key as absent would apply its default, which may surprise the user: without
+`servers`, a group may run on all servers. An empty key is therefore an error, even if the key is
+optional. Stored texts are not checked, because an older version accepted empty keys.
 """
 
 from collections.abc import Iterator
@@ -18,11 +18,11 @@ from specs.loading.yaml_text import Parsed, Path
 def empty_keys(
     model: type[BaseModel], data: Any, name: str, parsed: Parsed, prefix: Path = ()
 ) -> Iterator[SpecProblem]:
-    """Yield the empty keys in `data`, which is at `prefix` in the document and was validated by
-    `model`.
+    """Yield a problem for each key in `data` that has no value.
 
-    A scalar may be an explicit `null`, which programs write for an absent value; a list or mapping
-    may not.
+    `data` is the part of the document at `prefix`, and was validated by `model`. A scalar field may
+    be an explicit `null`, which programs write for an absent value. A list or mapping may not be
+    `null`.
     """
     for path in _nothing_at(data, ()):
         whole = (*prefix, *path)

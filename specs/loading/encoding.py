@@ -24,7 +24,7 @@ _CONVERT = "clusterctl convert --encoding NAME"
 
 
 def decode(source: Source, warnings: list[SpecProblem] | None = None) -> str:
-    """Return the text of a source. Raises `SpecErrors` if its meaning would have to be guessed."""
+    """Decode a source's bytes to text. Raises `SpecErrors` if the result would be ambiguous."""
     encoding = _encoding_of(source.text)
     try:
         text = source.text.decode(encoding, "surrogateescape" if encoding == "utf-8" else "strict")
@@ -66,8 +66,10 @@ def _encoding_of(data: bytes) -> str:
 
 
 def _depends_on_code_page(document: Text) -> bool:
-    """Return whether bytes that are not UTF-8 stand in something that the cluster acts on. No file
-    says which code page it has, and a wrong guess would name another path or program."""
+    """Return whether non-UTF-8 bytes occur in a value that the cluster acts on.
+
+    A file does not declare its code page, and a wrong guess could name a different path or program.
+    """
     unknown = set(_UNDECODED.findall(document.text))
     if not unknown:
         return False

@@ -34,7 +34,7 @@ def _arguments(annotation: Any) -> tuple[Any, ...]:
 
 
 def models_in(annotation: Any) -> Iterator[type[BaseModel]]:
-    """Yield the models that a value of this annotation may have, without containers."""
+    """Yield the model classes that a type annotation allows, ignoring lists and mappings."""
     if isinstance(annotation, type) and issubclass(annotation, BaseModel):
         yield annotation
     for argument in _arguments(annotation):
@@ -77,7 +77,7 @@ def field_at(model: type[BaseModel], path: Path) -> FieldInfo | None:
 
 
 def extra_of(info: FieldInfo | None) -> dict[str, Any]:
-    """Return what `impact()` attached to the field."""
+    """Return the extra metadata that `impact()` attached to a field."""
     extra = info.json_schema_extra if info else None
     return cast(dict[str, Any], extra) if isinstance(extra, dict) else {}
 

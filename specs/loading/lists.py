@@ -20,10 +20,11 @@ _AFTER_ENTRY = re.compile(r"\s*(?:,\s*|(?=\]))")
 
 
 def json_objects(document: Text) -> list[Text]:
-    """Cut JSON with several objects into one list for each; return any other document whole.
+    """Split JSON text that holds several objects into one document for each object.
 
-    The objects may stand in arrays or follow each other, as `jq` prints them. The limits of a
-    document then hold for each object, not for all together.
+    Each result is a JSON list with a single object. Any other text is returned as one unchanged
+    document. The objects may be in arrays, or follow each other as `jq` prints them. Splitting
+    makes the size limits apply to each object, instead of to all objects together.
     """
     text = document.text
     try:
@@ -75,7 +76,7 @@ def objects_in(parsed: Parsed, text: str) -> Iterator[tuple[Parsed, str]]:
 
 
 def _without_status(shown: dict[str, Any]) -> dict[str, Any]:
-    """Return the spec in what `get -o json` shows of an object."""
+    """Return an object from the output of `get -o json`, without its status."""
     return {
         key: _inline_scripts(value) if key == "spec" else value
         for key, value in shown.items()
@@ -84,7 +85,7 @@ def _without_status(shown: dict[str, Any]) -> dict[str, Any]:
 
 
 def _inline_scripts(value: Any) -> Any:
-    """Keep only the text of a script that is shown with the name of its file, too."""
+    """Return `value` without the file name of each script that has both `file` and `text`."""
     if not isinstance(value, dict):
         return value
     if set(value) == {"file", "text"} and str(value["text"]).startswith("#!"):
@@ -93,7 +94,7 @@ def _inline_scripts(value: Any) -> Any:
 
 
 def as_yaml(data: dict[str, Any]) -> str:
-    """Return YAML that is read as exactly these data."""
+    """Return YAML text that parses back to exactly `data`."""
     yaml, output = YAML(typ="safe", pure=True), io.StringIO()
     yaml.default_flow_style = False
     yaml.sort_base_mapping_type_on_output = False  # type: ignore[assignment]

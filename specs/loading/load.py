@@ -43,7 +43,10 @@ _FAMILIES: dict[str, TypeFamily] = {"Resource": "resource", "Monitor": "monitor"
 
 
 class _AnyResource(ResourceSpec, extra="ignore"):
-    """Stands in for a type that is not installed, so that the common fields are still checked."""
+    """A placeholder for a resource type that is not installed.
+
+    It allows the fields that all resources share to be checked anyway.
+    """
 
 
 class _AnyMonitor(MonitorSpec, extra="ignore"):
@@ -53,10 +56,11 @@ class _AnyMonitor(MonitorSpec, extra="ignore"):
 def load(
     sources: Sequence[Source], types: TypeCatalogue, warnings: list[SpecProblem] | None = None
 ) -> SpecSet:
-    """Return the set of all objects in the sources, in any order and spread over any files.
+    """Load all objects from `sources`, and return them as one set.
 
-    Raises `SpecErrors` with all problems of all sources. Without sources the set is empty; sources
-    without any object are an error. What had to be guessed is added to `warnings`.
+    The objects may be in any order and in any of the files. Raises `SpecErrors` with the problems
+    of all sources. If no sources are given, the set is empty. Sources that contain no object at all
+    are an error. Anything that the loader had to guess is reported in `warnings`.
     """
     loaded: dict[ObjectRef, LoadedObject] = {}
     problems: list[SpecProblem] = []
@@ -147,8 +151,10 @@ def _parse(source: Source, document: Text, problems: list[SpecProblem]) -> Parse
 def _load_document(
     source: Source, document: Text, types: TypeCatalogue, problems: list[SpecProblem]
 ) -> Iterator[LoadedObject]:
-    """Yield the object of a document, or those of a list. Objects with problems are left out, and
-    their problems are added to `problems`."""
+    """Yield the objects in one document, which holds either a single object or a list.
+
+    Invalid objects are left out, and their problems are added to `problems`.
+    """
     before = len(problems)
     parsed = _parse(source, document, problems)
     if parsed.data is None:
@@ -235,8 +241,10 @@ def _find_type(
     given: Any,
     types: TypeCatalogue,
 ) -> tuple[type[BaseModel] | None, str]:
-    """Return the type's model, or None with the reason. The reason is "" if the model itself will
-    report it."""
+    """Return (model, "") for a known type, or (None, reason) otherwise.
+
+    The reason is "" if the validation of the model will report the problem anyway.
+    """
     if not isinstance(given, str):
         return None, ""
     model = model_for(types, family, given)
@@ -253,8 +261,10 @@ def _find_type(
 
 @lru_cache(maxsize=256)
 def document_of(kind: str, spec: Any) -> type[Document]:
-    """Return a Resource or Monitor whose spec is the model of one type, or a union of such
-    models."""
+    """Return a model class for a Resource or Monitor document whose `spec` has the given type.
+
+    `spec` is the model of one type, or a union of such models.
+    """
     base = KINDS[kind]
     common = base.model_fields["spec"]
     extra = common.json_schema_extra
@@ -285,7 +295,8 @@ def _fence_levels(
 ) -> tuple[dict[str, Any], ...]:
     """Return a Server's fence levels, each validated by its type, with defaults filled in.
 
-    This works on the raw data, so mistakes elsewhere in the document hide nothing here.
+    The raw data is used, so that errors elsewhere in the document do not hide errors in the fence
+    levels.
     """
     here = parsed.data
     for key in ("spec", "fencing", "levels"):

@@ -47,7 +47,10 @@ def problems_of(
     positions: Positions,
     prefix: Path = (),
 ) -> list[SpecProblem]:
-    """Return one problem for each place. `prefix` is the path of `data` in the document."""
+    """Convert a pydantic error to problems, one for each position in the document.
+
+    `prefix` is the path of `data` in the document.
+    """
     found: dict[tuple[str, str], SpecProblem] = {}
     for detail in error.errors(include_url=False):
         path, absent = _path_in(detail, data)
@@ -63,8 +66,10 @@ def problems_of(
 
 
 def _follows_from_others(detail: ErrorDetails, path: Path, data: Any) -> bool:
-    """Return whether this error only follows from others. pydantic calls a list too short if its
-    entries are wrong."""
+    """Return whether a validation error is only a consequence of other errors.
+
+    For example, pydantic reports a list as too short if its entries are invalid.
+    """
     if detail["type"] != "too_short":
         return False
     here = data

@@ -30,10 +30,10 @@ _GLANCE_BYTES = 64 * 1024
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """One text, and the name that problems give it.
+    """The text of one spec file, and the name under which its problems are reported.
 
-    `read` returns the files that it names. `stored` means that it was applied before, maybe by an
-    older version, and is read as it was then.
+    `read` returns the content of a file that the text refers to. `stored` means that the text was
+    applied earlier, possibly by an older version, and must be parsed by the rules of that time.
     """
 
     name: str
@@ -95,8 +95,10 @@ def _expanded(given: str, warnings: list[SpecProblem]) -> Iterator[str]:
 
 
 def _is_new(directory: Path, seen: set[str]) -> bool:
-    """Return whether the directory is new. A link may lead to one that was read before, even in a
-    cycle."""
+    """Return whether the directory has not been visited yet.
+
+    Symbolic links may lead to the same directory twice, or form a cycle.
+    """
     real = os.path.realpath(directory)
     is_new = real not in seen
     seen.add(real)
@@ -104,8 +106,11 @@ def _is_new(directory: Path, seen: set[str]) -> bool:
 
 
 def _is_spec(path: Path) -> bool:
-    """Return whether the file is a spec. Raises `OSError` for a broken link to a spec: if it were
-    skipped, its objects could be removed."""
+    """Return whether the file is a spec file.
+
+    Raises `OSError` for a broken link to a spec file, because skipping the file could cause its
+    objects to be removed from the cluster.
+    """
     if _YAML.search(path.name):
         return stat.S_ISREG(path.stat().st_mode)
     return bool(_MAYBE.search(path.name)) and _names_our_api(path, MAX_FILE_BYTES + 1)
@@ -120,7 +125,7 @@ def _names_our_api(path: Path, within: int) -> bool:
 
 
 def _why_left_out(path: Path) -> str:
-    """Return why a file is not read although somebody may expect that, or ""."""
+    """Return why a file that a user might expect to be loaded is skipped, or "" for other files."""
     try:
         if _NO_SPEC.search(path.name) or not _names_our_api(path, _GLANCE_BYTES):
             return ""
@@ -149,9 +154,10 @@ def _read(name: str, stdin: BinaryIO | None) -> Source:
 
 
 def read_beside(source: Path, path: str) -> bytes:
-    """Read a file below the directory of `source`, up to one byte more than a script may have.
+    """Read a file that a spec refers to, from below the directory of `source`.
 
-    Raises ValueError with a sentence if it is missing, outside, not a regular file or not readable.
+    At most one byte more than the size limit for scripts is read. Raises ValueError if the file is
+    missing, outside that directory, not a regular file, or unreadable.
     """
     pure = PurePosixPath(path)
     if pure.is_absolute() or ".." in pure.parts or "\0" in path:

@@ -1,8 +1,8 @@
-"""Parses YAML 1.2 text into plain data, and remembers the place of each value.
+"""Parses YAML 1.2 text into plain data, and records the position of each value.
 
-It works on ruamel's events instead of its constructors. That is several times faster, keeps every
-position, and leaves nothing to expand, recurse or execute. Comments survive because the exact text
-of each document is kept beside its data.
+The parser uses ruamel's events instead of its constructors. That is several times faster and keeps
+every position. It also means that the library never expands aliases, recurses or executes code.
+Comments are preserved, because the exact text of each document is stored with its data.
 """
 
 import math
@@ -72,10 +72,10 @@ class Fault:
 
 @dataclass(frozen=True, slots=True)
 class Positions:
-    """Line and column, from 1 and within the file, of every key and value of one document.
+    """The line and column of every key and value in one document, counted from 1 in the file.
 
-    A path without a place of its own (an absent key, or the inside of an alias) has the place of
-    the nearest key above it.
+    An absent key, or a value inside an alias, has no position of its own. It gets the position of
+    its nearest parent key.
     """
 
     places: dict[Path, tuple[int, int, int, int]]
@@ -111,8 +111,11 @@ class Text:
 
 @dataclass(frozen=True, slots=True)
 class Parsed:
-    """A parsed document. `data` is None if the document is empty or could not be read at all.
-    `empty` has the places of keys without any value, not even `null`."""
+    """A parsed YAML document.
+
+    `data` is None if the document is empty or could not be parsed. `empty` locates the keys that
+    have no value at all, not even `null`.
+    """
 
     data: Any
     positions: Positions
@@ -121,11 +124,11 @@ class Parsed:
 
 
 def split(text: str, *, stored: bool = False) -> Iterator[Text]:
-    """Yield the documents that have more than comments, each with its own comments.
+    """Split a YAML text into documents, and yield each one that has more than comments.
 
-    Cutting by lines is exact, because YAML allows `---` and `...` at the beginning of a line
-    nowhere else. A `stored` text is one document, in which only LF ends a line, as when it was
-    applied.
+    Each document keeps its own comments. Splitting by lines is safe, because YAML allows `---` and
+    `...` at the start of a line only as document markers. If `stored` is true, the text is one
+    document and only LF ends a line, as when the text was applied.
     """
     lines: list[str] = []
     first, filled = 1, False
@@ -152,8 +155,11 @@ def _lines(text: str) -> Iterator[str]:
 
 
 def parse(document: Text, *, stored: bool = False) -> Parsed:
-    """Return plain data (str keys only) with their places. Every mistake is listed, and none is
-    raised. Of several documents in a `stored` text the last one counts, as when it was applied."""
+    """Parse one document into plain data with string keys, and the position of each value.
+
+    Mistakes are listed in the result instead of being raised. If a `stored` text contains several
+    documents, the last document is used, as when the text was applied.
+    """
     builder = _Builder(document.line - 1, one=not stored)
     if len(document.text) > MAX_DOCUMENT_CHARACTERS:
         builder.fault(0, 0, (), f"longer than {MAX_DOCUMENT_CHARACTERS} characters", "E0002")
@@ -175,12 +181,12 @@ def parse(document: Text, *, stored: bool = False) -> Parsed:
 
 
 def without_tabs(text: str) -> str:
-    """Return a document with a blank for each tab that only separates words."""
+    """Return the document with each tab that only separates words replaced by a space."""
     return _read(text, 0, one=True).text if "\t" in text else text
 
 
 def newer_form(text: str) -> str:
-    """Name what the first release could not read in this valid document, or return ""."""
+    """Describe YAML syntax in this valid text that the first release cannot read, or return ""."""
     if _VERSION.match(text):
         return "a line with %YAML"
     if without_tabs(text) != text:
@@ -193,14 +199,16 @@ def newer_form(text: str) -> str:
 
 
 def _has_directives(text: str) -> bool:
-    """Return whether the text has directives, except the one that states the default."""
+    """Return whether the text has YAML directives, apart from one for the default version."""
     text = _VERSION.sub("", text)
     return text.startswith("%") or "\n%" in text[: text.find("\n---") + 1]
 
 
 def _without_tab(text: str, at: int) -> str | None:
-    """Return the text with blanks instead of the tabs at `at`, which only separate there; None if
-    they indent, or are part of a text."""
+    """Return the text with the tabs at position `at` replaced by spaces.
+
+    Return None if those tabs are indentation or part of a string.
+    """
     before = text[text.rfind("\n", 0, at) + 1 : at].rstrip()
     rest = text[at:].lstrip("\t ")
     if not (rest[:1] in ("", "#", "\r", "\n") or _INDICATOR.search(before) or _is_colon(rest)):
@@ -213,8 +221,10 @@ def _is_colon(rest: str) -> bool:
 
 
 def _look_alike(text: str, line: int) -> tuple[int, int, str] | None:
-    """Return line, column and name of a character that only looks like YAML's syntax. The parser
-    stumbles over it in that line or in the next one."""
+    """Return line, column and name of a character that merely resembles YAML syntax, or None.
+
+    The parser reports its error on the line with that character, or on the next line.
+    """
     lines = text.split("\n")[: line + 1]
     for number in range(max(0, len(lines) - 2), len(lines)):
         if found := _LOOK_ALIKE.match(lines[number]):
@@ -224,8 +234,11 @@ def _look_alike(text: str, line: int) -> tuple[int, int, str] | None:
 
 
 def _read(text: str, line_offset: int, *, one: bool) -> "_Builder":
-    """Read the text again for each tab between words, as often as its length allows. To YAML such a
-    tab is a blank, but to the parser it is an error."""
+    """Parse the text, and retry after replacing each tab between words with a space.
+
+    YAML allows such tabs, but the parser rejects them. The longer the text, the fewer retries are
+    made.
+    """
     tries = max(2, _TAB_CHARACTERS // (len(text) + 1))
     while True:
         builder = _Builder(line_offset, one)
@@ -264,8 +277,10 @@ def _feed(builder: "_Builder", text: str) -> None:
 
 
 def _joined(text: str) -> str:
-    """Join surrogate pairs. JSON writes a character beyond U+FFFF as the two halves that it has in
-    UTF-16."""
+    """Return the text with each UTF-16 surrogate pair joined into one character.
+
+    JSON escapes a character beyond U+FFFF as such a pair.
+    """
     if not _HALVES.search(text):
         return text
     return text.encode("utf-16", "surrogatepass").decode("utf-16", "surrogatepass")
@@ -273,7 +288,7 @@ def _joined(text: str) -> str:
 
 @dataclass(slots=True)
 class _Frame:
-    """A mapping or sequence that is still open."""
+    """A YAML mapping or sequence whose end the parser has not yet read."""
 
     data: dict[str, Any] | list[Any]
     path: Path
@@ -287,8 +302,11 @@ class _Frame:
 
 @dataclass(slots=True)
 class _Builder:
-    """Builds data from events. `one` makes a second document an error. `tab` is where a tab ended
-    the reading."""
+    """Builds plain data from the events of the YAML parser.
+
+    If `one` is true, a second document is an error. `tab` is the position of a tab that stopped the
+    parser.
+    """
 
     line_offset: int
     one: bool
@@ -351,8 +369,11 @@ class _Builder:
             self.frames.append(_Frame(data, self.path(), event.anchor, mark))
 
     def begin(self, mark: tuple[int, int]) -> None:
-        """Begin a document. Documents were separated before, so a second one follows a line end
-        that only YAML knows."""
+        """Handle the start of a document, and reject a second document if `one` is set.
+
+        The text was already split into documents. A second document can therefore only follow an
+        unusual line ending that the splitter does not recognise.
+        """
         if self.one and self.root is not None:
             self.last = mark
             self.stop("a second object begins here: end the line before its --- with LF", "E0004")
@@ -426,7 +447,7 @@ class _Builder:
     def put(
         self, data: Any, mark: tuple[int, int], weight: int, anchor: str | None, depth: int = 0
     ) -> None:
-        """Set a finished value in its parent. `depth` counts the levels inside it."""
+        """Add a completely parsed value to its parent. `depth` is the value's own nesting depth."""
         path = self.path()
         if len(self.places) > MAX_DOCUMENT_VALUES:
             self.stop(f"more than {MAX_DOCUMENT_VALUES} values in one document", "E0002")

@@ -92,8 +92,10 @@ def _reserved(address: str, networks: tuple[NetworkSpec, ...]) -> Iterator[str]:
 
 @dataclass(frozen=True, slots=True)
 class _Use:
-    """One place that names an address. `unit` tells several fence devices behind one address
-    apart."""
+    """One use of an IP address in a spec.
+
+    `unit` distinguishes several fence devices that share one address.
+    """
 
     address: str
     item: LoadedObject
@@ -116,8 +118,10 @@ def _duplicates(specs: SpecSet) -> Iterator[SpecProblem]:
 
 
 def _same_device(one: _Use, other: _Use) -> bool:
-    """Return whether the address may be used twice: two fence levels of a server may reach the same
-    device, and several devices may be behind one address."""
+    """Return whether two uses of the same address are compatible.
+
+    Two fence levels of a server may use the same device, and several devices may share an address.
+    """
     if not (one.unit and other.unit):
         return False
     return one.item is other.item or one.unit != other.unit
@@ -151,7 +155,7 @@ def _bmc_uses(specs: SpecSet) -> Iterator[_Use]:
 
 
 def _address_path(spec: ResourceSpec, address: str) -> Path:
-    """Return the path of the field with this address. Types choose their own names for it."""
+    """Return the path of the spec field that holds `address`, whose name varies by type."""
     for key, value in spec.model_dump(mode="json", by_alias=True).items():
         if isinstance(value, str) and _plain(value) == address:
             return ("spec", key)

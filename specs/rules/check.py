@@ -28,7 +28,7 @@ MOST_VOTERS = 5
 
 
 def check(specs: SpecSet) -> list[SpecProblem]:
-    """Return errors and warnings in order of file and line. Errors must stop an apply."""
+    """Return all errors and warnings, sorted by file and line. Any error must prevent an apply."""
     if too_large := list(check_size(specs)):
         return too_large
     found = [

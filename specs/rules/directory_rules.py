@@ -8,7 +8,10 @@ from specs.spec_set import ObjectRef, SpecSet
 
 
 def check_directories(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield directories that would stay behind at a failover, and nested synchronised paths."""
+    """Yield problems for data directories that a failover would leave behind.
+
+    Synchronised paths that are nested inside each other are reported too.
+    """
     mounted = {
         (resource.spec.group, PurePosixPath(use.name))
         for resource in specs.resources.values()
@@ -26,8 +29,11 @@ def check_directories(specs: SpecSet) -> Iterator[SpecProblem]:
 
 
 def _nested(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield paths inside the folder of another resource, whose restore would undo their changes:
-    synchronised paths, and mount points that are not excluded."""
+    """Yield a problem for each path inside a folder that another resource synchronises.
+
+    Restoring that folder would undo changes to the path. This applies to synchronised paths, and to
+    mount points that the folder does not exclude.
+    """
     synced = {
         PurePosixPath(use.name): (name, use)
         for name, resource in specs.resources.items()

@@ -9,8 +9,11 @@ from specs.spec_set import ObjectRef, SpecSet
 
 
 def check_disks(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield resources that share a disk, that use the same directory on one server, or that mount
-    one below the other in no certain order."""
+    """Yield a problem for each pair of resources whose disks or directories conflict.
+
+    Two resources conflict if they use the same disk, or the same directory on one server. They also
+    conflict if one mounts below the other and their start order is undefined.
+    """
     seen: dict[str, list[tuple[str, Use]]] = {}
     for name, resource in specs.resources.items():
         for use in resource.spec.uses():
@@ -37,8 +40,11 @@ def check_disks(specs: SpecSet) -> Iterator[SpecProblem]:
 
 
 def _nested(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield mount points below another one. A mount hides what is already mounted below it, and
-    takes it along when it is unmounted."""
+    """Yield problems for mount points that are nested below another resource's mount point.
+
+    The outer mount would hide an inner mount that was made earlier. Unmounting the outer one would
+    also unmount the inner one.
+    """
     points = [
         (name, use, posixpath.normpath(use.name))
         for name, resource in specs.resources.items()
@@ -69,7 +75,7 @@ def _nested(specs: SpecSet) -> Iterator[SpecProblem]:
 
 
 def _dependencies_of(specs: SpecSet, name: str) -> set[str]:
-    """Return the resources of the same group that start before this one by `dependsOn`."""
+    """Return the resources of the same group that must start before `name` (`dependsOn`)."""
     found: set[str] = set()
     ahead = [name]
     while ahead:

@@ -11,7 +11,10 @@ MAX_NAME = 63
 
 
 def check_hybrid_disks(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield server groups that do not exist, that overlap, or that are not those of the group."""
+    """Yield problems for hybrid disks whose server groups are unknown or overlap.
+
+    It is also a problem if they differ from the server groups of the disk's group.
+    """
     seen: set[str] = set()
     for name, resource in specs.resources.items():
         if not resource.spec.mirrored_groups():
@@ -54,7 +57,7 @@ def _server_groups(specs: SpecSet, item: LoadedObject, resource: Resource) -> It
 
 
 def _group(specs: SpecSet, item: LoadedObject, resource: Resource) -> Iterator[SpecProblem]:
-    """Check that every server of the group has a side, and only one."""
+    """Check that each server of the resource's group belongs to exactly one side of the mirror."""
     group = specs.groups.get(resource.spec.group)
     wanted = resource.spec.mirrored_groups()
     if group is None or set(group.spec.server_groups or ()) == set(wanted):
@@ -67,8 +70,10 @@ def _group(specs: SpecSet, item: LoadedObject, resource: Resource) -> Iterator[S
 
 
 def _name(specs: SpecSet, item: LoadedObject, kind: str, name: str) -> Iterator[SpecProblem]:
-    """Check the names. The secondary side is a group of its own, whose name is derived from this
-    one."""
+    """Check that the name derived from `name` for a hybrid disk's secondary side is usable.
+
+    The derived name must not be too long, and no other object may have it.
+    """
     derived = name + STANDBY_SUFFIX
     path = ("spec", "group") if kind == "Group" else ("metadata", "name")
     if len(derived) > MAX_NAME:

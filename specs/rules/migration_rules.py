@@ -7,8 +7,10 @@ from specs.spec_set import ObjectRef, SpecSet
 
 
 def check_migrations(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield resources that receive on a port that is taken, and those whose group has to stop for
-    another resource."""
+    """Yield the problems of resources that use live migration.
+
+    The migration port may already be in use, or another resource may force the group to stop.
+    """
     receiving = {
         name: resource for name, resource in specs.resources.items() if resource.spec.migrates
     }

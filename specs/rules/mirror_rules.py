@@ -12,7 +12,7 @@ from specs.spec_set import LoadedObject, ObjectRef, SpecSet
 
 
 def check_mirrors(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Check every mirror alone, and then those that share a server."""
+    """Yield the problems of each mirror, and the conflicts between mirrors that share a server."""
     found: dict[str, Mirror] = {}
     for name, resource in specs.resources.items():
         mirror = resource.spec.mirror()
@@ -75,7 +75,7 @@ def _networks(
 def _check_file_locations(
     item: LoadedObject, mirror: Mirror, uses: Iterable[Use]
 ) -> Iterator[SpecProblem]:
-    """Yield files that are on the disk they belong to, and files with two purposes."""
+    """Yield problems for mirror files that are on the mirrored disk itself, or are used twice."""
     spec = item.model.to_json()["spec"]
     points = [posixpath.normpath(use.name) for use in uses if use.is_mount_point]
     given = {"file": mirror.file, "metadataFile": mirror.metadata}

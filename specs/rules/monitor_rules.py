@@ -13,7 +13,7 @@ LONG_TIMEOUT = 3
 
 
 def check_monitors(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield names that refer to nothing, and probes that could never run."""
+    """Yield problems for monitors that refer to unknown objects, or that could never probe."""
     for name, monitor in specs.monitors.items():
         item, spec = specs.objects[ObjectRef("Monitor", name)], monitor.spec
         yield from _objects(item, spec, specs)

@@ -1,7 +1,7 @@
-"""Checks a set that may lack its Cluster or its Servers, as the files of one service do.
+"""Checks a set of specs that may lack its Cluster or Servers, such as the files of one service.
 
-Missing Servers are simulated twice, as a small and as a larger cluster. Only what is wrong in both
-is reported, so no rule has to know that something is missing.
+Missing Servers are simulated twice, as a small cluster and as a larger cluster. Only problems that
+occur in both are reported, so the rules need no special case for missing objects.
 """
 
 import ipaddress
@@ -24,7 +24,7 @@ _MADE_UP = "(made up)"
 
 
 def check_partial(specs: SpecSet) -> list[SpecProblem]:
-    """Return the problems that the set has in any cluster."""
+    """Return the problems that the specs would have in any cluster that they are applied to."""
     found = check(specs) if specs.servers else _with_any_servers(specs)
     if any(ref.kind == "Cluster" for ref in specs.objects):
         return found
@@ -32,7 +32,10 @@ def check_partial(specs: SpecSet) -> list[SpecProblem]:
 
 
 def _reserved(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield addresses that no machine can have. Their own prefix stands in for the network."""
+    """Yield problems for network and broadcast addresses, which no machine can have.
+
+    Each address's own prefix length is used to determine its network.
+    """
     for name, resource in specs.resources.items():
         written = str(getattr(resource.spec, "address", ""))
         if written.partition("/")[0] not in resource.spec.addresses():
@@ -55,7 +58,7 @@ def unchecked(specs: SpecSet) -> Iterator[str]:
 
 
 def references(model: Document) -> list[ObjectRef]:
-    """Return the objects that this one names, sorted."""
+    """Return sorted references to all objects that `model` refers to."""
     named: dict[str, list[str]] = {"Server": [], "ServerGroup": [], "Group": [], "Resource": []}
     if isinstance(model, Group | ServerGroup | Monitor):
         named["Server"] += model.spec.servers or ()

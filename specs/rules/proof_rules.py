@@ -18,7 +18,7 @@ _MAX_STEPS = 3
 
 
 class Expiry(Enum):
-    """From which servers a group accepts the proof `expired`."""
+    """The kinds of server from which a group accepts the proof `expired` (elapsed time alone)."""
 
     NEVER = auto()
     HARDWARE_WATCHDOG = auto()
@@ -38,8 +38,11 @@ def expiry_of(spec: GroupSpec, resources: Iterable[Resource]) -> Expiry:
 
 
 def survives_a_pause(resources: Iterable[Resource]) -> bool:
-    """Return whether `expired` may come from a virtual machine. One that was paused resumes with
-    all that it ran, and only a disk can refuse it; `unguarded` names those that would not."""
+    """Return whether a group with these resources may accept `expired` from a virtual machine.
+
+    A paused virtual machine resumes with all its programs still running. Only a disk resource can
+    then reject the old owner's writes. `unguarded` lists the resources that would accept them.
+    """
     return any(one.spec.is_disk for one in resources)
 
 
@@ -48,23 +51,29 @@ def _is_virtual(specs: SpecSet) -> bool:
 
 
 def can_promise(cluster: ClusterSpec, expiry: Expiry) -> bool:
-    """Return whether self-fencing can give this expiry in the cluster. With `heartbeatNeighbours`,
-    no server follows the heartbeats of a majority for long enough."""
+    """Return whether self-fencing can provide the proof `expired` in this cluster.
+
+    It cannot with `heartbeatNeighbours`, because no server then receives the heartbeats of a
+    majority for long enough.
+    """
     is_virtual = expiry is Expiry.HARDWARE_WATCHDOG and cluster.timing.profile == "virtual"
     return expiry is not Expiry.NEVER and not is_virtual and not cluster.heartbeat_neighbours
 
 
 def needs_promise(spec: GroupSpec, expiry: Expiry) -> bool:
-    """Return whether the expiry rests on self-fencing, and not on `onStoreLoss: stop` alone."""
+    """Return whether the proof `expired` relies on self-fencing, not just `onStoreLoss: stop`."""
     return expiry is Expiry.HARDWARE_WATCHDOG or spec.on_store_loss == "keep"
 
 
 def advice_without_bmc(
     specs: SpecSet, server: str, *, hardware: bool = True, virtual: bool = False
 ) -> str:
-    """Return what to write so that all groups of the server fail over without a fence device; ""
-    if they do. `hardware` is False if its watchdog is known to stop with the machine, and
-    `virtual` is True if that is known to be a virtual one."""
+    """Return advice on the spec changes that let `server` fail over without a fence device.
+
+    Return "" if all its groups can already fail over. `hardware` is False if the server's watchdog
+    is known to stop when the machine stops. `virtual` is True if the server is known to be a
+    virtual machine.
+    """
     cluster, missing = specs.cluster.spec if specs.cluster else None, {}
     for name, group in sorted(specs.groups.items()):
         if server not in specs.eligible_servers(name) or "none" in group.spec.proofs:
@@ -98,8 +107,7 @@ def unguarded(resources: Iterable[Resource]) -> list[str]:
 
 
 def check_proofs(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield groups that accept `expired` without its conditions, or that give up the protection
-    with `none`."""
+    """Yield problems for groups that accept the proof `none`, or accept `expired` unsafely."""
     for name, group in specs.groups.items():
         item = specs.objects[ObjectRef("Group", name)]
         if "expired" in group.spec.proofs:

@@ -9,7 +9,7 @@ from specs.spec_set import LoadedObject, ObjectRef, SpecSet
 
 
 def check_references(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield every name that refers to no object of the set."""
+    """Yield a problem for each reference to an object that does not exist."""
     for name, server_group in specs.server_groups.items():
         item = specs.objects[ObjectRef("ServerGroup", name)]
         yield from _each(item, ("spec", "servers"), server_group.spec.servers, specs, "Server")
@@ -29,7 +29,7 @@ def check_references(specs: SpecSet) -> Iterator[SpecProblem]:
 
 
 def check_eligible(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield groups that no server may run."""
+    """Yield a problem for each group that no server may run."""
     for name, group in specs.groups.items():
         if specs.eligible_servers(name):
             continue
@@ -40,7 +40,7 @@ def check_eligible(specs: SpecSet) -> Iterator[SpecProblem]:
 
 
 def check_cycles(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield cycles of `dependsOn`, each one once, beginning with its first resource."""
+    """Yield one problem for each cycle of `dependsOn`, listed from the cycle's first resource."""
     for group in sorted({resource.spec.group for resource in specs.resources.values()}):
         members = {item.metadata.name: item for item in specs.resources_of(group)}
         graph = {
@@ -69,8 +69,10 @@ def circles(graph: Mapping[str, list[str]]) -> Iterator[list[str]]:
 
 
 def _find_cycle(graph: Mapping[str, list[str]]) -> list[str]:
-    """Return one cycle, in which each resource depends on the next, beginning with the
-    alphabetically first name; an empty list if there is none."""
+    """Return one dependency cycle, or an empty list if there is none.
+
+    Each resource in the list depends on the next. The alphabetically first name comes first.
+    """
     try:
         TopologicalSorter(graph).prepare()
     except CycleError as error:

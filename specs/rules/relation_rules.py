@@ -56,7 +56,7 @@ def _graph(groups: Mapping[str, Group], key: str) -> dict[str, list[str]]:
 def _two_leaders(
     specs: SpecSet, relations: Relations, name: str, group: Group
 ) -> Iterator[SpecProblem]:
-    """Yield groups that must be with two others that may be apart."""
+    """Yield a problem if a group must run with two groups that may be on different servers."""
     leader = relations.leader.get(name)
     for number, entry in enumerate(group.spec.with_groups):
         other = entry.group
@@ -73,7 +73,10 @@ def _two_leaders(
 
 
 def _apart(specs: SpecSet, relations: Relations, name: str, group: Group) -> Iterator[SpecProblem]:
-    """Yield pairs that must be apart and together, or that have one server for both."""
+    """Yield problems for `apart` constraints that cannot be met.
+
+    The two groups may also be required to run together, or have only one server between them.
+    """
     for number, entry in enumerate(group.spec.apart):
         other, path = entry.group, ("spec", "apart", number, "group")
         if other not in specs.groups:
@@ -97,7 +100,7 @@ def _apart(specs: SpecSet, relations: Relations, name: str, group: Group) -> Ite
 
 
 def _chain(specs: SpecSet, name: str) -> str:
-    """Return `web -> app (app.yaml:7) -> db`: who must be with whom, and where that is said."""
+    """Describe a chain of required colocations, such as `web -> app (app.yaml:7) -> db`."""
     said = [name]
     while (following := named_leader(specs.groups[name], specs.groups)) is not None:
         said[-1] += f" ({_where(*_entry(specs, name, 'with', following))})"
@@ -109,8 +112,11 @@ def _chain(specs: SpecSet, name: str) -> str:
 def _servers_in_common(
     specs: SpecSet, leader: str, followers: tuple[str, ...]
 ) -> Iterator[SpecProblem]:
-    """Yield followers that share no server with their leader and those before them, and warn of
-    those that cannot follow it everywhere."""
+    """Check that the `followers` can run on the servers of the group `leader`.
+
+    Yield an error if a follower has no server in common with the leader and the earlier followers.
+    Yield a warning if it can run on only some of the leader's servers.
+    """
     everywhere = specs.eligible_servers(leader)
     common, before = set(everywhere), [leader]
     for name in followers:
@@ -136,7 +142,7 @@ def _servers_in_common(
 
 
 def _exclusion(specs: SpecSet, bundle: tuple[str, ...]) -> Iterator[SpecProblem]:
-    """Yield groups that must share a server although `exclusion` forbids that."""
+    """Yield problems for groups that must share a server although `exclusion` forbids that."""
     alone = [name for name in bundle if specs.groups[name].spec.exclusion == REQUIRE]
     for name in alone[1:]:
         where = _where(_of(specs, alone[0]), ("spec", "exclusion"))
@@ -149,7 +155,10 @@ def _of(specs: SpecSet, group: str) -> LoadedObject:
 
 
 def _entry(specs: SpecSet, name: str, key: str, other: str | None) -> tuple[LoadedObject, Path]:
-    """Return where a group names another one; with None, the first that it must be with."""
+    """Return the object and field path at which group `name` refers to group `other`.
+
+    If `other` is None, the group's first required colocation is used.
+    """
     wanted = other or named_leader(specs.groups[name], specs.groups)
     for found, number, entry in specs.groups[name].spec.others():
         if found == key and entry.group == wanted:

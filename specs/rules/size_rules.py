@@ -9,7 +9,7 @@ LIMITS = {"Server": 250, "Group": 10_000, "Resource": 30_000, "Monitor": 30_000}
 
 
 def check_size(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield one problem for each kind with too many objects, at the first one beyond the limit."""
+    """Yield one problem for each kind with too many objects, located at the first excess object."""
     for kind, limit in LIMITS.items():
         found = [item for ref, item in specs.objects.items() if ref.kind == kind]
         if len(found) > limit:

@@ -26,8 +26,10 @@ _ROUNDING = 1e-9
 
 
 def timing_sums(timing: Timing, watchdog: float = 0.0) -> tuple[str, ...]:
-    """Return the checked sums with their results, one a line. `watchdog` is the longest timeout (W)
-    of a Server's watchdog, 0 if there is none."""
+    """Return the timing inequalities that are checked, with their values, as lines of text.
+
+    `watchdog` is the longest watchdog timeout of any Server, or 0 if no Server has a watchdog.
+    """
     armed = timing.watchdog_timeout(watchdog) if watchdog else 0.0
     return (
         _renewal_sum(timing),
@@ -38,8 +40,11 @@ def timing_sums(timing: Timing, watchdog: float = 0.0) -> tuple[str, ...]:
 
 
 def self_end(timing: Timing, watchdog: float) -> float:
-    """Return the longest time, by any clock, from sending its last renewal until a server has
-    stopped what it must: its dead-man time D, its watchdog W, and the reset."""
+    """Return the maximum seconds that a server needs to fence itself after its last renewal.
+
+    The time counts from sending the session renewal, and allows for clock drift. It covers the
+    dead-man timeout, the watchdog timeout and the reset.
+    """
     return (timing.dead_man + watchdog) * (1 + CLOCK_DRIFT) + RESET_S
 
 

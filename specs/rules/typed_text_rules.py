@@ -1,7 +1,7 @@
-"""Warns of typographic characters where a program would receive them. A command copied from a wiki
-may have quotes that quote nothing, and dashes that begin no option.
+"""Warns of typographic characters in commands and scripts.
 
-They may be intended, so these are warnings.
+A command copied from a wiki may contain curly quotes or long dashes, which a program does not treat
+as quotes or option prefixes. The characters may be intended, so they are not errors.
 """
 
 import re
@@ -28,7 +28,7 @@ _COMMANDS = ("command", "stop_command")
 
 
 def check_typed_text(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield one warning for each word or script with such a character."""
+    """Yield a warning for each command argument or script that has a typographic character."""
     for item in specs.objects.values():
         yield from _in_model(item, item.model, ())
 

@@ -10,9 +10,11 @@ from specs.volume_layout import move, needed
 
 
 def check_volumes(specs: SpecSet) -> Iterator[SpecProblem]:
-    """Yield volumes with the same name, and disks that are larger than their volumes. The last
-    volume reaches to the end of its disk, so it would take space that may later belong to another
-    one."""
+    """Yield problems for duplicate volume names, and for disks that are larger than their volumes.
+
+    The last volume extends to the end of its disk. On a larger disk, it would take up space that a
+    volume added later may need.
+    """
     for name, resource in specs.resources.items():
         mirror = resource.spec.mirror()
         if mirror is None:
@@ -34,7 +36,10 @@ def check_volumes(specs: SpecSet) -> Iterator[SpecProblem]:
 
 
 def check_moves(old: SpecSet, new: SpecSet) -> Iterator[SpecProblem]:
-    """Yield volumes whose data would not be found any more, in order of name."""
+    """Yield a problem for each volume whose data the change from `old` to `new` would displace.
+
+    The problems are sorted by name.
+    """
     for name, resource in new.resources.items():
         before = old.resources.get(name)
         was, now = before.spec.mirror() if before else None, resource.spec.mirror()

@@ -8,8 +8,10 @@ from specs.spec_set import ObjectRef, SpecSet
 
 
 def check_written(specs: SpecSet, written: Collection[str]) -> Iterator[SpecProblem]:
-    """Yield the settings that types refuse in resources that are `written` (`str` of their
-    references)."""
+    """Yield problems for settings that resource types reject in newly written specs.
+
+    Only the resources in `written` are checked. Each is given as `Kind/name`.
+    """
     networks = [network.cidr for network in specs.cluster.spec.networks] if specs.cluster else []
     for name, resource in specs.resources.items():
         ref = ObjectRef("Resource", name)

@@ -40,7 +40,10 @@ class Verdict:
 
 
 def compare(source: Header, target: Header, epoch: int) -> Verdict:
-    """Decide what to copy. `source` is primary at `epoch`, which is also its own floor."""
+    """Decide which blocks the primary (`source`) must copy to the secondary (`target`).
+
+    `epoch` is the primary's epoch, which is also the highest epoch that the primary has seen.
+    """
     problem = _misfit(source, target, epoch)
     if problem is not None:
         return problem

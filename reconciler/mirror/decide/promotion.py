@@ -14,7 +14,7 @@ STORE_COUNTER_BITS = 48
 
 @dataclass(frozen=True, slots=True)
 class Current:
-    """The content of the record: `servers` hold all acknowledged data of this `generation`."""
+    """The mirror's record in the store: `servers` hold all acknowledged data of `generation`."""
 
     servers: tuple[str, ...]
     generation: str
@@ -28,10 +28,10 @@ Change = Callable[[Current | None], Current | None]
 def why_not(
     current: Current | None, server: str, header: Header, boot: str, epoch: int = 0
 ) -> str | None:
-    """Return why the side may not be promoted at `epoch`, or None if it may.
+    """Return why `server` may not become the mirror's primary at `epoch`, or None if it may.
 
-    A promotion must not lose acknowledged data. A record from before the store was restored from a
-    backup does not prove who has it all, so it allows no promotion.
+    A promotion must not lose acknowledged data. If the store was restored from a backup, an older
+    record does not prove which side has all the data, so it allows no promotion.
     """
     if header.isolated:
         return "this side is isolated as a snapshot"
@@ -51,19 +51,19 @@ def why_not(
 
 
 def order_is_lost(header: Header, boot: str) -> bool:
-    """Return whether this side may hold some of the last writes without the ones before them.
+    """Return whether this side may hold some recent writes but lack earlier writes.
 
-    That is the case if it was an asynchronous secondary in an earlier boot that did not shut down
-    cleanly.
+    That can happen if the side was an asynchronous secondary, and its server rebooted without a
+    clean shutdown.
     """
     followed = header.order_kept and not header.primary
     return followed and not header.clean and header.boot != boot
 
 
 def alone(current: Current | None, server: str, epoch: int, generation: str) -> Current | None:
-    """Return the record that names only `server` as current, or None if that is not allowed.
+    """Return a mirror record that lists only `server` as up to date, or None if not allowed.
 
-    `current` may be this very record already, if an answer was lost.
+    `current` may already equal the result, if the answer to an earlier request was lost.
     """
     if current is not None and (server not in current.servers or current.epoch > epoch):
         return None
@@ -73,7 +73,10 @@ def alone(current: Current | None, server: str, epoch: int, generation: str) -> 
 def both(
     current: Current | None, server: str, peer: str, epoch: int, generation: str
 ) -> Current | None:
-    """Return the record that names the peer too, or None if `generation` is no longer current."""
+    """Return a mirror record that lists both `server` and `peer` as up to date.
+
+    Return None if `generation` is no longer the current generation.
+    """
     if current is None or server not in current.servers:
         return None
     if (current.epoch, current.generation) != (epoch, generation):

@@ -8,7 +8,10 @@ from reconciler.probe.result import Result, Settings, found, no_connection
 
 
 class Attempt:
-    """One running check. `stage` is the text that completes the message "no answer while …"."""
+    """One running check.
+
+    `stage` names the current step, such as "logging in", for use in the timeout message.
+    """
 
     def __init__(self, settings: Settings, timeout_s: float) -> None:
         self.settings, self.timeout_s = settings, timeout_s
@@ -31,7 +34,10 @@ class Attempt:
         return made
 
     def _keep(self, connection: socket.socket) -> socket.socket:
-        """Remember a connection for `cut`. It is duplicated, since TLS takes over the original."""
+        """Remember a connection, so that `cut` can shut it down at the timeout.
+
+        The socket is duplicated, because TLS takes over the original.
+        """
         self._sockets += [connection.dup(), connection]
         return connection
 

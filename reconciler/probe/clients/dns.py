@@ -42,7 +42,10 @@ def check(attempt: Attempt) -> Answer:
 
 
 def _over_udp(attempt: Attempt, query: dns.message.Message) -> dns.message.Message | None:
-    """Return the reply, or None if it is too long for UDP. One lost packet is no failure."""
+    """Send the DNS query over UDP. Return the reply, or None if it is too long for UDP.
+
+    A single lost packet does not count as a failure.
+    """
     address, port = attempt.settings["address"], attempt.settings["port"]
     family, kind, _, _, place = socket.getaddrinfo(address, port, type=socket.SOCK_DGRAM)[0]
     with socket.socket(family, kind | socket.SOCK_NONBLOCK) as channel:

@@ -54,10 +54,10 @@ class Mysql(MysqlDialect):
         raise Finding(Result.BUSY, f"{reason}; check for failed logins with that account")
 
     def greet(self) -> None:
-        """Complete a login as a nonexistent user.
+        """Check that the server responds by attempting a login as a nonexistent user.
 
-        Disconnecting after the greeting would get this host blocked (`max_connect_errors`), and
-        `connection_control` would hold each such connection open.
+        Simply disconnecting after the greeting would get this host blocked (`max_connect_errors`),
+        and `connection_control` would hold each such connection open.
         """
         self._log_in(made_up_user(), "", None)
 

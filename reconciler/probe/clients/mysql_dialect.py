@@ -12,10 +12,12 @@ _SEMI_SYNC = "Rpl_semi_sync_"
 
 
 class MysqlDialect(Database, ABC):
-    """Rolls back its test write, and creates no table, unless replication is ruled out.
+    """The MySQL and MariaDB steps of a check, designed not to disturb replication.
 
-    A row in the binary log stops a replica that lacks the table, and waits for a semi-synchronous
-    one. A commit on a replica, or in the binary log of a future one, makes it diverge.
+    Unless replication is ruled out, the test write is rolled back and no table is created. A
+    committed row would stop a replica that lacks the table, and would wait for a semi-synchronous
+    replica. A commit on a replica, or in the binary log of a future replica, would make that
+    replica diverge from its source.
     """
 
     create_table = f"CREATE TABLE IF NOT EXISTS {{table}} ({COLUMNS}) ENGINE=InnoDB"
@@ -61,7 +63,7 @@ class MysqlDialect(Database, ABC):
         super().create(table)
 
     def _may_send(self) -> bool:
-        """Return whether a commit could be replicated. Galera does that without a binary log."""
+        """Return whether a commit could be replicated. Galera replicates without a binary log."""
         names = "'log_bin', 'wsrep_provider'"
         rows = self.run(f"SHOW GLOBAL VARIABLES WHERE Variable_name IN ({names})")
         return not rows or any(value not in ("OFF", "none", "") for _, value in rows)

@@ -58,7 +58,7 @@ class Oracle(Database):
         return is_standby
 
     def lock_row(self, select: str) -> Rows:
-        """Lock the row first and keep the lock, since an UPDATE would wait for it forever."""
+        """Run `select` and keep the row locked, so that the UPDATE cannot wait forever."""
         self.connection.autocommit = False
         try:
             return self.run(f"{select} FOR UPDATE WAIT {int(self.lock_wait_s)}")
@@ -96,7 +96,10 @@ class Oracle(Database):
 
 
 def _time(text: str) -> datetime:
-    """Read a local time of the standby. Only differences are used, so any zone will do."""
+    """Parse a local timestamp of the standby.
+
+    The time zone does not matter, because only differences between timestamps are used.
+    """
     return datetime.strptime(text, "%m/%d/%Y %H:%M:%S").replace(tzinfo=UTC)
 
 

@@ -15,10 +15,11 @@ _unregistered_since: dict[Hashable, float] = {}
 
 @contextmanager
 def registration(service: Hashable) -> Iterator[None]:
-    """Wrap a login, allowing time for the instance to register with the listener.
+    """Wrap a login, allowing time for the Oracle instance to register with the listener.
 
-    A dead instance gives the same codes as one that has yet to register, or whose pluggable
-    database is not open during crash recovery.
+    The error codes alone do not show whether the instance is dead. They are the same for an
+    instance that has not registered yet, and for a pluggable database that is closed during crash
+    recovery.
     """
     try:
         yield

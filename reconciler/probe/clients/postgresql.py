@@ -73,7 +73,10 @@ class Postgresql(PostgresqlDialect):
         return secured
 
     def greet(self) -> None:
-        """Disconnect at the password request, like pg_isready, which is not a failed login."""
+        """Check that the server responds, and disconnect when it asks for a password.
+
+        As with pg_isready, this does not count as a failed login.
+        """
         names = "user\0{user}\0database\0{database}\0\0".format_map(self.settings).encode()
         with self._open() as channel:
             channel.sendall(struct.pack("!II", 8 + len(names), _PROTOCOL_3) + names)

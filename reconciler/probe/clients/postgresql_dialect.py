@@ -30,10 +30,10 @@ FROM pg_settings WHERE name = 'synchronous_commit'"""
 
 
 class PostgresqlDialect(Database, ABC):
-    """Writes only to a table that logical replication cannot publish.
+    """The PostgreSQL steps of a check, which write only to an unlogged table.
 
-    A subscriber would stop at a table that it lacks. No publication includes an unlogged table, now
-    or later.
+    Logical replication never publishes an unlogged table. A published table would stop any
+    subscriber that does not have it.
     """
 
     create_table = f"CREATE UNLOGGED TABLE {{table}} ({COLUMNS})"
@@ -68,14 +68,18 @@ class PostgresqlDialect(Database, ABC):
         return reason
 
     def _flush_wal(self) -> None:
-        """Commit a change that waits for a WAL flush, which a write to an unlogged table does not.
+        """Test that the WAL can be flushed, by committing a change to a large object.
 
-        It uses a large object, because logical replication ignores those.
+        A write to an unlogged table does not wait for a WAL flush. A large object is used because
+        logical replication ignores large objects.
         """
         self.run("SELECT lo_unlink(lo_create(0))")
 
     def _make_unlogged(self, table: str) -> bool:
-        """Convert the table of an earlier release. Return False if it is not ours to change."""
+        """Make the test table of an earlier release unlogged.
+
+        Return False if the monitor must not alter the table.
+        """
         self.run(f"SELECT clusterctl_probe, clusterctl_token FROM {table} LIMIT 0")
         ((is_ours, publication),) = self.run(_PUBLISHABLE_TABLE.format(table=table))
         if not is_ours:

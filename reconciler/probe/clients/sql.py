@@ -47,20 +47,21 @@ _FILE_ERROR = re.compile(r'could not [a-z0-9 ]+ (file|directory) "|: Read-only f
 
 
 def look_up(code: str, table: Mapping[Result, str]) -> Result | None:
-    """Return the result that lists this code."""
+    """Return the probe result under which `table` lists the error `code`, or None."""
     return next((result for result, codes in table.items() if code in codes.split()), None)
 
 
 def by_state(state: str) -> Result:
-    """Return what an SQLSTATE means by the SQL standard."""
+    """Return the probe result for an SQLSTATE, based on its meaning in the SQL standard."""
     return look_up(state, STANDARD_STATES) or look_up(state[:2], STANDARD_STATES) or Result.ERROR
 
 
 def is_postgresql_file_error(state: str, text: str, source: str = "") -> bool:
     """Return whether a PostgreSQL permission error is really a file system error.
 
-    PostgreSQL reports a read-only disk with the code of a missing grant. The source file that
-    raised the error distinguishes them in any language; ODBC provides only the text.
+    PostgreSQL reports a read-only disk with the same code as a missing grant. The name of the
+    source file that raised the error (`source`) distinguishes the two, whatever the message
+    language. ODBC does not provide that name, so `text` is used there.
     """
     return state in ("42501", "42809") and (source in _STORAGE or bool(_FILE_ERROR.search(text)))
 
@@ -107,11 +108,14 @@ class Database(ABC):
 
     @abstractmethod
     def connect(self) -> None:
-        """Log in, and have the server give up waiting for a lock after `lock_wait_s`."""
+        """Log in, and set the session's lock timeout to `lock_wait_s`."""
 
     @abstractmethod
     def describe(self, error: Exception) -> tuple[str, str, Result]:
-        """Return the code and text of a driver's error, and its result if the code is unlisted."""
+        """Return the code and text of a driver's error, and a fallback probe result.
+
+        The fallback applies if the database's table of error codes does not list the code.
+        """
 
     @abstractmethod
     def greet(self) -> None:
@@ -133,25 +137,28 @@ class Database(ABC):
         return rows
 
     def lock_row(self, select: str) -> Rows:
-        """Run the SELECT that comes before a write."""
+        """Run the SELECT that looks up the test row before it is written, and return its rows."""
         return self.run(select)
 
     def specialised(self) -> "Database":
-        """Return the check for the product that has answered, on the same connection."""
+        """Return a `Database` specific to the product that has answered, on the same connection."""
         return self
 
     def read(self, table: str) -> str:
-        """Read from the table, and return what was done."""
+        """Read from `table`, and return a description of the test for the probe's result."""
         self.run(f"SELECT COUNT(*) FROM {table}")
         return f"read {table}"
 
     def write(self, table: str, row: str) -> str:
-        """Prove that writing works, and return what was done."""
+        """Test a write to `table`, and return a description of the test for the probe's result."""
         self.write_row(table, row, has_row=self.find_row(table, row))
         return f"wrote to {table} and read it back"
 
     def find_row(self, table: str, row: str) -> bool:
-        """Create the table if it is missing. One without our columns fails here, unchanged."""
+        """Return whether the test row exists, and create the table if it is missing.
+
+        An existing table that lacks the expected columns causes an error and is not changed.
+        """
         select = _SELECT_ROW.format(table=table, row=row)
         try:
             return bool(self.lock_row(select))
@@ -239,7 +246,10 @@ def _examine(database: Database) -> str:
 
 
 def _lag_s(database: Database) -> float:
-    """Query the lag. The database has just responded, so an error here is not its failure."""
+    """Return the replication lag in seconds.
+
+    The database has just responded, so an error in this query does not count as a database failure.
+    """
     try:
         return database.lag_s()
     except Exception as error:

@@ -1,4 +1,4 @@
-"""Has clamd scan the EICAR test file, and asks for the date of its signatures.
+"""Asks clamd to scan the EICAR test file, and to report the date of its signatures.
 
 Settings: scan, max_age (seconds).
 """

@@ -1,4 +1,7 @@
-"""One conversation with a server. Settings: address and port, or socket; tls; see `probe.tls`."""
+"""Manages a probe's connection to a server.
+
+Settings: either address and port, or socket; and tls. `probe.tls` lists further TLS settings.
+"""
 
 import asyncio
 import ssl
@@ -18,7 +21,10 @@ GOODBYE_S = 0.2
 
 
 class Connection:
-    """A stream that is read within `READ_LIMIT`. `goodbye` is sent before it is closed."""
+    """A connection to a server, from which at most `READ_LIMIT` bytes are read.
+
+    `goodbye` is the protocol's quit command, which is sent before the connection is closed.
+    """
 
     def __init__(
         self, settings: Settings, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
@@ -57,7 +63,10 @@ class Connection:
         self.certificate = self._writer.get_extra_info("ssl_object").getpeercert(True)
 
     async def leave(self) -> None:
-        """Let the server close first, so that it does not log a lost connection each time."""
+        """Send the quit command, and wait briefly for the server to close the connection.
+
+        Otherwise the server would log a lost connection after every probe.
+        """
         if self.goodbye:
             self.send(self.goodbye)
             with suppress(OSError, EOFError):
@@ -116,5 +125,5 @@ async def _converse(talk: Talk, connection: Connection, settings: Settings) -> A
 
 
 def logs_in(settings: Settings) -> bool:
-    """Return whether this probe is to use its account."""
+    """Return whether this probe should log in with its account."""
     return bool(settings.get("user")) and not settings.get("anonymous")

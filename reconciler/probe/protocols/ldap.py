@@ -49,7 +49,7 @@ def _message(number: int, operation: bytes) -> bytes:
 
 
 def _search(base: str) -> bytes:
-    """Ask for this one entry, without its attributes."""
+    """Return an LDAP search request for the single entry `base`, without its attributes."""
     # scope, aliases, size limit, time limit, types only
     zeros = (element(tag, b"\0") for tag in (ENUMERATED, ENUMERATED, INTEGER, INTEGER, BOOLEAN))
     wanted = element(_PRESENT, b"objectClass") + element(SEQUENCE, element(TEXT, b"1.1"))

@@ -63,7 +63,7 @@ def _base64(text: str) -> str:
 async def _smtp(
     server: Connection, command: str, what: str, result: Result = Result.ERROR, accepted: str = "23"
 ) -> list[str]:
-    """Send a command and return the lines of its reply. A refusal ends the probe."""
+    """Send an SMTP command and return the lines of its reply. A refusal fails the probe."""
     if command:
         server.send_line(command)
     lines = [await server.line()]
@@ -106,7 +106,7 @@ async def imap(server: Connection, settings: Settings) -> str:
 
 
 async def _imap(server: Connection, result: Result, command: str, *arguments: str) -> None:
-    """Send a command, its arguments as literals, which can hold any text."""
+    """Send an IMAP command. Its arguments are sent as literals, which can hold any text."""
     lines = [f"a {command}"]
     for argument in arguments:
         lines[-1] += f" {{{len(argument.encode())}}}"

@@ -54,7 +54,10 @@ async def check(settings: Settings, timeout_s: float) -> Answer:
 
 
 async def _exchange(settings: Settings, request: bytes, limit_s: float) -> bytes | None:
-    """Send the same packet until it is answered: the server counts that as one try."""
+    """Resend the same RADIUS packet until it is answered; return the answer, or None at timeout.
+
+    The server counts identical packets as a single attempt.
+    """
     loop = asyncio.get_running_loop()
     places = await loop.getaddrinfo(settings["address"], settings["port"], type=socket.SOCK_DGRAM)
     family, kind, _, _, address = places[0]
