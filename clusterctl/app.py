@@ -1,7 +1,7 @@
-"""Runs `clusterctl`: finds commands by file, and ends every failure with one sentence.
+"""Runs `clusterctl`: loads the requested command, and reports any failure as one sentence.
 
-A command is `clusterctl/cli/commands/<name>.py` with a `command`. It is imported only when it is
-used.
+Each command is the object `command` in `clusterctl/cli/commands/<name>.py`. The module is imported
+only when the command is used.
 """
 
 import contextlib
@@ -114,7 +114,7 @@ COMMANDS: dict[str, dict[str, str]] = {
 
 
 class LazyCommands(click.Group):
-    """Finds each command in the module of its name."""
+    """Loads each command on demand from the module with the same name."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002
         return [name for names in COMMANDS.values() for name in names if _installed(name)]

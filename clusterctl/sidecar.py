@@ -1,4 +1,7 @@
-"""Connects a sidecar, the process for HTTP or for notices, with the agent that started it."""
+"""Connects a sidecar with the agent that started it.
+
+A sidecar is a helper process that serves HTTP or sends notifications.
+"""
 
 import asyncio
 import os
@@ -28,9 +31,12 @@ _INHERITED = "CLUSTERCTL_INHERITED_SOCKETS"
 
 
 class AgentLink:
-    """The agent as a sidecar sees it. `changed` is set when `setup` or `outlook` is new.
+    """A sidecar's connection to its agent.
 
-    Once the agent `is_gone`, the process runs `linger`, if it has set one, and ends.
+    The event `changed` is set whenever the agent sends a new `setup` or `outlook`.
+
+    When the agent has exited, `is_gone` becomes true. The sidecar then runs the optional callback
+    `linger`, and exits.
     """
 
     setup: Setup
@@ -44,7 +50,7 @@ class AgentLink:
         self._asked: deque[asyncio.Future[Any]] = deque()
 
     async def listen(self, reader: asyncio.StreamReader) -> None:
-        """Take in what the agent says. Raises `ConnectionError` when it is gone."""
+        """Read and process the agent's messages. Raises `ConnectionError` when the agent exits."""
         while True:
             match await json_lines.receive(reader):
                 case {"answer": answer}:
@@ -59,14 +65,17 @@ class AgentLink:
                     self.ready.set()
 
     def end(self) -> None:
-        """Note that the agent is gone, and answer what it was asked."""
+        """Record that the agent has exited, and resolve all pending requests with None."""
         self.is_gone = True
         for waiting in self._asked:
             if not waiting.done():
                 waiting.set_result(None)
 
     def tell(self, what: str, **details: object) -> "asyncio.Future[Any]":
-        """Send a message, unless the agent has long stopped reading. The answer may be ignored."""
+        """Send a request to the agent, and return a future for the response, which may be ignored.
+
+        The request is dropped if too many earlier requests are still unanswered.
+        """
         answer: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
         if self.is_gone:
             answer.set_result(None)
@@ -76,7 +85,7 @@ class AgentLink:
         return answer
 
     async def ask(self, what: str, **details: object) -> Any:
-        """Return the agent's answer; None if it has none in time."""
+        """Send a request to the agent, and return its response, or None on timeout."""
         with suppress(TimeoutError):
             async with asyncio.timeout(ANSWER_S):
                 return await self.tell(what, **details)
@@ -96,7 +105,7 @@ async def wait(event: asyncio.Event, seconds: float | None) -> None:
 
 
 async def run_beside_agent(work: Callable[[AgentLink, Connection], Awaitable[None]]) -> None:
-    """Do the work until the agent is gone."""
+    """Run the sidecar's main function until the agent exits."""
     reader, writer = await asyncio.open_connection(sock=socket.socket(fileno=0), limit=LINE_LIMIT)
     link = AgentLink(writer)
     if _INHERITED in os.environ:  # skip what was meant for the process before `start_anew`
@@ -127,7 +136,7 @@ async def run_beside_agent(work: Callable[[AgentLink, Connection], Awaitable[Non
 
 
 def start_anew(sockets: list[int]) -> NoReturn:
-    """Replace this process by a fresh one, as Python unloads nothing. The ports stay open."""
+    """Re-execute this process, because Python cannot unload modules. Listening ports stay open."""
     for fd in sockets:
         os.set_inheritable(fd, True)
     environment = {**os.environ, _INHERITED: " ".join(map(str, sockets))}
@@ -139,7 +148,7 @@ def inherited_sockets() -> list[socket.socket]:
 
 
 class _StoreOnDemand:
-    """Opens the store at its first use: gRPC is a quarter of the memory of a sidecar."""
+    """Opens the store only when it is first used, as gRPC takes a quarter of a sidecar's memory."""
 
     def __init__(self, open_store: Callable[[], Store]) -> None:
         self._open = cache(open_store)
@@ -155,7 +164,10 @@ def admin_files(config: AgentConfig) -> tuple[Path, Path] | None:
 
 
 def connection_of(config: AgentConfig, *, as_admin: bool = False) -> Connection:
-    """Return a connection as the agent, or as the administrator if this server has that key."""
+    """Return a store connection that uses the agent's certificate.
+
+    With `as_admin`, it uses the administrator's certificate instead, if this server has it.
+    """
     files = (as_admin and admin_files(config)) or (config.certificate_file, config.key_file)
     tls = Tls(str(config.ca_file), str(files[0]), str(files[1]))
     secure = config.endpoints[0].startswith("https:")

@@ -1,7 +1,7 @@
 """Decides for the enrolment service who may join, renew certificates or fetch a key.
 
-Private keys never arrive here: a request carries public keys, and proof that the joiner holds the
-private ones.
+The service never receives private keys. A request carries public keys, and proof that the joining
+server holds the matching private keys.
 """
 
 import asyncio
@@ -48,7 +48,7 @@ class EnrolRequest(BaseModel):
 
 
 class RenewRequest(BaseModel):
-    """A request for new certificates. `admin` is the server's present administrator certificate."""
+    """A request for new certificates. `admin` is the server's current administrator certificate."""
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
@@ -62,7 +62,7 @@ class RenewRequest(BaseModel):
 
 
 class KeyRequest(BaseModel):
-    """A request for the heartbeat keys, or of the CA.
+    """A server's request for the heartbeat keys or for the CA key.
 
     `request` carries the public key of the server's agent.
     """
@@ -78,9 +78,9 @@ class KeyRequest(BaseModel):
 
 
 class ServerRecord(Record):
-    """tokens/server-<name>: the key that a server joined with.
+    """Records the key that a server joined with. It is stored at tokens/server-<name>.
 
-    With it, nobody else can take the server's name.
+    The record prevents another machine from joining under the same name.
     """
 
     server: str
@@ -102,7 +102,10 @@ class Busy(BootstrapError):
 
 
 class Enrolment:
-    """Decides about requests. It uses no sockets, so tests drive it directly."""
+    """Accepts or refuses requests to the enrolment service.
+
+    This class uses no sockets, so tests can call it directly.
+    """
 
     def __init__(
         self,
@@ -132,9 +135,11 @@ class Enrolment:
         self.replaced = asyncio.Event()  # behind the endpoints is another, restored store
 
     async def answer(self, ask: Mapping[str, Any], user: str = "") -> dict[str, Any]:
-        """Return the answer to one request. A refusal is an answer with an `error`.
+        """Handle one request, and return the response.
 
-        `user` is the name in the client's TLS certificate, if it has shown one.
+        A refusal is a response with an `error` field.
+
+        `user` is the name in the client's TLS certificate, if the client presented a certificate.
         """
         try:
             if ask.get("ask") == "ca":
@@ -200,7 +205,10 @@ class Enrolment:
         }
 
     async def _renew(self, ask: Mapping[str, Any]) -> dict[str, Any]:
-        """Return new certificates for a server that joined, and only for the keys that it has."""
+        """Return new certificates for a server that has joined.
+
+        Only its existing keys are signed.
+        """
         request = RenewRequest.model_validate(ask)
         wanted = {
             name: certificates.request_key(text.encode()) for name, text in request.requests.items()
@@ -240,10 +248,10 @@ class Enrolment:
         return {"cluster_key": self._read_cluster_key().decode()}
 
     async def _hand_out_ca_key(self, ask: Mapping[str, Any], user: str) -> dict[str, Any]:
-        """Return the CA's keys to a member of the store that may administer the cluster.
+        """Return the CA keys to a server that is a store member and may administer the cluster.
 
-        The administrator's key is proven by the connection itself, because a signed request could
-        be passed on by any server that received it.
+        The server must present its administrator certificate in the TLS handshake. A signed request
+        is not enough, because any server that received such a request could forward it.
         """
         server = await self._joined_server(ask)
         members = {each.name for each in await self._admin.members()}
@@ -255,7 +263,10 @@ class Enrolment:
         return {"ca_keys": self._ca_keys}
 
     async def _joined_server(self, ask: Mapping[str, Any]) -> str:
-        """Return the server that has signed the request with the key that it joined with."""
+        """Return the server that signed the request.
+
+        It must have used the key that it joined with.
+        """
         request = KeyRequest.model_validate(ask)
         key = certificates.request_key(request.request.encode())
         renewal.verify_request(key, ask, time.time())
@@ -271,7 +282,9 @@ class Enrolment:
     async def _admit(
         self, request: EnrolRequest, digest: str, wanted: Mapping[str, Any]
     ) -> tokens.StoredToken:
-        """Check the token, and bind it to all keys of the joiner. Return it as it was before.
+        """Check the join token, and bind it to all keys of the joining server.
+
+        Return the stored token as it was before this change.
 
         The same transaction binds the server's name to its agent's key.
         """
@@ -342,9 +355,9 @@ class Enrolment:
     async def _store_member(
         self, request: EnrolRequest, *, replace: bool
     ) -> tuple[dict[str, str] | None, list[str]]:
-        """Return (members to start etcd with, endpoints of the others).
+        """Return the member list for the new server's etcd, and the other members' endpoints.
 
-        The members are None for a server that gets no store member.
+        The member list is None if the new server does not become a store member.
         """
         url = etcd_member.peer_url(request.addresses[0], self._facts)
         members = await self._admin.members()
@@ -376,7 +389,7 @@ class Enrolment:
     async def _who_is_away(self) -> str:
         """Explain why etcd cannot add a member now.
 
-        Either another member does not answer, or one has just come back.
+        Either another member is unreachable, or a member has only just reconnected.
         """
         away = [member.server for member in await self._store.members() if not member.reachable]
         if not away:
@@ -412,7 +425,8 @@ class Enrolment:
     async def _notice_replaced(self) -> None:
         """Check whether the store was replaced by a restored one.
 
-        Without a joiner, nothing else would notice.
+        Without this check, the service would notice the replacement only when a server tries to
+        join.
         """
         try:
             await self._store.get(self._keys.head)

@@ -1,9 +1,11 @@
 """Writes and reads backups of the store's durable data, optionally with this server's secrets.
 
-A backup is one gzipped tar: `manifest.json` (a description, and the SHA-256 of every other file),
-`store.jsonl` and `operations.jsonl` (one key a line, all of one revision), `cluster.json`, and with
-secrets `secrets/…`. Releases up to 0.2 neither write nor restore `operations.jsonl`. Sessions,
-status and other records that only make sense in a running cluster are left out.
+A backup is one gzipped tar file. `manifest.json` describes the backup and has the SHA-256 of every
+other file. `store.jsonl` and `operations.jsonl` have one key per line, all read at the same
+revision. `cluster.json` has the cluster's settings, and the optional `secrets/` has its keys.
+
+Releases up to 0.2 neither write nor restore `operations.jsonl`. Sessions, status and other records
+that only make sense in a running cluster are left out.
 """
 
 import base64
@@ -33,7 +35,10 @@ from reconciler.repository import SpecRepository
 FORMAT = 1
 SIZE_LIMIT = 2 * 1024**3
 PAGE_KEYS = 32
-"""A synchronised file may have 1MiB, and a page must fit into one answer of the store."""
+"""Number of keys to read per request.
+
+A synchronised file can be 1MiB in size, and all keys of a page must fit into one response.
+"""
 SECRETS = ("pki/ca.key", "pki/ca.crt", "cluster.key")
 OPERATIONS = "operations.jsonl"
 NEXT = "use another backup file: this one cannot be trusted"
@@ -62,7 +67,10 @@ class Manifest(BaseModel):
 
 @dataclass(frozen=True, slots=True)
 class Backup:
-    """A backup that was read and verified: `values` and `operations` by key, `files` by name."""
+    """A backup that was read and verified.
+
+    `values` and `operations` map store keys to their values. `files` maps file names to contents.
+    """
 
     manifest: Manifest
     values: Mapping[str, bytes]
@@ -71,7 +79,10 @@ class Backup:
 
     @property
     def omitted(self) -> tuple[str, ...]:
-        """Return what a restore of this backup cannot bring back. Scripts rely on these words."""
+        """Return the kinds of data that this backup does not contain.
+
+        Scripts rely on the wording.
+        """
         found = ["events", "sessions", "short-lived-tokens", "secret-files", "workload-data"]
         if not self.manifest.has_secrets:
             found += ["keys", "passwords"]
@@ -83,9 +94,10 @@ class Backup:
 def belongs(keys: Keys, key: str) -> bool:
     """Return whether a restored cluster needs this key.
 
-    All other keys describe running servers, which report them again: a backup is never believed
-    about who owns a group, or who has all data of a mirror. But only these records tell that a
-    mirror has been served, and which consents are used up.
+    The other keys describe running servers, which report that state again. A backup is never
+    trusted to say which server owns a group, or which copy of a mirror is complete. Some mirror
+    records are kept nevertheless, because only they show that a mirror has been in use and which
+    operator consents were already used.
     """
     path = keys.parse(key)
     return (
@@ -100,7 +112,8 @@ def belongs(keys: Keys, key: str) -> bool:
 def is_operational(keys: Keys, item: KeyValue) -> bool:
     """Return whether the key is an account, an audit entry, or a restriction such as a pause.
 
-    A restore passes these through `revival`. A leased key is left out, since nothing would end it.
+    A restore filters these keys through `revival`. Keys with a lease are excluded, because they
+    would never expire after a restore.
     """
     areas = (
         *(("access", area) for area in ("users", "tokens", "audit")),
@@ -128,7 +141,7 @@ async def save(
     *,
     passwords: bool,
 ) -> Backup:
-    """Write a backup of the store, and return it as read back. Raises `BootstrapError`."""
+    """Write a backup of the store, read the file back, and return it. Raises `BootstrapError`."""
     revision, items = await collect(store, keys)
     head = await SpecRepository(store, keys).head()
     # oldest first, which is the only order that the audit has

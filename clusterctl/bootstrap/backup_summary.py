@@ -1,4 +1,4 @@
-"""Reports what a backup brings back, and what it omits."""
+"""Reports which data a backup contains, and which data it omits."""
 
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any

@@ -2,9 +2,10 @@
 
 Used by init, join and the enrolment service.
 
-The private key of a certificate is made where it is used and never leaves that server. A joiner
-sends a signing request, but the signer decides what the certificate says. Only the CA key is
-copied, to the voting servers. ca.crt has two CAs during a rotation, the signing one first.
+A certificate's private key is generated on the server that uses it, and never leaves that server. A
+joining server sends a signing request, but the signer decides the certificate's content. Only the
+CA key is copied, to the voting servers. During a rotation, ca.crt contains two CAs, and the CA that
+signs new certificates comes first.
 """
 
 import hashlib
@@ -42,7 +43,7 @@ def agent_user(server: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Authority:
-    """The CA with its private key. Only servers that hold ca.key can make one."""
+    """The CA with its private key. Only a server that holds ca.key can create an instance."""
 
     certificate: x509.Certificate
     key: ec.EllipticCurvePrivateKey
@@ -83,13 +84,19 @@ def key_from_pem(data: bytes, source: str) -> ec.EllipticCurvePrivateKey:
 
 
 def fingerprint(certificate: bytes) -> str:
-    """Return the SHA-256 of a PEM certificate's DER in hex. A token names the CA by it."""
+    """Return the SHA-256 of a PEM certificate's DER form, in hex.
+
+    Join tokens identify the CA by it.
+    """
     parsed = x509.load_pem_x509_certificate(certificate)
     return hashlib.sha256(parsed.public_bytes(serialization.Encoding.DER)).hexdigest()
 
 
 def public_key_digest(public_key: ec.EllipticCurvePublicKey) -> str:
-    """Return the SHA-256 of a public key in hex. A server that joins again is recognised by it."""
+    """Return the SHA-256 of a public key in hex.
+
+    The digest identifies a server that joins again.
+    """
     data = public_key.public_bytes(
         serialization.Encoding.DER, serialization.PublicFormat.SubjectPublicKeyInfo
     )
@@ -97,7 +104,10 @@ def public_key_digest(public_key: ec.EllipticCurvePublicKey) -> str:
 
 
 def make_authority(cluster: str, identity: str | None = None) -> Authority:
-    """Create a new self-signed CA for `cluster`. A successor inherits the cluster's `identity`."""
+    """Create a new self-signed CA for `cluster`.
+
+    A CA that replaces an earlier CA inherits the cluster's `identity`.
+    """
     key = new_key()
     parts = [x509.NameAttribute(NameOID.COMMON_NAME, f"{cluster} cluster CA")]
     if identity is not None:
@@ -146,8 +156,8 @@ def sign_server(
 ) -> bytes:
     """Return the certificate of a server's etcd member and enrolment service.
 
-    It is valid for `addresses` only. It allows both usages, because a member is also a client of
-    the others.
+    The certificate is valid only for `addresses`. It allows both server and client authentication,
+    because each etcd member is also a client of the other members.
     """
     names: list[x509.GeneralName] = [x509.DNSName(server), x509.DNSName("localhost")]
     loopback = ("127.0.0.1", "::1")
@@ -207,10 +217,10 @@ def _usage(*, signs_certificates: bool) -> x509.KeyUsage:
 
 
 def stored_key(layout: Layout, name: str) -> ec.EllipticCurvePrivateKey:
-    """Return the key of that name.
+    """Return this server's private key with the given name.
 
-    It is created if it does not exist yet, so that a repeated join is recognised as the same
-    server.
+    The key is created only if it does not exist yet, so a repeated join is recognised as coming
+    from the same server.
     """
     path = layout.key(name)
     if path.exists():
@@ -221,7 +231,7 @@ def stored_key(layout: Layout, name: str) -> ec.EllipticCurvePrivateKey:
 
 
 def by_fingerprint(authorities: bytes) -> dict[str, x509.Certificate]:
-    """Return the CAs of a PEM text, in its order."""
+    """Return the CA certificates in a PEM text, keyed by fingerprint, in their original order."""
     try:
         found = x509.load_pem_x509_certificates(authorities)
     except ValueError as error:
@@ -230,7 +240,7 @@ def by_fingerprint(authorities: bytes) -> dict[str, x509.Certificate]:
 
 
 def trusted(layout: Layout) -> dict[str, x509.Certificate]:
-    """Return the CAs that this server trusts, the signing one first."""
+    """Return the CAs that this server trusts. The CA that signs new certificates comes first."""
     return by_fingerprint(read_file(layout.certificate("ca"), "the CA's certificate"))
 
 
@@ -242,7 +252,7 @@ def _key_file(layout: Layout, name: str) -> ec.EllipticCurvePrivateKey | None:
 
 
 def held_authorities(layout: Layout) -> list[Authority]:
-    """Return the trusted CAs whose key is on this server, the signing one first."""
+    """Return the trusted CAs whose private key is on this server. The signing CA comes first."""
     keys = [key for name in CA_KEYS if (key := _key_file(layout, name)) is not None]
     found = {
         name: Authority(certificate, key)
@@ -267,7 +277,7 @@ def stored_authority(layout: Layout) -> Authority:
 
 
 def keep_keys(layout: Layout, offered: Sequence[bytes]) -> int:
-    """Store those of the keys that belong to a trusted CA, and return their number."""
+    """Store each given key that belongs to a trusted CA, and return how many were stored."""
     public = [each.public_key() for each in trusted(layout).values()]
     keys = [key_from_pem(each, "what was received") for each in offered]
     useful = [key for key in keys if key.public_key() in public]
@@ -278,7 +288,11 @@ def keep_keys(layout: Layout, offered: Sequence[bytes]) -> int:
 
 
 def settle_keys(layout: Layout) -> None:
-    """Promote the next CA's key once that CA is the signing one. Delete it if it is not trusted."""
+    """Update the CA key files during a CA rotation.
+
+    The new CA's key becomes the current key once the new CA signs certificates. That key is deleted
+    if its CA is not trusted.
+    """
     key = _key_file(layout, "ca-next")
     if key is None:
         return

@@ -1,10 +1,12 @@
 """Replaces the key that signs heartbeats, without interrupting them. Called by commands/cluster.py.
 
-Meanwhile two keys are valid, newest first; each server signs for each other one with the newest key
-that both have. Any server that holds the CA's key makes the new one. The others fetch the file from
-an enrolment service over TLS, with a request that only they can sign (`upkeep`). The store never
-sees a key: servers publish the public names of the keys that their pulse uses, and no step is taken
-before all have published them.
+During a rotation two keys are valid, listed newest first. A server signs the heartbeats for each
+peer with the newest key that both have.
+
+Any server that holds the CA key can generate the new key. The other servers fetch it from an
+enrolment service over TLS, with a signed request (see `upkeep`). The keys are never written to the
+store. Each server publishes only the public names of the keys that its heartbeat daemon uses, and
+the rotation continues only after all servers have published the current names.
 """
 
 import json
@@ -20,7 +22,7 @@ AGAIN = "clusterctl cluster rotate-key"
 
 
 def read_keys(layout: Layout) -> list[str]:
-    """Return the keys of this server, newest first. Raises `BootstrapError`."""
+    """Return this server's heartbeat keys, newest first. Raises `BootstrapError`."""
     text = read_file(layout.cluster_key, "the cluster key")
     try:
         found = json.loads(text)["keys"]
@@ -35,12 +37,15 @@ def read_keys(layout: Layout) -> list[str]:
 
 
 def names(keys: Sequence[str]) -> list[str]:
-    """Return the public names of keys."""
+    """Return the public name of each heartbeat key, which does not reveal the key."""
     return [key_id(bytes.fromhex(key)).hex() for key in keys]
 
 
 def write_keys(layout: Layout, keys: Sequence[str], for_files: Sequence[str] = ()) -> None:
-    """Replace the heartbeat keys. No key for synchronised files is ever dropped."""
+    """Replace this server's heartbeat keys.
+
+    The encryption keys for synchronised files are all kept.
+    """
     if layout.cluster_key.exists() and not read_files_keys(layout.cluster_key):
         # An operator may still be able to take such a key from it.
         layout.cluster_key.rename(f"{layout.cluster_key}.damaged-{secrets.token_hex(4)}")

@@ -1,7 +1,7 @@
 """Tracks removed servers that still hold keys, until a rotation has replaced those keys.
 
-A rotation ends only the records that existed when it began: a server that departs meanwhile may
-have the new keys too.
+A rotation deletes only the records that existed when it began, because a server that leaves during
+the rotation may have the new keys too.
 """
 
 import secrets
@@ -13,7 +13,10 @@ from reconciler.ports.store import Delete, KeyValue, Put, Store, Transaction, Un
 
 
 def record(keys: Keys, server: str) -> Put:
-    """Return spec/departed/<server>. Its nonce tells one departure from the next."""
+    """Return the write that records a server's departure at spec/departed/<server>.
+
+    A random nonce distinguishes repeated departures of the same server.
+    """
     return Put(keys.departed(server), Record(nonce=secrets.token_hex(8)).to_bytes())
 
 
@@ -32,7 +35,7 @@ async def marks(store: Store, keys: Keys) -> tuple[str, ...]:
 
 
 async def forget(store: Store, keys: Keys, replaced: Collection[str]) -> None:
-    """Delete the records with these marks."""
+    """Delete the departure records with these identifiers, as returned by `marks`."""
     for item in (await read(store, keys)).values():
         if _mark(item) in replaced:
             same = Unchanged(item.key, item.mod_revision)

@@ -1,9 +1,12 @@
 """Runs the enrolment service, which lets servers with a token into the cluster.
 
-`python -m clusterctl.bootstrap.enrolment` runs on each server, started by a supervisor. It keeps
-its files up to date (`upkeep`), and listens while the server holds the CA key. A request and
-its answer are one JSON line each, over TLS; `admission` decides. A joiner does not know the CA yet,
-so `{"ask": "ca"}` needs no trust: the joiner compares the CA with its token.
+A supervisor runs `python -m clusterctl.bootstrap.enrolment` on each server. The service keeps the
+server's keys and certificates up to date (see `upkeep`). It accepts requests only while the server
+holds the CA key.
+
+Each request and each response is one JSON line over TLS, and `admission` decides whether to grant
+the request. A joining server does not know the CA yet. It therefore sends `{"ask": "ca"}` without
+verifying the service, and compares the returned CA with the fingerprint in its token.
 """
 
 import argparse
@@ -48,7 +51,7 @@ class Service:
         return self._open > 0
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        """Answer the one request of a connection."""
+        """Read a single request from the connection, and send the response."""
         self._open += 1
         try:
             if not self._slots.locked():
@@ -76,7 +79,7 @@ async def run(layout: Layout) -> None:
 
 
 async def _first_of(*works: Coroutine[Any, Any, object]) -> None:
-    """Run all until one ends, and raise its error."""
+    """Run the tasks concurrently until the first one finishes, and raise its error if it failed."""
     tasks = [asyncio.create_task(work) for work in works]
     try:
         done, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
@@ -89,7 +92,7 @@ async def _first_of(*works: Coroutine[Any, Any, object]) -> None:
 
 
 async def _serve(layout: Layout) -> None:
-    """Listen while a CA key is here, and start over whenever the files or the store change."""
+    """Listen while this server has a CA key. Restart whenever its key files or the store change."""
     joining = asyncio.Event()  # outlives each start, so that a learner gets its vote without delay
     while True:
         opened = upkeep.file_state(layout)
@@ -136,7 +139,7 @@ async def _listen(
 
 
 async def _until_files_change(layout: Layout, opened: list[int], busy: Callable[[], bool]) -> None:
-    """Wait until the files differ. Requests in progress get some time to end."""
+    """Wait until the key files change, then give requests in progress some time to finish."""
     while upkeep.file_state(layout) == opened:  # noqa: ASYNC110 (files give no event)
         await asyncio.sleep(FILES_LOOK_S)
     deadline = asyncio.get_running_loop().time() + REQUEST_TIMEOUT_S

@@ -1,6 +1,7 @@
 """Writes the configuration of this server's etcd member, and the access rules inside etcd.
 
-Called by init, join and the rolling step. A supervisor starts etcd itself, through `launcher`.
+Called by `cluster init`, `cluster join` and `member_restart`. This module does not start etcd; a
+supervisor does that through `launcher`.
 """
 
 import ipaddress
@@ -24,16 +25,16 @@ LOOPBACK = member_files.LOOPBACK
 SNAPSHOT_COUNT = 5000
 """etcd keeps this many writes in memory, and 5000 more for slow members. Its default is 100,000."""
 MEMBER_NAME = "localhost"
-"""A name in the certificate of every server since 0.1.0, and in none of a client."""
+"""A name that every server certificate contains since 0.1.0, and no client certificate does."""
 REFUSES_NAME_LIST = (3, 5, 14)
 """The etcd release that fails on `allowed-hostname`.
 
-Earlier ones ignore it; later ones take a list.
+Earlier releases ignore that setting, and later releases accept a list of names.
 """
 
 
 class Membership(Protocol):
-    """The part of `EtcdAdmin` that tells members where to reach each other."""
+    """The methods of `EtcdAdmin` that manage the peer addresses of members."""
 
     async def members(self) -> tuple[EtcdMember, ...]: ...
     async def set_peer_urls(self, member_id: int, urls: Sequence[str]) -> None: ...
@@ -60,7 +61,10 @@ def peer_url(address: str, facts: Facts) -> str:
 
 
 def endpoints_of(members: Sequence[EtcdMember], server: str, facts: Facts) -> tuple[str, ...]:
-    """Return the client URLs for a server: its own member once, then the others by network."""
+    """Return the etcd client URLs that a server should use.
+
+    One URL of the server's own member comes first. The other members follow, ordered by network.
+    """
     first = ipaddress.ip_network(next(iter(facts.networks.values())))
 
     def is_elsewhere(url: str) -> bool:
@@ -79,9 +83,11 @@ def endpoints_of(members: Sequence[EtcdMember], server: str, facts: Facts) -> tu
 
 
 def initial_cluster(members: Sequence[EtcdMember]) -> dict[str, str]:
-    """Return `initial` for `member_config`. etcd joins only if it lists every peer URL.
+    """Return the `initial` argument of `member_config`, with every peer URL of every member.
 
-    etcd wants `name=url` for each URL. Joiners of every release write that once for each entry.
+    A new etcd member can join only if this list is complete. etcd expects `name=url` for each URL,
+    but joining servers of every release write `name=` only once per entry. Therefore the further
+    URLs in an entry already carry that prefix.
     """
     return {each.name: f",{each.name}=".join(each.peer_urls) for each in members if each.name}
 
@@ -89,8 +95,9 @@ def initial_cluster(members: Sequence[EtcdMember]) -> dict[str, str]:
 async def use_all_networks(admin: Membership, *, for_joiner: bool = False) -> None:
     """Register a peer URL for each address that a running member advertises to clients.
 
-    A member advertises an address only if its peer port listens there too. A joiner's etcd starts
-    only if its list of members is exact, so while one waits, only its enrolment changes them.
+    A member advertises an address only if its peer port listens on that address too. A joining
+    server's etcd starts only if its member list is exact. Therefore, while a server is joining,
+    only its own enrolment may change the peer URLs.
     """
     members = await admin.members()
     if not for_joiner and not all(member.name for member in members):
@@ -108,7 +115,8 @@ async def use_all_networks(admin: Membership, *, for_joiner: bool = False) -> No
 def require_free_ports(layout: Layout, addresses: Sequence[str], ports: Sequence[int]) -> None:
     """Raise `BootstrapError` if another program uses the ports of etcd.
 
-    Once etcd has its configuration, our own member may be using them.
+    The check is skipped once etcd is configured, because this server's own member may then be using
+    the ports.
     """
     if not layout.etcd_config.exists():
         require_free((*addresses, LOOPBACK), ports)
@@ -126,7 +134,7 @@ def read_config(layout: Layout) -> dict[str, Any]:
 
 
 def updated(config: Mapping[str, Any], facts: Facts) -> dict[str, Any]:
-    """Return a member's configuration with the settings that may change during its life."""
+    """Return a member's configuration, with current values for the settings that can be changed."""
     addresses = member_files.addresses_in(config["listen-client-urls"]) or (LOOPBACK,)
     peer_tls = {**config["peer-transport-security"]}
     result = {
@@ -166,9 +174,9 @@ def member_config(
 ) -> str:
     """Return the text of etcd.yaml (JSON is valid YAML).
 
-    `initial` maps member names to peer URLs of the cluster to join; None creates a new cluster,
-    identified by `token`. The member is registered with its first address, and with the others
-    once it runs (`use_all_networks`).
+    `initial` maps the member names of the cluster to join to their peer URLs. If it is None, a new
+    cluster is created and identified by `token`. The member is registered with its first address
+    only. `use_all_networks` adds its other addresses once it runs.
     """
     own = peer_url(addresses[0], facts)
     listed = {server: own} if initial is None else {**initial, server: own}

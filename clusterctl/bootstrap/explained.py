@@ -1,4 +1,4 @@
-"""Lets a command end with the message of a `BootstrapError`."""
+"""Turns a `BootstrapError` into the error message and exit code of a command."""
 
 from collections.abc import Callable
 from functools import wraps
@@ -12,7 +12,7 @@ R = TypeVar("R")
 
 
 def explained(function: Callable[P, R]) -> Callable[P, R]:
-    """Turn `BootstrapError`, which asks the operator for a change, into a `Failure`."""
+    """Convert a `BootstrapError` raised in the block into a `Failure` for the command line."""
 
     @wraps(function)
     def wrapper(*args: P.args, **kwargs: P.kwargs) -> R:

@@ -25,12 +25,12 @@ from reconciler.ports.store import Store, Unavailable
 
 START_ETCD = "python -m clusterctl.bootstrap.launcher etcd --config-file /etc/clusterctl/etcd.yaml"
 ELECTION_S = 15.0
-"""Three elections on the slowest timing profile, since a vote may be split."""
+"""Time for three etcd elections with the slowest timing profile, since a vote may be split."""
 
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """This server: its name and its addresses, the one in the store's network first."""
+    """The name and the addresses of this server. The address in the store's network comes first."""
 
     server: str
     addresses: tuple[str, ...]
@@ -75,7 +75,7 @@ def write_first_server(layout: Layout, facts: Facts, server: str, given: Sequenc
 
 
 def has_identity(layout: Layout, identity: Identity) -> bool:
-    """Return whether the files of this server are complete, and made for that name and address."""
+    """Return whether this server's files are complete and match the given name and addresses."""
     needed = (layout.agent_config, layout.cluster_key, layout.certificate("server"))
     if not all(path.exists() for path in needed):
         return False
@@ -101,7 +101,7 @@ async def secure_first_server(
 ) -> None:
     """Create users, roles and authentication as soon as etcd answers.
 
-    Raises `BootstrapError` if it does not.
+    Raises `BootstrapError` if etcd does not respond in time.
     """
     admin = open_admin(layout, (etcd_member.client_url(identity.addresses[0], facts),))
     try:
@@ -119,7 +119,7 @@ async def secure_first_server(
 
 
 async def protect(layout: Layout, facts: Facts, identity: Identity) -> None:
-    """Give a new cluster the protection that `store protect` adds to an upgraded one."""
+    """Encrypt synchronised files and hide password hashes in a new cluster (`store protect`)."""
     endpoint = etcd_member.client_url(identity.addresses[0], facts)
     store = open_store(layout, facts.cluster, (endpoint,), patient=True)
     try:
@@ -129,7 +129,7 @@ async def protect(layout: Layout, facts: Facts, identity: Identity) -> None:
 
 
 def open_admin(layout: Layout, endpoints: Sequence[str], name: str = "admin") -> EtcdAdmin:
-    """Open an administrative connection to the store with this server's named certificate."""
+    """Open an administrative connection to the store, using the certificate with the given name."""
     return EtcdAdmin(
         endpoints,
         layout.certificate("ca").read_bytes(),
@@ -146,9 +146,10 @@ def open_store(
     *,
     patient: bool = False,
 ) -> Store:
-    """Connect to the store with this server's named certificate. Raises `StoreError`.
+    """Connect to the store, using the certificate with the given name. Raises `StoreError`.
 
-    With `patient`, each call outlasts an election. That is for commands, which try only once.
+    With `patient`, the request timeout is longer than a leader election. Commands need this,
+    because they do not retry.
     """
     tls = Tls(
         str(layout.certificate("ca")),

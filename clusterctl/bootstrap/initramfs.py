@@ -16,7 +16,9 @@ TIMEOUT_S = 600.0  # each kernel's takes up to a minute on a slow disk
 
 
 def outdated(root: Path, names: Iterable[str], *, gone: bool = False) -> list[str]:
-    """Return the images that are older than one of the files, or all images if a file is `gone`.
+    """Return the initramfs images that are older than one of the given files.
+
+    If `gone` is true, a file was deleted, and all images are returned.
 
     Names are relative to `root` and begin with a slash.
     """

@@ -2,8 +2,9 @@
 
 Called by commands/cluster.py.
 
-Keys are made and kept first, then the enrolment service is asked, then files are written. So a join
-that was interrupted anywhere can be repeated with the same command and the same token.
+The join first generates and stores the keys, then contacts the enrolment service, and then writes
+the remaining files. Therefore an interrupted join can always be repeated with the same command and
+the same token.
 """
 
 import asyncio
@@ -112,10 +113,10 @@ def _identity(layout: Layout) -> str:
 async def has_joined(
     layout: Layout, token: JoinToken, identity: Identity, *, discard_store: bool = False
 ) -> bool:
-    """Return whether this server is a working part of the token's cluster already.
+    """Return whether this server is already a working member of the cluster that issued the token.
 
-    The token need not be valid any more, unless the server is to discard its store: then only the
-    token tells the new store from the old one.
+    An expired or used token is sufficient for this check. The exception is a server that must
+    discard its store, because only a valid token distinguishes the new store from the old store.
     """
     require_local(identity.addresses)
     if not has_identity(layout, identity):
@@ -198,7 +199,10 @@ async def refresh(layout: Layout) -> tuple[tuple[str, ...], bool]:
 
 
 def write_endpoints(layout: Layout, members: Sequence[EtcdMember]) -> tuple[tuple[str, ...], bool]:
-    """Write the endpoints of these members, and return the same as `refresh`."""
+    """Write the endpoints of these store members to agent.yaml and context.yaml.
+
+    Return the endpoints, and whether they have changed.
+    """
     config = load_config(layout.agent_config)
     voting = [each for each in members if each.name and not each.learner]
     endpoints = etcd_member.endpoints_of(voting, config.server, read_facts(layout.cluster_facts))
@@ -228,9 +232,10 @@ def _reader_name(layout: Layout) -> str:
 
 
 async def _fetch_ca(token: JoinToken) -> tuple[bytes, list[int]]:
-    """Fetch the cluster's CA, and the store's ports, which are only checked for being free.
+    """Fetch the cluster's CA certificate and the store's ports from the enrolment service.
 
-    The CA is trusted only because its fingerprint is in the token.
+    The CA is trusted only if its fingerprint matches the token. The ports are used only to check
+    that they are free on this server.
     """
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname = False
@@ -254,7 +259,7 @@ async def _fetch_ca(token: JoinToken) -> tuple[bytes, list[int]]:
 
 
 async def _enrol(token: JoinToken, ca: bytes, request: dict[str, Any]) -> dict[str, Any]:
-    """Send the request until the service is free, for at most `BUSY_WAIT_S`."""
+    """Send the join request, and retry for up to `BUSY_WAIT_S` while the service is busy."""
     context = client_context(ca_text=ca.decode())
     context.minimum_version = ssl.TLSVersion.TLSv1_3
     deadline = asyncio.get_running_loop().time() + BUSY_WAIT_S
@@ -270,7 +275,10 @@ async def _enrol(token: JoinToken, ca: bytes, request: dict[str, Any]) -> dict[s
 async def _ask_any(
     endpoints: Sequence[str], context: ssl.SSLContext, request: Mapping[str, Any]
 ) -> dict[str, Any]:
-    """Return the first answer. A service that is just starting gets `START_WAIT_S` to listen."""
+    """Send a request to the enrolment services, and return the first response.
+
+    A service that is still starting is given `START_WAIT_S` to begin listening.
+    """
     deadline = asyncio.get_running_loop().time() + START_WAIT_S
     while True:
         failures = []
@@ -296,9 +304,10 @@ async def ask_known(
     as_admin: bool = False,
     tries: int = 1,
 ) -> T:
-    """Query the enrolment services on these members' servers until `accept` takes a response.
+    """Send a request to the enrolment service at each endpoint's host until a response is accepted.
 
-    `accept` refuses one by raising `BootstrapError`. So does this function if none is left.
+    The callback `accept` returns the result, or rejects a response by raising `BootstrapError`.
+    This function raises `BootstrapError` if no service gives an acceptable response.
     """
     context = client_context(str(layout.certificate("ca")))
     context.minimum_version = ssl.TLSVersion.TLSv1_3

@@ -1,6 +1,7 @@
 """Reads and writes spec/keys: which CAs and heartbeat keys all servers should use.
 
-The record holds no secret. Only the administrator can write it; `upkeep` follows it on each server.
+The record contains no secret, and only the administrator can write it. On each server, `upkeep`
+updates the local keys to match the record.
 """
 
 import secrets
@@ -26,9 +27,10 @@ class Stage(StrEnum):
 class KeyPlan(Record):
     """The record spec/keys. If a field is empty, each server keeps its current keys.
 
-    `authorities` is the content of ca.crt, the signing CA first. `heartbeats` are the public names
-    of the heartbeat keys, and `retired` those that the current rotation must replace. `departures`
-    are those that it will settle, see `departed`.
+    `authorities` is the content of ca.crt, with the signing CA first. `heartbeats` lists the public
+    names of the heartbeat keys. `retired` lists the heartbeat keys that the current rotation must
+    replace. `departures` lists the records of removed servers that the rotation deletes when it
+    finishes; see `departed`.
     """
 
     store_id: str = ""

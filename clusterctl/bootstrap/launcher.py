@@ -1,11 +1,14 @@
-"""Starts etcd so that its peer port is restricted to members in every release.
+"""Starts etcd so that only members can connect to its peer port, whatever the etcd release.
 
     python -m clusterctl.bootstrap.launcher etcd --config-file /etc/clusterctl/etcd.yaml
 
-Before 3.5.15, etcd has that restriction only as a flag, and ignores all flags when it is given a
-file. So for those releases the file is turned into flags. In every other case, and on any doubt,
-the command runs as it was given: an open peer port, which `doctor` reports, is better than a
-missing member. This process becomes etcd. Standard library only.
+Before 3.5.15, etcd offers that restriction only as a command-line flag, and it ignores all flags
+when it is given a configuration file. For those releases, this launcher converts the file into
+flags.
+
+For other releases, or if the conversion fails, the command is run unchanged. An unrestricted peer
+port, which `doctor` reports, is better than a member that does not start. The launcher replaces
+itself with etcd. It uses only the standard library.
 """
 
 import json
@@ -70,7 +73,10 @@ SECTIONS = {
 
 
 def flags(config: Mapping[str, Any]) -> Iterator[str]:
-    """Yield the flags that mean the same as etcd.yaml. Raises `ValueError` if there are none."""
+    """Yield the etcd flags that are equivalent to etcd.yaml.
+
+    Raises `ValueError` if a setting has no known flag.
+    """
     # As a flag, the gateway is on by default.
     for key, value in {"enable-grpc-gateway": False, **config}.items():
         if key in SECTIONS:
@@ -93,7 +99,7 @@ def _is_scalar(value: object) -> bool:
 
 
 def version(command: Sequence[str]) -> tuple[int, ...]:
-    """Return etcd's version. It checks the flags of `command` first, and starts nothing.
+    """Return etcd's version. etcd validates the flags in `command`, but starts no member.
 
     Raises `ValueError`, `OSError` and `subprocess.TimeoutExpired`.
     """
@@ -107,7 +113,7 @@ def version(command: Sequence[str]) -> tuple[int, ...]:
 
 
 def _start_with_flags(program: str, path: str) -> None:
-    """Exec etcd with flags, or return if it needs none."""
+    """Exec etcd with its configuration as flags. Return if this release does not need that."""
     if version([program]) >= KEY_SINCE:
         return
     config = json.loads(Path(path).read_text(encoding="utf-8"))

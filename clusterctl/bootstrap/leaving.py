@@ -1,7 +1,7 @@
 """`cluster leave`: removes a server permanently, by reversing the steps of joining.
 
-First its spec is removed, then its vote in the store, then its agent's access, and last the record
-of its joining. Each step skips what is done already, so the command can be repeated.
+The command removes, in this order: the server's spec, its store membership, its agent's access, and
+its enrolment record. Each step skips work that is already done, so the command can be repeated.
 """
 
 from collections.abc import Callable
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 STOP = "systemctl disable --now clusterctl-drain clusterctl-agent"
 
 Tell = Callable[[str], None]
-"""Receives a sentence for each completed step."""
+"""A callback that receives a progress message for each completed step."""
 
 
 def open_admin(endpoints: tuple[str, ...], tls: "Tls | None") -> EtcdAdmin:
@@ -81,7 +81,10 @@ async def leave(
 
 
 def refuse_needed(server: str, records: StoredRecords) -> None:
-    """Raise `Failure` (5) with the next command while the cluster still needs the server."""
+    """Raise `Failure` (exit 5) if the cluster still needs the server.
+
+    The error suggests a command.
+    """
     owned = _owned(server, records)
     if owned:
         text = f"refused: {server} owns {', '.join(owned)}"
@@ -97,9 +100,10 @@ def refuse_needed(server: str, records: StoredRecords) -> None:
 def refuse_last_ca_key(
     server: str, records: StoredRecords, health: tuple[MemberHealth, ...], *, joined: bool
 ) -> None:
-    """Raise `Failure` (5) if the only CA key would leave while it can still be copied.
+    """Raise `Failure` (exit 5) if the leaving server has the only CA key and can still share it.
 
-    Before 0.3.0 servers do not report their keys, and the one that never joined has the CA key.
+    Before 0.3.0, servers do not report their keys. In that case the server that created the cluster
+    is assumed to have the CA key.
     """
     holders = {name for name, report in records.server_keys.items() if report.can_sign}
     answering = {member.server for member in health if member.reachable}
@@ -110,7 +114,10 @@ def refuse_last_ca_key(
 
 
 def _owned(server: str, records: StoredRecords) -> list[str]:
-    """Return the groups that the server may still run: neither released nor proven off."""
+    """Return the groups that the server may still be running.
+
+    These are the groups that it has not released, unless the server is proven to be off.
+    """
     fence = records.fences.get(server)
     found = []
     for name, own in sorted(records.groups.items()):
@@ -125,7 +132,7 @@ def _owned(server: str, records: StoredRecords) -> list[str]:
 def members_left(server: str, names: set[str], health: tuple[MemberHealth, ...]) -> int:
     """Return the number of store members without this server.
 
-    Raises `Failure` (5) if too few of them answer.
+    Raises `Failure` (exit 5) if too few of the remaining members respond to form a quorum.
     """
     others = [member for member in health if member.server != server]
     answering = sum(member.reachable for member in others)

@@ -32,7 +32,7 @@ def _is_member(process: Path, config: Path) -> bool:
 
 
 def restart(layout: Layout) -> set[int]:
-    """Begin the restart, and return the processes that will end. Raises `BootstrapError`."""
+    """Start restarting etcd, and return the ids of the old processes. Raises `BootstrapError`."""
     old = running(layout)
     if layout == Layout() and units.are_installed():
         units.restart([units.ETCD])

@@ -1,8 +1,8 @@
 """Updates the configuration of this server's etcd member, as one step of a rolling restart.
 
-Called by `cluster refresh`. Invariants: one member restarts at a time, and only while the others
-have a quorum without it. The former configuration is kept until the member works again, so an
-interrupted step can be repeated and a failed one is undone.
+Called by `cluster refresh`. Only one member restarts at a time, and only while the other members
+have a quorum without it. The previous configuration is kept until the member works again. Therefore
+an interrupted restart can be repeated, and a failed restart is rolled back.
 """
 
 import asyncio
@@ -52,7 +52,10 @@ class Outcome:
 
 
 def request(layout: Layout) -> None:
-    """Make the next `roll` restart the member, for a file that etcd reads only at its start."""
+    """Mark the member for a restart by the next call of `roll`.
+
+    This is needed after changing a file that etcd reads only when it starts.
+    """
     if layout.etcd_config.exists() and not is_requested(layout):
         write_file(layout.etcd_before_restart, layout.etcd_config.read_bytes())
 
@@ -62,10 +65,12 @@ def is_requested(layout: Layout) -> bool:
 
 
 async def roll(layout: Layout, *, force: bool = False, allow_outage: bool = False) -> Outcome:
-    """Bring this server's member up to date. Raises `BootstrapError` and `StoreError`.
+    """Update the configuration of this server's etcd member, and restart the member if necessary.
 
-    `force` restarts it even if its configuration is unchanged. `allow_outage` is for a store of
-    one or two members, which has no quorum during a restart.
+    Raises `BootstrapError` and `StoreError`.
+
+    `force` restarts the member even if its configuration is unchanged. `allow_outage` permits the
+    restart in a store of one or two members, which loses its quorum during a restart.
     """
     if not layout.etcd_config.exists():
         return Outcome("none")
@@ -130,7 +135,10 @@ class _Step:
         return Outcome("restarted", ", ".join(changed))
 
     async def _timed_facts(self) -> Facts:
-        """Return the facts with the timers of the Cluster, or of `init` until there is one."""
+        """Return the cluster settings with the etcd timers of the Cluster spec.
+
+        If there is no Cluster spec yet, the timers from `cluster init` are kept.
+        """
         stored = await SpecRepository(self.store, self.keys, MonotonicClock().wall).read()
         cluster = parse_kinds(stored, ("Cluster",), discover_types()).cluster
         if cluster is None:
@@ -161,9 +169,10 @@ class _Step:
         return "a store of fewer than 3 members is down meanwhile; accept that with --allow-outage"
 
     async def _settled_voters(self) -> dict[str, bool]:
-        """Return which voters follow the leader, as soon as all do or after `SETTLE_S`.
+        """Return which voting members follow the leader, waiting up to `SETTLE_S` for all of them.
 
-        Right after another member's restart, the connection to it is still in its backoff.
+        The wait is needed because the connection to a member that has just restarted is still in
+        its reconnect backoff.
         """
         loop = asyncio.get_running_loop()
         deadline = loop.time() + SETTLE_S
@@ -201,7 +210,7 @@ class _Step:
 async def _turn(store: Store, keys: Keys, server: str) -> AsyncIterator[bool]:
     """Hold the lock that lets one member restart at a time. Yield whether it was acquired.
 
-    If this process is killed, the turn ends with its lease.
+    If this process is killed, the lock is released when its lease expires.
     """
     key, loop = keys.member_restart, asyncio.get_running_loop()
     value = json.dumps({"server": server, "nonce": secrets.token_hex(8)}).encode()

@@ -1,7 +1,7 @@
 """Encrypts synchronised files and hides password hashes from agents (`store protect`).
 
-Agents of 0.2.0 and older can use neither, so an upgraded cluster takes this step once, when all its
-servers are new. A new cluster begins with it.
+Agents of 0.2.0 and older support neither protection. An upgraded cluster therefore enables them
+once, after all its servers are upgraded. A new cluster has them from the start.
 """
 
 from collections.abc import Collection, Sequence
@@ -32,7 +32,11 @@ TRIES = 3
 
 
 def own_files_keys(connection: Connection) -> list[str]:
-    """Return the keys in a cluster.key beside the caller's certificate, or above its folder."""
+    """Return the encryption keys for synchronised files that are available on this machine.
+
+    They are read from cluster.key in the directory of the client's TLS key, in its parent
+    directory, and at the server's standard path.
+    """
     tls = connection.settings.tls
     if tls is None:
         return []
@@ -46,7 +50,10 @@ def open_archive(connection: Connection, resource: str) -> ConfigArchive:
 
 
 async def protect_new_cluster(store: Store, keys: Keys, key_file: Path) -> None:
-    """Protect a cluster that has no specs yet. One with specs may have older agents."""
+    """Enable store protection if the cluster has no specs yet.
+
+    A cluster that has specs may still run older agents, which do not support the protection.
+    """
     for key in read_files_keys(key_file)[:1]:
         is_new = (Unchanged(keys.head, 0), Unchanged(keys.protection, 0))
         put = Put(keys.protection, Protection(files_key=id_of(key)).to_bytes())
@@ -71,9 +78,10 @@ async def protect(connection: Connection) -> None:
 
 
 async def replace_files_key(store: Store, keys: Keys, layout: Layout) -> None:
-    """Encrypt all versions with the key derived from the current heartbeat key.
+    """Re-encrypt all versions of synchronised files with a key derived from the heartbeat key.
 
-    Every server must have that one. This can be repeated. Raises `Failure`.
+    Every server must already have the current heartbeat key. The call can be repeated. Raises
+    `Failure`.
     """
     if await store.get(keys.protection) is None:
         return
@@ -86,7 +94,7 @@ async def replace_files_key(store: Store, keys: Keys, layout: Layout) -> None:
 
 
 async def reset_files_key(connection: Connection, *, confirmed: bool) -> list[str]:
-    """Give up the versions whose key no server has, and return their resources.
+    """Delete the file versions that no server can decrypt, and return the affected resources.
 
     No local file is touched. Raises `Failure`.
     """
@@ -118,7 +126,7 @@ async def reset_files_key(connection: Connection, *, confirmed: bool) -> list[st
 
 
 async def is_exposed(connection: Connection, specs: SpecSet) -> bool:
-    """Return whether the store has plain files of these specs, or hashes that agents can read."""
+    """Return whether the store exposes synchronised files or password hashes unprotected."""
     from clusterctl.access.accounts import StoredAccount
     from clusterctl.access.vault import Vault
 
@@ -133,7 +141,7 @@ async def is_exposed(connection: Connection, specs: SpecSet) -> bool:
 
 
 async def _encrypt_all(any_archive: ConfigArchive, key_id: str, again: str) -> None:
-    """Encrypt every archive that can be. Raises `Failure` that names the others."""
+    """Encrypt as many archives as possible. Raises `Failure`, naming the archives that failed."""
     problems = []
     for archive in await any_archive.others(None):
         try:
@@ -161,7 +169,7 @@ async def _encrypt(archive: ConfigArchive, key_id: str) -> None:
 def _common_key(own: Sequence[str], servers: Collection[str], records: StoredRecords) -> str:
     """Return the id of the newest key that this machine and every server's running agent has.
 
-    A server that has left may have the older ones.
+    Older keys are avoided, because a server that has left the cluster may still have them.
     """
     ids = [id_of(key) for key in reversed(own)]
     if not ids:

@@ -1,7 +1,7 @@
 """`clusterctl store recover`: builds a backup from the surviving member's data, for `restoring`.
 
-The survivor may lack the last writes, so its records are trusted no more than those of any backup:
-the new store has another identity, and nothing runs on it before `store restored`.
+The surviving member may lack the latest writes, so its data is treated like any other backup. The
+new store gets a new identity, and no group starts until `store restored` is run.
 """
 
 import asyncio
@@ -34,23 +34,30 @@ from reconciler.pulse.link import receive_message
 from reconciler.repository import SpecRepository
 
 ANSWER_S = 4.0
-"""Longer than the first two retransmissions of a connection request, and than a failed ARP."""
+"""How long to wait for a machine to respond.
+
+This is longer than the first two TCP retransmissions, and longer than a failed ARP lookup.
+"""
 HEARD_WITHIN_S = 5.0
 
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """Another server. `revision` is that of its store member; None if it is unknown."""
+    """The state of another server.
+
+    `revision` is its store member's revision, or None if unknown.
+    """
 
     answers: bool
     revision: int | None = None
 
 
 class Export(BaseModel, frozen=True):
-    """What was found of the other servers.
+    """What `store recover` found out about the other servers while exporting the local data.
 
-    `uncompared` are the `survivors` that may have newer data. `specified` have a spec. `lost` has
-    the addresses of each server that was given up.
+    `survivors` are the other servers that are not lost. `uncompared` lists the survivors that may
+    have newer data. `specified` lists the servers that have a spec. `lost` maps each server that
+    the operator declared lost to its addresses.
     """
 
     survivors: tuple[str, ...]
@@ -68,7 +75,7 @@ def _findings_path(layout: Layout) -> Path:
 
 
 def interrupted(layout: Layout) -> Export | None:
-    """Return the export whose restore has begun, if there is one."""
+    """Return the export of an interrupted recovery whose restore has begun, or None."""
     try:
         found = Export.model_validate_json(_findings_path(layout).read_bytes())
         exported = backup.read(export_path(layout))
@@ -95,13 +102,16 @@ async def check_again(layout: Layout, found: Export, lost: Collection[str]) -> N
 
 
 def forget(layout: Layout) -> None:
-    """Remove the export, which holds password hashes. The old data that it came from are kept."""
+    """Delete the export file, because it contains password hashes. The old etcd data is kept."""
     _findings_path(layout).unlink(missing_ok=True)
     export_path(layout).unlink(missing_ok=True)
 
 
 def judge(revision: int, peers: Mapping[str, Peer], lost: Collection[str]) -> Export:
-    """Decide whether data of this revision may become the new store. Raises `Failure`."""
+    """Check that the local data at `revision` may become the new store, and return the findings.
+
+    Raises `Failure` if the state of the other servers forbids the recovery.
+    """
     if unknown := sorted(set(lost) - set(peers)):
         text = f"--lost: expected some of {', '.join(sorted(peers))}, not {unknown[0]}"
         raise Failure(text, ExitCode.USAGE)
@@ -132,7 +142,10 @@ def refuse_living(names: Sequence[str]) -> None:
 
 
 async def export_stopped(layout: Layout, lost: Collection[str], wait_s: float) -> Export:
-    """Stop this member and export its data. If that is refused or fails, it is started again."""
+    """Stop this server's etcd member and export its data.
+
+    If the export is refused or fails, the member is started again.
+    """
     config = load_config(layout.agent_config)
     await _check_first(layout, config, lost)
     installed = units.are_installed()
@@ -185,7 +198,9 @@ def heard_by_pulse(config: AgentConfig) -> set[str]:
 async def _export(
     layout: Layout, config: AgentConfig, lost: Collection[str], wait_s: float
 ) -> Export:
-    """Write this member's data to `export_path`. It must be stopped, and stays as it is.
+    """Export this member's data to `export_path`.
+
+    The member must be stopped, and is not modified.
 
     Raises `Failure` or `BootstrapError`.
     """
@@ -206,7 +221,10 @@ async def _export(
 
 
 async def _servers(store: Store, keys: Keys) -> tuple[dict[str, set[str]], tuple[str, ...]]:
-    """Return the addresses of every server that has joined or has a spec, and who has a spec."""
+    """Return the addresses of all known servers, and the names of the servers that have a spec.
+
+    A server is known if it has joined or has a spec.
+    """
     found: dict[str, set[str]] = {}
     for item in (await store.list(keys.token("server-"))).items:
         record = ServerRecord.from_bytes(item.value)

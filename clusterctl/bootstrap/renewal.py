@@ -2,10 +2,10 @@
 
 Used by commands/cert.py and the enrolment service.
 
-A server that holds the CA's key signs for itself. The others ask an enrolment service, and prove
-their identity with the private key that they joined with, which does not expire. etcd reads its
-certificate at each handshake and agents reconnect, so nothing is restarted. `rotation` replaces the
-CA itself.
+A server that holds the CA key signs its own certificates. Other servers ask an enrolment service.
+They prove their identity with the private key that they joined with, which does not expire. No
+restart is needed, because etcd reads its certificate at each handshake and agents reconnect. To
+replace the CA itself, see `rotation`.
 """
 
 import json
@@ -34,7 +34,7 @@ CLOCKS_DIFFER_S = 300.0
 
 @dataclass(frozen=True, slots=True)
 class Validity:
-    """One certificate of this server. `until` is in UTC."""
+    """The validity of one certificate of this server. `until` is the expiry time in UTC."""
 
     name: str
     subject: str
@@ -123,7 +123,7 @@ def renew_here(layout: Layout, server: str) -> list[str]:
 
 
 def restore_ca_key(layout: Layout, key: bytes) -> None:
-    """Keep the CA key of a backup. Raises `BootstrapError` if it is not this cluster's."""
+    """Install the CA key from a backup. Raises `BootstrapError` if it belongs to another CA."""
     if not certificates.keep_keys(layout, [key]):
         raise BootstrapError(
             "the backup's CA key is not this cluster's current one: use a newer backup, or make a "
@@ -186,14 +186,14 @@ def addresses_of(layout: Layout) -> list[str]:
 
 
 def sign_request(key: ec.EllipticCurvePrivateKey, body: Mapping[str, Any]) -> dict[str, Any]:
-    """Return a request with time, nonce and a signature that only the owner of `key` can make."""
+    """Return the request with a timestamp, a nonce and a signature made with `key`."""
     signed = {**body, "at": time.time(), "nonce": secrets.token_hex(16)}
     signature = key.sign(_canonical(signed), ec.ECDSA(hashes.SHA256()))
     return {**signed, "signature": signature.hex()}
 
 
 def verify_request(key: ec.EllipticCurvePublicKey, ask: Mapping[str, Any], now: float) -> None:
-    """Raise `BootstrapError` unless the owner of `key` signed this a moment ago."""
+    """Raise `BootstrapError` unless the request was signed recently by the owner of `key`."""
     body = {name: value for name, value in ask.items() if name != "signature"}
     try:
         at = float(body["at"])

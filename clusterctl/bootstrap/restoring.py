@@ -2,9 +2,9 @@
 
 Called by commands/backup.py and `store recover`.
 
-The new store has an identity of its own, so every agent notices the change and does nothing until
-an operator confirms it with `store restored`. Nothing is deleted: the old data are moved aside. An
-interrupted restore can be repeated with the same command.
+The new store has a new identity. Every agent therefore notices the change, and does nothing until
+an operator runs `store restored`. The old etcd data is moved aside, not deleted. An interrupted
+restore can be repeated with the same command.
 """
 
 import hashlib
@@ -47,7 +47,7 @@ class Plan:
     identity: Identity
     revival: Revival
     lost: Collection[str] = ()
-    """Servers that were given up. They may only read the new store until they join again."""
+    """Servers that the operator declared lost. They get read-only access until they join again."""
 
     @property
     def keys(self) -> Keys:
@@ -62,7 +62,7 @@ class Plan:
         return self.layout.state / MARKER
 
     def is_under_way(self) -> bool:
-        """Return whether an earlier attempt with this backup has already retired the member."""
+        """Return whether an earlier restore of this backup has moved the old etcd data aside."""
         return is_under_way(self.layout, self.backup)
 
 
@@ -75,7 +75,10 @@ def is_under_way(layout: Layout, backup: Backup) -> bool:
 
 
 def abandon(layout: Layout) -> None:
-    """Discard an interrupted restore. Resuming it would write into the store being joined."""
+    """Discard an interrupted restore before this server joins another store.
+
+    Resuming the restore later would write the backup into that store.
+    """
     (layout.state / MARKER).unlink(missing_ok=True)
 
 
@@ -88,7 +91,10 @@ def _former_config(layout: Layout) -> Path:
 
 
 def revival_of(backup: Backup, without: Collection[str] = ()) -> Revival:
-    """Return what a restore would bring back now. Raises `BootstrapError` for an unknown name."""
+    """Return the accounts, pauses, drains and sync state that a restore would bring back now.
+
+    Raises `BootstrapError` if an item to omit is not in the backup.
+    """
     found = revive(
         Keys(backup.manifest.cluster),
         backup.operations,
@@ -108,7 +114,10 @@ def plan(
     addresses: Sequence[str],
     without: Collection[str] = (),
 ) -> Plan:
-    """Check that this server can take the backup, and restore its secrets if they are missing."""
+    """Check that the backup can be restored on this server, and return the restore plan.
+
+    If this server lacks the cluster's secrets, they are restored from the backup.
+    """
     layout.prepare()
     if layout.cluster_facts.exists():
         own = read_facts(layout.cluster_facts).cluster
@@ -152,7 +161,8 @@ def _bring_secrets(layout: Layout, backup: Backup) -> None:
 def bring_files_keys(layout: Layout, backup: Backup) -> bool:
     """Add the backup's keys for synchronised files. Return whether all files can be decrypted.
 
-    A server that has a CA key keeps its own secrets, but may have been set up again.
+    A server that has a CA key keeps its own secrets during a restore. It may still lack these keys,
+    because it may have been set up again since the backup.
     """
     saved, own = backup.files.get("secrets/cluster.key", b""), read_files_keys(layout.cluster_key)
     if missing := [key for key in files_keys(saved) if key not in own]:
@@ -192,7 +202,8 @@ def _addresses(layout: Layout) -> tuple[str, ...]:
 async def refuse_living_store(todo: Plan) -> None:
     """Raise `BootstrapError` if the store answers.
 
-    It then has a quorum, needs no backup, and must not get a rival.
+    A store that responds has a quorum and needs no restore. Restoring anyway would create a second,
+    competing store.
     """
     if todo.is_under_way() or not todo.layout.agent_config.exists():
         return
@@ -213,7 +224,10 @@ async def refuse_living_store(todo: Plan) -> None:
 
 
 async def restore(todo: Plan, wait_s: float, tell: Callable[[str], None]) -> int:
-    """Replace this server's member by a new store with the backup. Return the number of keys."""
+    """Replace this server's etcd member with a new store that contains the backup.
+
+    Return the number of restored keys.
+    """
     if not bring_files_keys(todo.layout, todo.backup):
         tell(
             "warning: this server cannot decrypt the synchronised files, so their groups will not "
@@ -292,7 +306,7 @@ async def fill(todo: Plan, wait_s: float) -> int:
 
 
 async def _admit_agents(todo: Plan) -> None:
-    """Give the other agents access, so that they notice the new store at once, and answer."""
+    """Give the other servers' agents access, so that they notice the new store and report to it."""
     prefix = todo.keys.token("server-")
     admin = open_admin(todo.layout, (todo.endpoint,))
     try:
@@ -305,10 +319,10 @@ async def _admit_agents(todo: Plan) -> None:
 
 
 async def _put_all(store: Store, todo: Plan) -> int:
-    """Write the keys.
+    """Write the backup's keys to the new store.
 
-    The store's own record comes first, so that everybody who can read anything also sees that the
-    store is a new one. The head of the specs comes last.
+    The record of the store's identity is written first, so that every reader can see that the store
+    is new. The record that points to the current spec revision is written last.
     """
     values, keys = dict(todo.backup.values), todo.keys
     found = await store.get(keys.store_life)
@@ -330,7 +344,10 @@ async def _put_all(store: Store, todo: Plan) -> int:
 
 
 def _batches(items: Iterable[tuple[str, bytes]]) -> Iterator[tuple[Put, ...]]:
-    """Split into transactions. Keys ascend within each, so the store keeps the given order."""
+    """Split the writes into transactions.
+
+    Keys ascend within each transaction, so that the store keeps the given order of the writes.
+    """
     batch: list[Put] = []
     for key, value in items:
         size = sum(len(put.value) for put in batch) + len(value)

@@ -1,7 +1,8 @@
-"""Decides which accounts, pauses, drains and sync state of a backup a restore brings back. Pure.
+"""Decides which accounts, pauses, drains and sync state are restored from a backup.
 
-A backup knows nothing of what was revoked or ended after it was saved. So whatever grants access or
-withholds an action is named to the operator, and whatever has expired since is left out.
+A backup does not show what was revoked or ended after it was saved. Therefore the operator is shown
+every restored item that grants access or blocks an action. Items that have expired since the backup
+are left out. This module has no side effects.
 """
 
 import hashlib
@@ -24,7 +25,8 @@ ACCOUNTS = {"users": "user", "tokens": "token"}
 class Revival:
     """The records to restore.
 
-    `values` are written in this order. The lists hold names such as `token/ci`.
+    `values` are written to the store in the given order. The lists name the items for the operator,
+    for example `token/ci`.
     """
 
     values: dict[str, bytes] = field(default_factory=dict)
@@ -43,7 +45,10 @@ def revive(
     wall: float,
     without: Collection[str] = (),
 ) -> Revival:
-    """Return the records as a restore at time `wall` writes them. `without` names what to omit."""
+    """Return the records that a restore at time `wall` writes.
+
+    `without` names the items to omit.
+    """
     found = Revival()
     for key, value in saved.items():
         if key.startswith(keys.password("")):  # it counts only beside its account
@@ -73,7 +78,10 @@ def _name(path: tuple[str, ...]) -> str:
 
 
 def _audit_key(keys: Keys, path: tuple[str, ...], number: int) -> str:
-    """Return a key that sorts by age: entries of one transaction are listed by their keys."""
+    """Return a store key for an audit entry that sorts chronologically.
+
+    Entries that are written in one transaction are listed in the order of their keys.
+    """
     unique = hashlib.sha256("/".join(path).encode()).hexdigest()[:12]
     return keys.access("audit", f"{path[2]}/{number:08x}{unique}")
 
@@ -120,7 +128,10 @@ def _pause(pause: Pause, saved_wall: float, wall: float) -> Pause | None:
 
 
 def _drain(cordon: Cordon, wall: float) -> Cordon | None:
-    """Drop the drain of a shutdown. That of an update stays, since the update may be half done."""
+    """Return the drain record to restore, or None if it has expired or was made for a shutdown.
+
+    A drain for a rolling update is restored, because the update may be incomplete.
+    """
     if cordon.boot_id or 0 < cordon.until_wall <= wall:
         return None
     return cordon.model_copy(update={"last_boot": "", "procedure": ""})

@@ -1,9 +1,9 @@
 """Rotates the CA and the other keys without an outage: `cluster rotate-ca` and `rotate-key`.
 
-The stage is kept in the store (`key_plan`), so any server with the CA key can continue. Servers
-follow each stage by themselves (`upkeep`). A stage ends only when every server has reported it and,
-since etcd reads ca.crt only at its start, when every member has shown in a handshake what it
-trusts.
+The current stage of the rotation is kept in the store (see `key_plan`), so any server with the CA
+key can continue it. Each server carries out each stage automatically (see `upkeep`). A stage is
+complete only when every server has reported it. In addition, a TLS handshake with every etcd member
+must show which CAs it trusts, because etcd reads ca.crt only when it starts.
 """
 
 import asyncio
@@ -57,7 +57,10 @@ class Waiting:
 
 @dataclass(frozen=True, slots=True)
 class View:
-    """The cluster at one moment. `servers` are all that joined, vote or have a spec."""
+    """A snapshot of the cluster for a key rotation.
+
+    `servers` lists every server that has joined, is a voting member, or has a spec.
+    """
 
     known: tuple[KeyPlan, int]
     records: StoredRecords
@@ -70,7 +73,7 @@ class View:
         return self.known[0]
 
     def lacking(self, has: Callable[[ServerKeys], bool]) -> tuple[str, ...]:
-        """Return the servers that have not reported this."""
+        """Return the servers whose key report is missing or fails the predicate `has`."""
         reports = self.records.server_keys
         return tuple(name for name in self.servers if name not in reports or not has(reports[name]))
 
@@ -110,7 +113,10 @@ class Rotation:
         return View(known, records, tuple(sorted(specified)), tuple(sorted(servers)), members)
 
     async def exchange_heartbeat_key(self, view: View) -> list[str]:
-        """Take the next step of the exchange, and return the keys. Raises `BootstrapError`."""
+        """Perform the next step of the heartbeat key rotation, and return the keys now valid.
+
+        Raises `BootstrapError`.
+        """
         certificates.stored_authority(self._layout)  # only then can the others fetch from here
         async with upkeep.locked(self._layout):
             keys = cluster_key.next_keys(cluster_key.read_keys(self._layout), view.heartbeat_keys())
@@ -121,9 +127,12 @@ class Rotation:
         return keys
 
     async def replace_lost_key(self, view: View) -> None:
-        """Make a heartbeat key where no copy of cluster.key is left. Raises `Failure`.
+        """Generate a new heartbeat key after all copies of cluster.key were lost.
 
-        Servers do not hear each other until both have it, so nobody must be fenced meanwhile.
+        Raises `Failure`.
+
+        Two servers cannot exchange heartbeats until both have the new key, so no server may be
+        fenced during that time.
         """
         layout = self._layout
         certificates.stored_authority(layout)
@@ -160,7 +169,11 @@ class Rotation:
         return None
 
     async def advance(self, view: View) -> Waiting | None:
-        """Take the next step, or return what it waits for. Raises `BootstrapError`."""
+        """Perform the next step of the CA rotation.
+
+        Return a `Waiting` that explains the delay if the step is not possible yet. Raises
+        `BootstrapError`.
+        """
         await upkeep.follow(self._layout, self._config, self._store, asked=False)
         if view.plan.stage is Stage.HEARTBEATS:
             return await self._replace_heartbeat_key(view)
@@ -260,9 +273,9 @@ async def opened(layout: Layout) -> AsyncIterator[Rotation]:
 
 
 async def rotate_ca(layout: Layout, said: str | None, wait_s: float) -> None:
-    """Start a CA rotation or resume one, and return when it is done.
+    """Start or resume a CA rotation, and return when it has finished.
 
-    To start one, `said` must be the cluster's name.
+    To start a rotation, `said` must be the cluster's name, typed by the operator as confirmation.
 
     Raises `Failure` with the next command when the operator has to act.
     """
@@ -295,6 +308,6 @@ async def rotate_ca(layout: Layout, said: str | None, wait_s: float) -> None:
 
 
 async def accepts(layout: Layout, url: str, certificate: Path) -> bool | None:
-    """Return whether a member accepts a certificate for the agent's key; None if unknown."""
+    """Return whether an etcd member accepts this agent certificate, or None if that is unknown."""
     parts, files = urlsplit(url), (layout.certificate("ca"), certificate, layout.key("agent"))
     return await handshake.accepts(parts.hostname or "", parts.port or 0, *files)

@@ -1,7 +1,8 @@
-"""Opens a copy of this member's data as a store of its own, which needs no quorum. For `recovery`.
+"""Runs a copy of this member's data as a single-member store, so that `recovery` can read it.
 
-The member's own data are only read. The copy still has the identity of the old store, so it must
-never talk to a member: it has no certificate for peers, and listens for them on a Unix socket.
+The member's original data is not modified. The copy still has the identity of the old store, so it
+must never communicate with a real member. It therefore has no peer certificate, and listens for
+peers only on a Unix socket.
 """
 
 import asyncio
@@ -26,7 +27,9 @@ NEXT = "run this on another survivor, or use `clusterctl backup restore`"
 
 @asynccontextmanager
 async def opened_copy(layout: Layout, cluster: str, wait_s: float) -> AsyncIterator[Store]:
-    """Yield the copy, and remove it afterwards. The member must be stopped.
+    """Yield a running copy of this member's store, and delete the copy afterwards.
+
+    The member itself must be stopped.
 
     Raises `BootstrapError`.
     """

@@ -1,7 +1,8 @@
-"""Moves etcd leadership away from servers that own groups, where agents may not do so.
+"""Moves etcd leadership away from servers that own groups, if the agents lack that permission.
 
-This is a part of the enrolment service. With an older etcd the agents do it themselves within
-seconds, and nothing is left to do here. See `reconciler.decide.servers.store_leader`.
+This runs in the enrolment service, because newer etcd releases let only the administrator move the
+leadership. With older releases, the agents move it themselves within seconds. See
+`reconciler.decide.servers.store_leader`.
 """
 
 import asyncio
@@ -35,9 +36,10 @@ class StoreLead:
                 log.warning("the store's leadership was not transferred: %s", error)
 
     async def look(self) -> str | None:
-        """Transfer leadership to a better member if ownership is unchanged since the last check.
+        """Transfer etcd leadership to a more suitable member, if there is one.
 
-        Return the new leader.
+        Nothing is transferred if a group's ownership has changed since the last check. Return the
+        new leader, or None if there was no transfer.
         """
         members = await self._store.members()
         leader = next((member.server for member in members if member.is_leader), None)
@@ -65,11 +67,11 @@ class StoreLead:
 def better_leader_by_records(
     records: StoredRecords, leader: str, voters: Collection[str]
 ) -> str | None:
-    """Return the server whose member should lead instead, by the same rule as the agents.
+    """Return the server that should become the etcd leader, chosen by the rule that agents use.
 
-    The administrator hears no heartbeats, but is the only one that may move the lead in newer
-    versions of etcd. The caller has checked that all voters answer and that no ownership has just
-    changed.
+    The decision uses only stored records, because the enrolment service receives no heartbeats. The
+    caller must have checked that all voting members respond, and that no group has just changed its
+    owner.
     """
     owners = {record.owner for record in records.groups.values() if record.owner is not None}
     if leader not in owners or records.fence_slot is not None or "cluster" in records.pauses:

@@ -1,7 +1,8 @@
-"""Implements `store restored`: starts a new generation of epochs, with no server trusted yet.
+"""Implements `store restored`, which lets the cluster use a store restored from a backup.
 
-Afterwards no group runs until each server is proven to run nothing from before the restore; see
-`reconciler.decide.servers.store_life`. Used by commands/store.py.
+The command starts a new generation of ownership epochs. Afterwards no group starts until each
+server is proven to run nothing from before the restore; see `reconciler.decide.servers.store_life`.
+Used by commands/store.py.
 """
 
 import asyncio
@@ -26,9 +27,10 @@ STALE_PREFIXES = ("operations/", "preparations/", "challenges/", "answers/")
 
 @dataclass(frozen=True, slots=True)
 class Servers:
-    """The servers that may run something.
+    """The servers that may still be running groups from before a restore.
 
-    `specified` are in the specs; `others` joined once or own a group, but are not in the specs.
+    `specified` lists the servers in the specs. `others` lists servers that are not in the specs,
+    but have joined or own a group.
     """
 
     specified: tuple[str, ...]
@@ -41,7 +43,7 @@ class Servers:
 
 
 async def find_servers(connection: Connection, records: StoredRecords) -> Servers:
-    """Return all servers that may run something, and the generation that each one last knew."""
+    """Return all servers that may be running groups, and the store generation that each reports."""
     objects = (await connection.repository.read()).objects
     specified = sorted(name.split("/", 1)[1] for name in objects if name.startswith("Server/"))
     prefix = connection.keys.token("server-")
@@ -59,7 +61,7 @@ async def find_servers(connection: Connection, records: StoredRecords) -> Server
 async def wait_for_servers(
     connection: Connection, without: Collection[str], timeout_s: float
 ) -> tuple[StoredRecords, Servers]:
-    """Wait until every server except `without` has reported what it knew, or until the timeout."""
+    """Wait until all servers except `without` report their last store generation, or time out."""
     deadline = asyncio.get_running_loop().time() + timeout_s
     while True:
         records = await read_run(connection)
@@ -71,7 +73,7 @@ async def wait_for_servers(
 
 
 def require_doubt(connection: Connection, life: StoreLife | None) -> None:
-    """Raise `Failure` (5) if the records already belong to this store."""
+    """Raise `Failure` (exit 5) unless the store was restored since the last `store restored`."""
     if life is None or life.store_id != connection.store.store_id:
         return
     raise Failure(
@@ -148,7 +150,10 @@ async def confirm_restore(connection: Connection, life: StoreLife) -> None:
 
 
 async def until_proven(connection: Connection, timeout_s: float) -> tuple[str, ...]:
-    """Wait until every server is proven stopped, and return those that are not at the timeout."""
+    """Wait until every server is proven to run nothing from before the restore.
+
+    Return the servers that still lack this proof at the timeout.
+    """
     left: tuple[str, ...] = ()
     batches = connection.store.watch(connection.keys.store_life)
     try:

@@ -1,7 +1,8 @@
 """Manages join tokens. A token is shown once, used once, and expires; the store has only its hash.
 
-A token names the cluster, the enrolment service, the CA's fingerprint (so that the joiner knows
-whom it talks to) and a secret of 192 bits (so that a plain hash in the store is enough).
+A token contains the cluster's name, the address of the enrolment service, the CA's fingerprint and
+a secret. The fingerprint lets the joining server verify the service. The secret has 192 random
+bits, so a plain hash of it is safe to store.
 """
 
 import base64
@@ -23,7 +24,7 @@ NEXT = "create a new one on a server of the cluster: clusterctl cluster token"
 
 
 class JoinToken(BaseModel):
-    """The text that the operator carries to the new server. The cluster never stores it."""
+    """A join token, which the operator copies to the new server. The cluster stores only a hash."""
 
     model_config = ConfigDict(frozen=True, extra="forbid", strict=False)
 
@@ -38,7 +39,7 @@ class JoinToken(BaseModel):
 
 
 class StoredToken(Record):
-    """tokens/<id>: what a token permits, and who used it."""
+    """The record at tokens/<id>, which says what a join token permits and which server used it."""
 
     secret_sha256: str
     expires_wall: float

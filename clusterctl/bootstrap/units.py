@@ -1,6 +1,7 @@
 """Starts and stops the installed systemd units for `cluster init` and `join`.
 
-Most servers of a lab run no systemd and have a supervisor of their own; there this does nothing.
+Without systemd, these functions do nothing. That applies to most lab servers, which have their own
+supervisor.
 """
 
 import subprocess

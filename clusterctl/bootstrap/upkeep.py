@@ -1,8 +1,9 @@
 """Keeps this server's endpoints, keys and certificates up to date. It restarts nothing.
 
-The enrolment service does this every few seconds, and `cluster refresh` does it at once. What is
-wanted comes from the store (`key_plan`); secrets come from another server's enrolment service. Each
-step looks at the files first, so it can be interrupted and repeated.
+The enrolment service runs this update every few seconds, and `cluster refresh` runs it immediately.
+The store says which keys are wanted (see `key_plan`). The secret keys are fetched from another
+server's enrolment service. Each step checks the existing files first, so it can be interrupted and
+repeated.
 """
 
 import asyncio
@@ -53,7 +54,7 @@ class Outcome:
     problems: list[str] = field(default_factory=list)
 
     async def attempt(self, what: str, step: Awaitable[bool]) -> bool:
-        """Run a step. Its failure must not hold up the others."""
+        """Run one maintenance step, and record a failure so that the other steps still run."""
         try:
             return await step
         except BootstrapError as error:
@@ -81,9 +82,10 @@ async def locked(layout: Layout) -> AsyncIterator[None]:
 
 
 async def follow(layout: Layout, config: AgentConfig, store: Store, *, asked: bool) -> Outcome:
-    """Bring the keys in line with the plan, and report them. Raises `StoreError`.
+    """Update this server's keys and certificates to match the key plan, and publish their state.
 
-    `asked` is true for a command. The agent's access to the store is enough.
+    `asked` is true if an operator's command triggered the update. `store` needs only the agent's
+    permissions. Raises `StoreError`.
     """
     keys, outcome = Keys(config.cluster), Outcome()
     async with locked(layout):
@@ -224,10 +226,13 @@ def _others(layout: Layout, config: AgentConfig) -> list[str]:
 
 
 async def register(layout: Layout, config: AgentConfig) -> None:
-    """Record the key of a server that never joined: the first one, or one restored from a backup.
+    """Record this server's key if it did not join with a token.
 
-    Only this server's own member is asked. The member of a server that has left or was replaced
-    does not answer, so that server cannot take its name back. Raises `StoreError`.
+    This applies to the cluster's first server, and to a server that was restored from a backup.
+
+    The record is written only through this server's own etcd member. That member no longer responds
+    once the server has left or was replaced, so such a server cannot reclaim its name. Raises
+    `StoreError`.
     """
     own = _own(layout, config)
     if not own or not wants_ca_key(layout):
@@ -257,7 +262,7 @@ async def once(layout: Layout) -> Outcome:
 
 
 def file_state(layout: Layout) -> list[int]:
-    """Return a value that changes when a file used to open the connections is replaced."""
+    """Return a value that changes whenever a file needed to connect to the store is replaced."""
     paths = [layout.certificate(name) for name in renewal.NAMES]
     paths += [layout.key(name) for name in certificates.CA_KEYS]
     return [_stamp(path) for path in (*paths, layout.agent_config)]
@@ -324,9 +329,10 @@ class Upkeep:
         return problems
 
     async def check_keys(self, config: AgentConfig, store: Store) -> list[str]:
-        """Call `follow` if anything has changed, and return its problems.
+        """Update this server's keys if the key plan or a file has changed. Return any problems.
 
-        Verifying the certificates in every round would be most of this service's idle cost.
+        The update is skipped otherwise, because verifying the certificates in every round would
+        cause most of the service's idle CPU use.
         """
         layout, keys = self._layout, Keys(config.cluster)
         basis = (

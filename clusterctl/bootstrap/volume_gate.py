@@ -1,8 +1,8 @@
-"""Generates the udev rules and the LVM filter that keep a server off the cluster's disks at boot.
+"""Generates udev rules and an LVM filter that stop the OS from using the cluster's disks at boot.
 
-The system then neither scans, assembles, activates nor mounts a disk of the cluster on its own. The
-names in /dev/disk remain, and an explicit `mount` works: the agent uses both. This module is pure;
-the `volume` command writes the files.
+With these files, the system does not automatically scan, assemble, activate or mount a cluster
+disk. The links in /dev/disk and an explicit `mount` still work, because the agent needs both. This
+module only generates the text; the `volume` command writes the files.
 """
 
 import re
@@ -11,8 +11,11 @@ from collections.abc import Iterable, Iterator
 from specs.resource import Use
 
 UDEV_RULES = "etc/udev/rules.d/63-clusterctl-gate.rules"
-"""Sorted after 60, where the content of a disk is detected, and before 64, where the system acts on
-it."""
+"""The file of the udev rules.
+
+Its number sorts after 60, where udev detects a disk's content, and before 64, where the system acts
+on that content.
+"""
 
 LVM_CONFIG = "etc/lvm/lvmlocal.conf"
 BEGIN, END = "# begin: clusterctl volume gate", "# end: clusterctl volume gate"
@@ -22,7 +25,7 @@ _SAFE = re.compile(r"^/dev/[A-Za-z0-9@%+:=._/-]+$")
 
 
 class NotGated(ValueError):
-    """The files cannot express what is needed; the message says why."""
+    """Raised if the udev rule or the LVM filter cannot be generated. The message says why."""
 
 
 def devices_of(resources: Iterable[object]) -> list[str]:
@@ -60,7 +63,8 @@ def udev_rules(devices: Iterable[str]) -> str:
 def _matches(device: str) -> Iterator[str]:
     """Yield the rules for a device.
 
-    A name directly in /dev may be a kernel name or a link, so it gets a rule for each.
+    A name directly in /dev may be a kernel name or a symlink, so one rule is generated for each
+    case.
     """
     if not _SAFE.match(device):
         raise NotGated(f"{device!r} cannot be used in a udev rule")
@@ -70,7 +74,9 @@ def _matches(device: str) -> Iterator[str]:
 
 
 def lvm_config(devices: Iterable[str], found: str) -> str:
-    """Return the current file `found` with our block in it, or without it if there is no device.
+    """Return the LVM configuration `found`, updated with a filter that excludes the devices.
+
+    If there are no devices, the filter is removed.
 
     Raises `NotGated` if the file has a filter of its own, because LVM allows only one.
     """

@@ -1,4 +1,4 @@
-"""Holds what the commands `user`, `token` and `console` share."""
+"""Defines the options and helpers that the commands `user`, `token` and `console` share."""
 
 import asyncio
 import json
@@ -41,7 +41,7 @@ def role_option(default: Role | None) -> Callable[[Any], Any]:
 
 
 def with_accounts(cli: CliContext, work: Callable[[Accounts], Awaitable[_T]]) -> _T:
-    """Run the work on the accounts, on behalf of the user who runs the command."""
+    """Call `work` with the cluster's accounts, on behalf of the user who runs the command."""
 
     async def connect_and_work() -> _T:
         me = Caller(who(), Role.ADMIN, (), Method.COMMAND)

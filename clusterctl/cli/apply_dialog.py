@@ -1,8 +1,8 @@
 """Guides a user through a change: shows the plan, asks, applies, and reports the progress.
 
-`apply`, `edit`, `set` and `rollback` differ only in how they make their plan. Without a terminal
-nothing is asked and nothing is waited for, because scripts rely on that; a change that admission
-holds then needs --yes.
+`apply`, `edit`, `set` and `rollback` differ only in how they make their plan. Without a terminal,
+these commands neither prompt nor wait, because scripts rely on that. A change that needs
+confirmation then requires --yes.
 """
 
 import asyncio
@@ -43,7 +43,7 @@ Planner = Callable[[Connection], Awaitable[Plan]]
 
 @dataclass(frozen=True)
 class ApplyOptions:
-    """The options that all commands with a plan share; see `apply_options`."""
+    """The options shared by all commands that plan and apply a change; see `apply_options`."""
 
     dry_run: bool
     yes: bool
@@ -94,7 +94,10 @@ def on_terminal() -> bool:
 
 
 async def read_for_editing(cli: CliContext, name: str) -> tuple[Ref, StoredObject]:
-    """Return an object that may be edited, and name its source, which may undo the edit."""
+    """Read the named object for editing, and return its reference and its stored form.
+
+    Print a notice if the object belongs to another source, because that source may undo the edit.
+    """
     async with connected(cli) as connection:
         cluster = await read_cluster_state(connection)
     ref = find_ref(name, cluster.stored.objects)
@@ -106,7 +109,9 @@ async def read_for_editing(cli: CliContext, name: str) -> tuple[Ref, StoredObjec
 
 
 class ApplyDialog:
-    """One change, from its plan to its outcome. `reviewed` means that the plan was seen before.
+    """Guides the user through one change, from showing its plan to reporting its outcome.
+
+    `reviewed` is true if the user has already seen the plan.
 
     `revision` is None until the change is stored.
     """
@@ -229,9 +234,9 @@ class ApplyDialog:
             raise Failure(text, ExitCode.INTERRUPTED, "clusterctl status") from None
 
     def _judge(self, plan: Plan, revision: int, outcomes: Sequence[Outcome]) -> None:
-        """Raise `Failure` if the rollout failed.
+        """Raise `Failure` if the stops and starts that follow the change have failed.
 
-        Only with --wait does that affect the exit code.
+        Such a failure affects the exit code only if --wait was given.
         """
         for result, words, code in (
             (Result.FAILED, "does not run as specified", ExitCode.FAILED),

@@ -1,6 +1,6 @@
 """Completes the names of the cluster's objects in a shell.
 
-A cluster that does not respond promptly gives no names and no error.
+If the cluster does not respond promptly, no names are offered and no error is shown.
 """
 
 import asyncio
@@ -40,7 +40,7 @@ def matching(words: Iterable[str], typed: str) -> list[str]:
 
 
 async def read_refs(cli: CliContext) -> list[Ref]:
-    """Return the objects of the cluster; none unless it answers at once."""
+    """Return references to the cluster's objects, or none if the store responds too slowly."""
     from reconciler.repository import RepositoryError
 
     hasty = replace(cli, choice=replace(cli.choice, timeout_s=REPLY_TIMEOUT_S))

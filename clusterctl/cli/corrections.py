@@ -1,6 +1,7 @@
 """Suggests a corrected command line when the name of an option was left out.
 
-It is only shown, never run: `rollback 3` could also mean three revisions back.
+The suggestion is only shown and never run, because it is a guess. For example, `rollback 3` could
+mean revision 3, or three revisions back.
 """
 
 import shlex
@@ -20,7 +21,7 @@ _OPTION_OF_EXTRA_WORD = {
 
 
 def corrected(error: click.UsageError, argv: Sequence[str]) -> str:
-    """Return the line to type instead, or "" if none is known."""
+    """Return a corrected command line to suggest, or "" if no correction is known."""
     ctx = error.ctx
     if ctx is None or ctx.parent is not ctx.find_root():
         return ""

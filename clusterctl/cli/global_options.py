@@ -1,5 +1,7 @@
-"""Defines the options that every command takes, before or after its name. They fill the
-`CliContext`."""
+"""Defines the global options, which every command accepts before or after its name.
+
+Their values are stored in the `CliContext`.
+"""
 
 import sys
 from collections.abc import Callable, Iterator
@@ -59,8 +61,11 @@ def _switch(field: str) -> Callable[[click.Context, click.Parameter, Any], None]
 
 
 def global_options(*, top: bool) -> list[click.Parameter]:
-    """Return the options for the program itself (`top`, with environment variables), or for a
-    command (hidden, to keep its help short)."""
+    """Return the global options.
+
+    With `top`, they are for the program itself and also read environment variables. Otherwise they
+    are for a command, and are hidden to keep the command's help short.
+    """
 
     def option(names: list[str], env: str, field: str, text: str, **extra: Any) -> click.Option:
         return click.Option(
@@ -149,7 +154,7 @@ class ClusterCommand(click.Command):
             return super().parse_args(ctx, with_joined_kind(args, self.params))
 
     def get_short_help_str(self, limit: int = 45) -> str:  # noqa: ARG002
-        """Return the whole first sentence. A list of commands wraps it instead of cutting it."""
+        """Return the whole first sentence of the help, which command lists wrap and do not cut."""
         return super().get_short_help_str(sys.maxsize)
 
     def invoke(self, ctx: click.Context) -> Any:
@@ -160,11 +165,12 @@ class ClusterCommand(click.Command):
 
 
 def timeout_option(name: str, default_s: float, text: str, *aliases: str) -> Callable[[Any], Any]:
-    """Return `--timeout` for a command where earlier releases read it as the global option.
+    """Return the `--timeout` option for a command that waits for a result.
 
-    Scripts pass a few seconds there to limit requests to the store. That must not cut a stop or a
-    join short, so the value keeps its old meaning and can only extend the wait. `--wait-timeout`
-    and its `aliases` set the wait exactly.
+    Earlier releases treated `--timeout` on these commands as the global option, and scripts pass a
+    few seconds to limit each request to the store. Such a value must not interrupt a stop or a
+    join. Therefore `--timeout` keeps its old meaning, and can only lengthen the wait.
+    `--wait-timeout` and its `aliases` set the exact waiting time.
     """
 
     def remember(ctx: click.Context, param: click.Parameter, seconds: float | None) -> None:

@@ -1,4 +1,4 @@
-"""Defines the spellings that all commands share: names of objects, and common options.
+"""Defines the syntax that all commands share: object names and common options.
 
 An object is written `web`, `group/web` or `group web`. Spellings of earlier releases remain as
 aliases, which neither the help nor the completion shows.
@@ -45,7 +45,7 @@ def aliased_option(*names: str, aliases: Sequence[str], **more: Any) -> Callable
 
 
 def reason_option(name: str, text: str, **more: Any) -> Callable[[Any], Any]:
-    """Return `--reason`, which the command receives as `name`."""
+    """Return the `--reason` option. Its value is passed to the command as the parameter `name`."""
     old = ("--why", "--message")
     return aliased_option(
         "--reason", name, aliases=old, default="", metavar="TEXT", help=text, **more
@@ -53,16 +53,19 @@ def reason_option(name: str, text: str, **more: Any) -> Callable[[Any], Any]:
 
 
 def watch_option(name: str, text: str) -> Callable[[Any], Any]:
-    """Return `-w` and `--watch`, which the command receives as `name`."""
+    """Return the `-w`/`--watch` option.
+
+    Its value is passed to the command as the parameter `name`.
+    """
     old = ("-f", "--follow")
     return aliased_option("-w", "--watch", name, aliases=old, is_flag=True, help=text)
 
 
 class ObjectName(StringParamType):
-    """The name of an object.
+    """A parameter type for the name of a cluster object.
 
-    With a `kind`, the command receives the bare name. Without one, it receives `KIND/NAME` or the
-    bare name, whichever was typed; `cli.lookup` finds the kind of a bare name.
+    If `kind` is set, the command receives the name without its kind. Otherwise the command receives
+    `KIND/NAME` or `NAME`, whichever the user typed. `cli.lookup` finds the kind for a plain `NAME`.
     """
 
     def __init__(self, kind: str | None = None) -> None:
@@ -112,10 +115,10 @@ def operands(args: Sequence[str], params: Sequence[click.Parameter]) -> Iterator
 
 
 def with_joined_kind(args: list[str], params: Sequence[click.Parameter]) -> list[str]:
-    """Rewrite `group web` as `group/web`.
+    """Rewrite the two arguments `group web` as the single argument `group/web`.
 
-    An object may itself be called `group` or `res`, so the words stay apart if the command needs
-    the second one as another argument.
+    An object may itself be called `group` or `res`. Therefore the two words are not joined if the
+    command needs the second word as a separate argument.
     """
     arguments = [one for one in params if isinstance(one, click.Argument)]
     positions = list(operands(args, params))

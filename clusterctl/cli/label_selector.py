@@ -15,7 +15,10 @@ _AMONG = re.compile(rf"({_KEY})\s+(in|notin)\s*\(([^()]*)\)")
 
 @dataclass(frozen=True, slots=True)
 class Requirement:
-    """A label that must have one of `values` (None: any), or with `negated` must not."""
+    """A condition on one label of an object.
+
+    The label must have one of `values`; None accepts any value. `negated` inverts the condition.
+    """
 
     key: str
     values: tuple[str, ...] | None
@@ -27,7 +30,7 @@ class Requirement:
 
 
 def parse_selector(text: str) -> list[Requirement]:
-    """Read `a=b,c!=d,e,!f,g in (h,i)`. Raises `click.UsageError`."""
+    """Parse a label selector such as `a=b,c!=d,e,!f,g in (h,i)`. Raises `click.UsageError`."""
     return [_requirement(part.strip()) for part in _COMMA.split(text)]
 
 

@@ -1,7 +1,8 @@
-"""Starts and finds a console on 127.0.0.1 of this machine, which needs no Listener and no agent.
+"""Starts and finds a web console on 127.0.0.1 that works without a Listener or an agent.
 
-Its process hands out one-time links on an abstract Unix socket, which leaves no file behind.
-Anybody could take that name or connect to it, so each end checks the user of the other.
+The console process issues one-time login links over an abstract Unix socket, which leaves no file
+behind. Any local user could bind or connect to that socket. Therefore the client and the server
+each check the user id of their peer.
 """
 
 import json
@@ -23,14 +24,20 @@ ANSWER_S = 60.0
 
 
 def address_of(settings: Settings) -> str:
-    """Return the socket's name, which differs for each certificate. Raises `OSError`."""
+    """Return the name of the console's Unix socket, which depends on the client certificate.
+
+    Raises `OSError`.
+    """
     certificate = Path(settings.tls.cert).read_text(errors="replace") if settings.tls else ""
     which = digest(settings.cluster, *settings.endpoints, certificate)[:32]
     return f"\0clusterctl-console-{os.getuid()}-{which}"
 
 
 def ask(settings: Settings, question: dict[str, Any], *, start: bool) -> dict[str, Any] | None:
-    """Return the console process's response; None if it is not running and `start` is false."""
+    """Send a request to the local console process, and return its response.
+
+    With `start`, the process is started if necessary. Return None if it is not running.
+    """
     if start:
         _start_unless_running(settings)
     with socket.socket(socket.AF_UNIX) as link:

@@ -1,4 +1,4 @@
-"""Finds the object that a bare name on the command line refers to."""
+"""Finds the object that a command-line argument refers to when the argument omits the kind."""
 
 import asyncio
 from collections.abc import Sequence
@@ -18,15 +18,15 @@ def stored_names(cli: CliContext) -> list[str]:
 
 
 def any_object(cli: CliContext, text: str) -> Ref:
-    """Return the object. A bare name must belong to exactly one object."""
+    """Return the object with this name. A name without a kind must match exactly one object."""
     return find_ref(text, () if "/" in text else stored_names(cli))
 
 
 def object_of(cli: CliContext, text: str, kinds: Sequence[str]) -> Ref:
-    """Return the object. The caller checks its kind, and whether it exists.
+    """Return a reference to the named object. The caller must check its kind and its existence.
 
-    A bare name gets the first of `kinds` that has an object of that name. An unknown name
-    gets the very first.
+    For a name without a kind, `kinds` are searched in order for an object of that name. If there is
+    no such object, the first entry of `kinds` is assumed.
     """
     if "/" in text:
         return parse_ref(text)

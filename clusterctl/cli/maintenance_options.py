@@ -1,4 +1,4 @@
-"""Defines the arguments and options that several commands of maintenance take."""
+"""Defines the arguments and options that several maintenance commands share."""
 
 import re
 import sys
@@ -66,8 +66,11 @@ def within_limits(seconds: float) -> float:
 
 
 def seconds_until(text: str, wall: float) -> float:
-    """Return the time until `2h`, the next `18:00`, or `2026-03-01 06:00`, in this machine's time
-    zone unless the text names an offset."""
+    """Return the number of seconds until the time that the text describes.
+
+    The text is a duration (`2h`), a time of day (`18:00`, its next occurrence), or a timestamp
+    (`2026-03-01 06:00`). Times are in the local time zone unless they include an offset.
+    """
     now = datetime.fromtimestamp(wall)  # noqa: DTZ006 - naive, so that summer time is applied
     try:
         if re.fullmatch(r"\d?\d:\d\d", text):
@@ -81,7 +84,7 @@ def seconds_until(text: str, wall: float) -> float:
 
 
 def require_name(name: str, said: str | None) -> None:
-    """Raise `Failure` (5) unless the name was typed a second time."""
+    """Raise `Failure` (exit 5) unless the user has confirmed by typing the name again."""
     if said is None and sys.stdin.isatty():
         said = click.prompt(f"Type {name} to continue", err=True)
     if said != name:

@@ -12,13 +12,16 @@ from clusterctl.views.mirrors import KINDS, view_of
 from specs.loading.load import TypeCatalogue
 
 Judge = Callable[[MirrorView], bool]
-"""Returns whether the awaited state has been reached. Raises `Failure` if it can no longer be."""
+"""A callback that returns whether the mirror has reached the awaited state.
+
+It raises `Failure` if the mirror can no longer reach that state.
+"""
 
 
 async def follow_mirror(
     connection: Connection, types: TypeCatalogue, name: str, judge: Judge, line: ProgressLine
 ) -> MirrorView:
-    """Show the progress until `judge` returns True, however long a copy takes."""
+    """Show the mirror's progress until the callback `judge` returns True. There is no timeout."""
     states: AsyncGenerator[ClusterState, None] = follow(connection, KINDS, types)
     try:
         async for cluster in states:
@@ -35,7 +38,10 @@ async def follow_mirror(
 
 
 def in_sync(view: MirrorView) -> bool:
-    """Return whether both sides have all data. Raises `Failure` (6) if a person must act first."""
+    """Return whether both copies have all data.
+
+    Raises `Failure` (exit 6) if an operator must act.
+    """
     if view.state is MirrorState.SPLIT_BRAIN:
         raise Failure(f"failed: {'; '.join(view.reasons)}", ExitCode.FAILED, view.next_command)
     if view.state in (MirrorState.STOPPED, MirrorState.NEW):

@@ -30,10 +30,10 @@ from reconciler.decide.records import (
 
 @dataclass(frozen=True)
 class OperationOptions:
-    """The options that all commands with an operation share; see `operation_options`."""
+    """The options shared by all commands that request an operation; see `operation_options`."""
 
     wait: bool
-    """Wait for the result, `timeout_s` at most; otherwise print the operation's id only."""
+    """If true, wait up to `timeout_s` for the result. If false, only print the operation's id."""
     timeout_s: float
     why: str
     output: str
@@ -42,7 +42,7 @@ class OperationOptions:
 async def carry_out(
     connection: Connection, cli: CliContext, operation_id: str, options: OperationOptions
 ) -> ExitCode:
-    """Wait for the result if `options` say so, print it, and return the exit code."""
+    """Wait for the operation if `options.wait`, print the result, and return the exit code."""
     output = options.output
     if not options.wait:
         print_operation(
@@ -80,7 +80,10 @@ def print_operation(operation: Operation, output: str, cli: CliContext, only_id:
 def act(
     cli: CliContext, verb: str, ref: Ref | None, options: OperationOptions, **fields: Any
 ) -> ExitCode:
-    """Perform a verb of `VERBS` on one object (None: the cluster). `fields` are of `Action`."""
+    """Perform one of the actions in `VERBS` on an object, or on the cluster if the object is None.
+
+    `fields` are passed to `Action`.
+    """
     action = action_of(verb, ref, why=options.why, **fields)
 
     async def work() -> ExitCode:
@@ -103,7 +106,7 @@ def act(
 def operate(
     cli: CliContext, kind: OperationKind, ref: Ref | None, options: OperationOptions, **more: Any
 ) -> ExitCode:
-    """Request an operation that only the command line offers. `more` are fields of `Operation`."""
+    """Request an operation that only the command line offers. `more` is passed to `Operation`."""
 
     async def work() -> ExitCode:
         async with connected(cli) as connection:
@@ -117,7 +120,7 @@ def operate(
 
 
 def _say_if_blocked(view: GroupView) -> None:
-    """Warn that an operation for a blocked group waits, since it may wait for an operator."""
+    """Warn if the group is blocked, because the operation may then wait for an operator."""
     if view.phase is Phase.BLOCKED:
         why = view.reasons[0] if view.reasons else "no reason is known yet"
         text = f"group/{view.name} is blocked ({why}); the operation waits until it is unblocked"

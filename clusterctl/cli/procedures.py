@@ -1,4 +1,7 @@
-"""Runs the cluster's one procedure from the command line, and prints its steps."""
+"""Runs a procedure (a rolling update, a reboot or a shutdown), and prints its steps.
+
+A cluster runs only one procedure at a time.
+"""
 
 import asyncio
 from collections.abc import Callable, Iterator
@@ -37,7 +40,7 @@ from reconciler.decide.records.maintenance import (
 SILENT_S = 120.0
 """Grace period after a step's timeout.
 
-If it is still not halted by then, no coordinator is running.
+If the procedure has not been halted by the end of this period, no coordinator is running.
 """
 _CHECKS = (ProcedureStep.CHECK, ProcedureStep.QUORUM, ProcedureStep.VERIFY)
 
@@ -96,7 +99,10 @@ def _amend(
 
 
 async def _watch(cli: CliContext, connection: Connection, asked: Procedure, *, wait: bool) -> None:
-    """Print each step until the end. Raises `Failure` unless it ends as it was asked for."""
+    """Print each step of the procedure until it finishes.
+
+    Raises `Failure` if the procedure does not finish with the requested result.
+    """
     goes_on = f"the {asked.kind} continues without this command"
     if not wait:
         say(cli, goes_on, "running")
@@ -160,7 +166,7 @@ def _news(cluster: ClusterState, procedure: Procedure) -> Iterator[str]:
 
 
 def _servers_go_down(procedure: Procedure) -> bool:
-    """Return whether all servers have accepted the cluster shutdown; the store stops next."""
+    """Return whether all servers have accepted the cluster shutdown, so the store will stop."""
     is_last = procedure.step is ProcedureStep.POWER and procedure.state is ProcedureState.RUNNING
     return is_last and not procedure.server and set(procedure.begun) >= set(procedure.boots)
 

@@ -1,4 +1,4 @@
-"""Reads what `simulate` and `rehearse` are given: a cluster, live or as files, and its faults."""
+"""Parses the input of `simulate` and `rehearse`: the cluster to test and the faults to inject."""
 
 import asyncio
 import sys
@@ -39,8 +39,8 @@ def scenario_options(command: F) -> F:
 def read_subject(cli: CliContext, paths: Sequence[str]) -> Subject:
     """Return the cluster to simulate.
 
-    That is the files alone if they have a Cluster, otherwise the live cluster with the files
-    applied.
+    If the files contain a Cluster object, only the files are used. Otherwise the result is the live
+    cluster as it would be after applying the files.
     """
     types = cli.types()
     given = load(read_sources(paths, sys.stdin.buffer), types)

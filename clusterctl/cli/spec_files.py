@@ -17,7 +17,10 @@ if TYPE_CHECKING:
 
 
 class RevisionNumber(click.ParamType[int]):
-    """The number of a revision, written as `41` or `r41`. 0 is the time before the first one."""
+    """A parameter type for a revision number, written as `41` or `r41`.
+
+    0 stands for the state before the first revision.
+    """
 
     name = "revision"
 
@@ -71,7 +74,7 @@ def require_paths(paths: Sequence[str], verb: str) -> None:
 
 
 def read_specs(paths: Sequence[str], types: "TypeCatalogue", verb: str) -> "SpecSet":
-    """Return the objects in the files, and print what was left out or guessed."""
+    """Return the objects in the spec files, and print notes about skipped or guessed input."""
     from specs.loading.load import load, read_sources
 
     require_paths(paths, verb)

@@ -101,7 +101,9 @@ def _names(text: str) -> list[str]:
 
 
 def _require_promise(names: list[str], said: str | None) -> None:
-    """Require the operator to confirm what the surviving server cannot enforce.
+    """Make the operator confirm that the lost servers are off and will stay off.
+
+    The surviving server cannot enforce this itself.
 
     Raises `Failure` (5).
     """
@@ -134,7 +136,7 @@ def _alone(folder: Path) -> Iterator[None]:
 
 
 async def rebuild(layout: "Layout", lost: list[str], wait_s: float) -> "tuple[Plan, Export, int]":
-    """Export and restore, or finish the restore of an interrupted attempt."""
+    """Export this member's data and restore it as a new store, or finish an interrupted attempt."""
     from clusterctl.bootstrap import backup, departed, first_server, recovery, restoring
 
     path = recovery.export_path(layout)

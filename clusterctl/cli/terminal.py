@@ -1,8 +1,8 @@
 """Translates what a command prints, if CLUSTERCTL_LANG asks for another language.
 
-Commands print English. While one runs, standard output and standard error translate it line by
-line. The locale alone changes nothing, because scripts that read the English output run under it
-too, also at a terminal (`ssh -t`, expect).
+Commands print English text. While a command runs, its standard output and standard error are
+translated line by line. The locale alone does not enable translation, because scripts that parse
+the English output inherit the locale too, and may even run on a terminal (`ssh -t`, expect).
 """
 
 import os
@@ -50,7 +50,7 @@ def in_chosen_language() -> Iterator[None]:
 
 
 def output_of(ctx: click.Context, *, ascii_only: bool) -> AbstractContextManager[object]:
-    """Return the output context for a command. Machine-readable output is never translated."""
+    """Return a context manager that translates a command's human-readable output."""
     command = ctx.command_path.partition(" ")[2]
     for_programs = ctx.params.get("output") in _FORMATS_FOR_PROGRAMS or ctx.params.get("check")
     if for_programs or ascii_only or current_language() == ENGLISH:

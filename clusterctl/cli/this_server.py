@@ -1,4 +1,4 @@
-"""Lets commands act as the server they run on, using its agent's certificate."""
+"""Lets a command act on behalf of the local server, using the certificate of its agent."""
 
 from clusterctl.client.connection import CliContext
 from clusterctl.client.exit_codes import ExitCode
@@ -6,8 +6,10 @@ from clusterctl.client.failure import Failure
 
 
 def myself(cli: CliContext) -> tuple[str, str]:
-    """Return (name, boot id) of this server, and choose its agent's certificate, because not every
-    server has an administrator's."""
+    """Return the name and the boot id of this server, and switch to its agent's certificate.
+
+    The agent's certificate is used because not every server has an administrator certificate.
+    """
     from clusterctl.client.settings import Settings, Tls
     from reconciler.config import DEFAULT_CONFIG, load_config
 

@@ -1,4 +1,4 @@
-"""Translates `--help` and `explain` before they are wrapped, and wraps them by columns."""
+"""Translates the text of `--help` and `explain`, then wraps it by display width."""
 
 import re
 import sys
@@ -56,7 +56,7 @@ def translated_help() -> Iterator[None]:
 
 
 def translated_explanation(text: str, columns: int) -> str:
-    """Translate what `specs.schema.explain` returns without wrapping. Examples stay."""
+    """Translate the unwrapped output of `specs.schema.explain`. Examples are not translated."""
     prose, found, example = text.partition("\nExample:\n")
     lines = []
     for line in prose.split("\n"):
@@ -73,7 +73,11 @@ def translated_explanation(text: str, columns: int) -> str:
 
 
 def _summary(text: str) -> str:
-    """Translate a text. If it is the first sentence of a longer one, return that one whole."""
+    """Return the translation of a summary.
+
+    If the catalogue has the summary only as the start of a longer text, return the translation of
+    that longer text.
+    """
     known = translations(current_language())
     if text.endswith(".") and text not in known:
         longer = [one for one in known if one.startswith(text + " ") and "{0}" not in one]

@@ -16,7 +16,10 @@ from clusterctl.host.layout import CLIENT_PORT, PEER_PORT, BootstrapError, read_
 
 
 class Facts(BaseModel):
-    """Name, networks (name: CIDR; every member is in the first), etcd's timers (ms) and ports."""
+    """The cluster-wide settings: name, networks, and etcd's timers (in ms) and ports.
+
+    `networks` maps names to CIDRs. Every store member has an address in the first network.
+    """
 
     model_config = ConfigDict(frozen=True, extra="forbid")
 
@@ -33,7 +36,10 @@ class Facts(BaseModel):
         return self.client_port, self.peer_port
 
     def to_json(self) -> dict[str, Any]:
-        """Leave the default ports out, because older servers refuse unknown fields."""
+        """Return the settings as JSON.
+
+        Default ports are omitted, because older servers refuse unknown fields.
+        """
         is_usual = self.ports == (CLIENT_PORT, PEER_PORT)
         return self.model_dump(exclude={"client_port", "peer_port"} if is_usual else None)
 
@@ -42,7 +48,7 @@ class Facts(BaseModel):
 
 
 def read_facts(path: Path) -> Facts:
-    """Read the facts. Raises `BootstrapError` if there is no cluster yet."""
+    """Read the settings in cluster.json. Raises `BootstrapError` if there is no cluster yet."""
     try:
         return Facts.model_validate_json(read_file(path, "the cluster's facts"))
     except ValidationError as error:
@@ -50,7 +56,7 @@ def read_facts(path: Path) -> Facts:
 
 
 def by_network(networks: Mapping[str, str], addresses: Sequence[str]) -> dict[str, str]:
-    """Map each network to the address in it.
+    """Map the name of each network to the server's address in that network.
 
     Refuses addresses outside all networks, and a server without an address in the first network.
     """

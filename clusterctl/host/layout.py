@@ -16,7 +16,10 @@ PEER_PORT = 2380
 
 
 class BootstrapError(Exception):
-    """Something that the operator has to change. The text is one sentence with the next step."""
+    """An error that the operator must fix.
+
+    The message is one sentence that includes the next step.
+    """
 
 
 @dataclass(frozen=True, slots=True)

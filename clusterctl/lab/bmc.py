@@ -1,8 +1,8 @@
-"""A BMC for each lab server: the real `ipmi_sim`, with modes for the ways in which BMCs fail.
+"""Simulates a BMC for each lab server with `ipmi_sim`, including typical BMC failures.
 
-Everything lives in one folder, so that a later command finds the BMC that an earlier one started.
-`ipmi_sim` calls a small script for each power command; the script reads the mode and, unless that
-mode has another answer, becomes the lab's power program:
+All state is kept in one directory, so that a later command can find a BMC that an earlier command
+started. `ipmi_sim` calls a small script for each power command. The script reads the failure mode.
+Unless that mode overrides the response, the script executes the lab's power program:
 
     PROGRAM get power           prints "power:1" or "power:0", a line for each parameter asked
     PROGRAM set power 0         returns when it is done: nothing of the server runs any more
@@ -31,9 +31,10 @@ SLOW_OFF_S = 5
 class BmcMode(StrEnum):
     """How a BMC behaves.
 
-    `dead` answers nothing. `slow` takes 3 s for each command. `slow-off` answers at once, and cuts
-    the power 5 s after the command. `says-off` reports off and does nothing. `says-on` obeys and
-    always reports on. `wrong-password` expects another password than the spec has.
+    A `dead` BMC does not respond. A `slow` BMC takes 3 s for each command. `slow-off` responds
+    immediately, but cuts the power only 5 s later. `says-off` reports "off" without cutting the
+    power. `says-on` executes commands, but always reports "on". `wrong-password` rejects the
+    password in the spec.
     """
 
     OK = "ok"
@@ -46,7 +47,7 @@ class BmcMode(StrEnum):
 
 
 class BmcError(Exception):
-    """Says in one sentence why the simulator cannot be started."""
+    """Raised if the BMC simulator cannot be started. The message says why."""
 
 
 _CONFIGURATION = """\
@@ -141,7 +142,7 @@ class BmcSimulator:
                 raise BmcError("ipmi_sim takes no quotes or line breaks in names and passwords")
 
     def mode(self) -> BmcMode:
-        """Return the mode in force."""
+        """Return the BMC's current failure mode."""
         try:
             return BmcMode((self._directory / "mode").read_text(encoding="ascii").strip())
         except (FileNotFoundError, ValueError):
@@ -150,12 +151,12 @@ class BmcSimulator:
     def is_running(self) -> bool:
         """Return whether the simulator's process exists.
 
-        In the dead mode it exists but is stopped.
+        In the mode `dead`, the process exists but is suspended.
         """
         return self._pid() is not None
 
     async def start(self) -> None:
-        """Start in the mode that was set last; return when the port is bound. Raise `BmcError`."""
+        """Start the simulator in its last mode, and wait until it listens. Raises `BmcError`."""
         if self.is_running():
             return
         if shutil.which("ipmi_sim") is None:
@@ -175,7 +176,7 @@ class BmcSimulator:
             os.kill(pid, signal.SIGSTOP)
 
     async def stop(self) -> None:
-        """End the simulator's process, whoever started it. Return when the process is gone."""
+        """Terminate the simulator, even if another process started it, and wait until it exits."""
         pid = self._pid()
         if pid is not None:
             _signal(pid, signal.SIGTERM)
@@ -252,7 +253,7 @@ class BmcSimulator:
         return pid
 
     def _pid(self) -> int | None:
-        """Return the simulator's pid if that process is still the one that was started."""
+        """Return the simulator's pid, unless it has exited or its pid was reused."""
         try:
             pid, started = (self._directory / "pid").read_text(encoding="ascii").split()
         except (FileNotFoundError, ValueError):
@@ -278,7 +279,7 @@ def _hex_address(address: str) -> str:
 
 
 def _start_time(pid: int) -> int:
-    """Return field 22 of /proc/PID/stat, or -1 if the process is gone or a zombie."""
+    """Return a process's start time from /proc/PID/stat, or -1 if it is gone or a zombie."""
     try:
         stat = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8", errors="replace")
     except OSError:
@@ -303,6 +304,6 @@ def _signal(pid: int, number: int) -> None:
 
 
 def _write(path: Path, text: str, mode: int = 0o600) -> None:
-    """Replace a file as a whole, because the script may read it at any moment."""
+    """Replace a file atomically, because the BMC's power script may read it at any moment."""
     path.parent.mkdir(parents=True, exist_ok=True)
     replace_file(path, text, mode=mode)

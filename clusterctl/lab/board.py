@@ -1,4 +1,4 @@
-"""Acts as the main board of one lab server. Forked by switch.py; ends when the power goes.
+"""Simulates the main board of one lab server. switch.py forks this process; it exits at power-off.
 
 The board makes the server's namespaces, boots its init, and boots again when the server asks for a
 reset with reboot(2). Standard library only. The board runs in the lab's network namespace, where
@@ -26,10 +26,10 @@ NAMESPACES = (
 
 
 def boot(lab: plan.Plan, node: plan.Node) -> int:
-    """Boot once, and return the pid of the stage process. Its exit status is an `Ending`.
+    """Boot the server in a child process, and return the child's pid.
 
-    The stage stands between board and init, because a process that made a PID namespace cannot make
-    another one.
+    The child's exit status is an `Ending`. Each boot needs a new child between the board process
+    and init, because a process can create only one PID namespace.
     """
     directory = lab.node_directory(node.name)
     cgroup = lab.cgroup / node.name
@@ -60,7 +60,7 @@ def boot(lab: plan.Plan, node: plan.Node) -> int:
 
 
 def _answer(answers: TextIO, otherwise: str) -> str:
-    """Return the next line of a server that boots. Raise `LabError` if it failed."""
+    """Return the next progress line from a booting server. Raise `LabError` if the boot failed."""
     line = answers.readline().strip()
     if not line or line.startswith("!"):
         raise plan.LabError(line[1:] or f"{otherwise}, see board.log")
@@ -68,7 +68,10 @@ def _answer(answers: TextIO, otherwise: str) -> str:
 
 
 def _stage(lab: plan.Plan, node: plan.Node, from_board: int, to_board: int) -> None:
-    """Boot the server and exit with how it ended. Runs in a child of the board; never returns."""
+    """Boot the server, wait until it stops, and exit with an `Ending` as the exit status.
+
+    This runs in a child of the board process, and never returns.
+    """
     try:
         # The server must not keep any handle from the host.
         low, high = sorted((from_board, to_board))
@@ -95,7 +98,10 @@ def _stage(lab: plan.Plan, node: plan.Node, from_board: int, to_board: int) -> N
 
 
 def _ending(status: int) -> Ending:
-    """Return how init ended. The kernel ends it by SIGHUP to restart, by SIGINT to power off."""
+    """Return the `Ending` for init's exit status.
+
+    The kernel reports SIGHUP if the server asked to reboot, and SIGINT if it asked to power off.
+    """
     if os.WIFSIGNALED(status):
         endings = {signal.SIGHUP: Ending.RESET, signal.SIGINT: Ending.POWERED_OFF}
         return endings.get(signal.Signals(os.WTERMSIG(status)), Ending.CRASHED)
@@ -141,7 +147,7 @@ def live(lab: plan.Plan, node: plan.Node, ready: int) -> NoReturn:
 
 
 def _run(lab: plan.Plan, node: plan.Node, stage: int) -> None:
-    """Wait for the end of the server, and boot it again whenever it resets itself."""
+    """Wait until the server powers off, and boot it again whenever it reboots."""
     directory = lab.node_directory(node.name)
     while True:
         own = power.own_file_systems(lab, node)

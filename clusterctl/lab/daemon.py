@@ -1,9 +1,10 @@
-"""Runs what a lab has besides servers: BMC simulators, hardware watchdogs, a serial line.
+"""Runs a lab's simulated hardware: BMCs, hardware watchdogs and a serial line.
 
     python -m clusterctl.lab.daemon DIRECTORY
 
-Started by root.py. The daemon listens on DIRECTORY/control.sock: one JSON line asks, one answers.
-It restarts nothing. Servers and their power do not depend on it.
+root.py starts this daemon. It listens on DIRECTORY/control.sock, where each request and each
+response is one JSON line. The daemon does not restart anything, and the servers keep running if it
+exits.
 """
 
 import asyncio

@@ -1,7 +1,8 @@
-"""What is on the disk of a lab server that boots systemd. Called by nspawn.py before each boot.
+"""Prepares the disk of a lab server that boots systemd. Called by nspawn.py before each boot.
 
-A new disk has this machine's files, but starts nothing that this machine starts. The product is
-installed as the Debian package does it, with the code that the lab runs. Standard library only.
+A new disk contains the host's files, but none of the host's services is enabled on it. clusterctl
+is installed in the same layout as by the Debian package, using the code that runs the lab. This
+module uses only the standard library.
 """
 
 import shlex
@@ -43,7 +44,10 @@ PrivateTmp=no
 
 
 def prepare(lab: plan.Plan, node: plan.Node, root: Path) -> None:
-    """Fill a new disk, mounted on `root`, and write the names of all servers on any disk."""
+    """Prepare the server's disk, which is mounted on `root`.
+
+    A new disk is set up first. The host names of all servers are written on every call.
+    """
     ready = lab.node_directory(node.name) / "disk/ready"
     if not ready.exists():
         forget_machine(root)
@@ -74,7 +78,7 @@ def forget_machine(root: Path) -> None:
 
 
 def install(lab: plan.Plan, root: Path) -> None:
-    """Install the code of this lab; nothing to do if it is the Debian package's own."""
+    """Install the running clusterctl code on a server, unless it came from the Debian package."""
     if lab.source.is_relative_to(f"/{HOME}"):
         return
     programs = root / HOME / "bin"

@@ -1,7 +1,7 @@
 """Removes all of a lab, whatever state it is in, for `clusterctl lab down`.
 
-All processes of a lab are in one cgroup, which is killed at once. Their namespaces, mounts, bridges
-and cables end with them. This module removes what the kernel keeps.
+All processes of a lab are in one cgroup, and are killed together. Their namespaces, mounts, bridges
+and virtual cables disappear with them. This module then removes the kernel objects that remain.
 """
 
 import os

@@ -1,4 +1,4 @@
-"""Finds the examples: beside the code in a checkout, inside the package if pip installed it."""
+"""Finds the example specs, both in a source checkout and in a package installed by pip."""
 
 from collections.abc import Iterable
 from pathlib import Path
@@ -14,7 +14,7 @@ EXAMPLES = next(
 
 
 def point_to_examples(paths: Iterable[str]) -> None:
-    """Raise a `Failure` that names the right path if `examples/…` is not in this directory."""
+    """Raise `Failure` with the real path of the examples if an `examples/…` path is missing."""
     for path in paths:
         first, _, rest = path.partition("/")
         if first == "examples" and not Path(path).exists() and (EXAMPLES / rest).exists():

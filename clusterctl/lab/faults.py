@@ -21,10 +21,13 @@ TRAFFIC = {
 
 @dataclass(frozen=True, slots=True)
 class Cut:
-    """Describes a cut in force: `server` reaches nobody on `network`, or everybody but `other`.
+    """Describes a network fault that disconnects `server` on `network`.
 
-    `traffic` is a key of TRAFFIC. `direction` is seen from the server: with `in` it hears nothing,
-    with `out` nobody hears it. `loss` is how many of a hundred packets are dropped.
+    If `other` is set, only the link to that server is cut.
+
+    `traffic` is a key of TRAFFIC. With `direction` set to `in`, the server's incoming packets are
+    dropped; with `out`, its outgoing packets are dropped. `loss` is the percentage of packets to
+    drop.
     """
 
     server: str
@@ -36,7 +39,7 @@ class Cut:
 
 
 def cut(lab: plan.Plan, cuts: list[Cut]) -> None:
-    """Drop the traffic that the cuts name, until `heal`."""
+    """Drop the network traffic that the `Cut` objects describe, until `heal` is called."""
     rules = _table(CUT_TABLE)
     present = current_cuts(lab)
     for each in cuts:
@@ -46,7 +49,7 @@ def cut(lab: plan.Plan, cuts: list[Cut]) -> None:
 
 
 def spare_host(lab: plan.Plan) -> None:
-    """Let this machine reach all servers in spite of the cuts, which stay between the servers."""
+    """Exempt the host's traffic from all network cuts. Traffic between servers stays cut."""
     port = links.host_port("private")
     rules = [
         f"insert rule bridge {CUT_TABLE} forward {side} {port} accept"
@@ -62,7 +65,7 @@ def heal(lab: plan.Plan) -> None:
 
 
 def current_cuts(lab: plan.Plan) -> list[Cut]:
-    """Return the cuts in force, read back from the kernel."""
+    """Return the active network cuts, as read from the kernel's nftables rules."""
     rules = json.loads(inside.run_in_lab(lab, ["nft", "-j", "list", "ruleset"]))["nftables"]
     found: dict[Cut, None] = {}
     for entry in rules:
@@ -102,7 +105,7 @@ def _rules(lab: plan.Plan, table: str, each: Cut) -> list[str]:
 
 
 def require_running(lab: plan.Plan, node: plan.Node) -> None:
-    """Raise `LabError` if the server does not run, so that there is nothing to break."""
+    """Raise `LabError` if the server is not running, because no fault can then be injected."""
     state = power.read(lab.node_directory(node.name))
     if not state.running:
         word = "has crashed already" if state.on else "is off"
@@ -120,7 +123,7 @@ def pause(lab: plan.Plan, node: plan.Node) -> None:
 
 
 def resume(lab: plan.Plan, node: plan.Node) -> None:
-    """Let a frozen server run on. The server does not know that time has passed."""
+    """Unfreeze a frozen server. The server is not told that it was frozen."""
     _freeze(lab, node, frozen=False)
     table = links.pause_table(node)
     rules = [*_table(table), f"delete table bridge {table}"]

@@ -2,8 +2,9 @@
 
     python -S -m clusterctl.lab.firmware BOOT_ID BMC_GUID
 
-As a program it is process 1 of a container, and becomes the server's systemd (see nspawn.py).
-Servers without systemd call its functions (see init.py). Standard library only.
+When run as a program, this module is PID 1 of a container and then executes systemd (see
+nspawn.py). Servers without systemd call its functions directly (see init.py). It uses only the
+standard library.
 """
 
 import os
@@ -61,15 +62,16 @@ def bind_keys() -> None:
 
 
 def ending(keys: bytes) -> Ending | None:
-    """Return how these SysRq keys end the server; None if it keeps running."""
+    """Return the `Ending` that these SysRq keys cause, or None if the server keeps running."""
     meant = {b"b": Ending.RESET, b"o": Ending.POWERED_OFF, b"c": Ending.CRASHED}
     return next((how for key, how in meant.items() if key in keys), None)
 
 
 def set_smbios(guid: uuid.UUID) -> None:
-    """Let SMBIOS report the GUID of the server's BMC, with its bytes in the usual other order.
+    """Make SMBIOS report the GUID of the server's BMC as the system UUID, in SMBIOS byte order.
 
-    sysfs takes no new files, and not every machine has this one: its classes get a new parent.
+    Not every host has that sysfs file, and files cannot be added to sysfs. Therefore the directory
+    of device classes is replaced with a new directory that also contains the file.
     """
     classes = Path("/sys/class")
     kept = os.open(classes, os.O_PATH | os.O_CLOEXEC)

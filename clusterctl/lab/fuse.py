@@ -1,8 +1,8 @@
-"""Ends the FUSE connections of a lab server together with the server.
+"""Aborts the FUSE connections of a lab server when that server is stopped.
 
-A program that serves a file, as a mirror's engine does, may be the last process of its mount
-namespace. Its end then unmounts the file system on that file. The kernel flushes that file system
-to the program, and both wait for each other forever. So does every `sync` of this machine.
+A FUSE program, such as a mirror's engine, may be the last process in its mount namespace. When it
+exits, the kernel unmounts the file system that is stored in the program's file, and flushes the
+data to the exiting program. This deadlocks, and also blocks every later `sync` on the host.
 
 Called by power.py and down.py. Standard library only.
 """
@@ -20,7 +20,7 @@ _CONTROL = Path("/sys/fs/fuse/connections")
 def connections(pid: int, outside: int = 0) -> set[int]:
     """Return the FUSE connections of the process `pid` that the process `outside` does not have.
 
-    Return none if `pid` is gone.
+    The result is empty if the process `pid` has exited.
     """
     mine = _numbers(pid)
     return mine - _numbers(outside) if mine and outside else mine
@@ -37,7 +37,7 @@ def _numbers(pid: int) -> set[int]:
 
 
 def abort(numbers: Collection[int]) -> None:
-    """Let every request on these connections fail from now on. Ignore those that are gone."""
+    """Make all further requests on these FUSE connections fail. Closed connections are ignored."""
     if not numbers:
         return
     child = os.fork()

@@ -1,4 +1,4 @@
-"""Does the last step of `lab up`: context file, ready specs, and what to type next."""
+"""Finishes `lab up`: writes the context file and the specs, and suggests the next commands."""
 
 import os
 import subprocess
@@ -13,7 +13,7 @@ SECRETS = ("pki/ca.crt", "pki/admin.crt", "pki/admin.key", "cluster.key")
 
 
 def hand_over(lab: plan.Plan, report: Callable[[str], None]) -> None:
-    """Write context.yaml and specs/, and apply them."""
+    """Write the lab's context.yaml and specs/ directory, and apply the specs."""
     _write_context(lab)
     specs = lab.directory / "specs"
     specs.mkdir(exist_ok=True)

@@ -1,4 +1,6 @@
-"""Runs as PID 1 of a lab server without systemd: mounts, addresses, boot id, then a supervisor.
+"""Runs as PID 1 of a lab server without systemd.
+
+It sets up the mounts, the addresses and the boot id, and then acts as a supervisor.
 
 Forked by board.py into fresh namespaces. Standard library only. The supervisor starts what systemd
 starts on a real server: etcd, the agent, and the enrolment service. Those
@@ -118,10 +120,10 @@ def _services(lab: plan.Plan, node: plan.Node) -> list[Service]:
 
 
 def _mounts(lab: plan.Plan, node: plan.Node) -> int:
-    """Mount everything that a server sees. Return where the SysRq key is read.
+    """Mount all file systems of a server, and return the descriptor for reading SysRq keys.
 
-    The server has this machine's files, read-only. Its /etc and /var survive power cycles, as a
-    disk does; its /run, /tmp and /dev/shm do not, as memory.
+    The server sees the host's files read-only. Its /etc and /var survive a power cycle. Its /run,
+    /tmp and /dev/shm are lost at each power cycle.
     """
     kernel.mount("none", "/", flags=kernel.MS_REC | kernel.MS_PRIVATE)
     own = lab.node_directory(node.name)
@@ -220,7 +222,7 @@ def _supervise(services: list[Service], environ: dict[str, str], sysrq: int) -> 
 
 
 def _end(how: Ending | None) -> None:
-    """End this server as its SysRq key asks."""
+    """Reboot, crash or power off this server, as requested through its SysRq trigger."""
     if how is Ending.RESET:
         kernel.reboot(kernel.RB_AUTOBOOT)
     if how is Ending.POWERED_OFF:
@@ -230,7 +232,7 @@ def _end(how: Ending | None) -> None:
 
 
 def _start(service: Service, environ: dict[str, str]) -> bool:
-    """Start a service whose time has come. Return False if it has to wait."""
+    """Start a service if it is ready to start. Return False if it has to wait."""
     now = time.monotonic()
     if now < service.not_before or not all(path.exists() for path in service.needs):
         return False

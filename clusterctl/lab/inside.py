@@ -1,4 +1,4 @@
-"""Runs programs inside a lab or one of its servers, and asks its daemon. Used by the commands.
+"""Runs programs inside a lab or on a lab server, and sends requests to the lab's daemon.
 
 Each program joins the lab's cgroup first, so that no process outlives the lab.
 """
@@ -53,7 +53,7 @@ def argv_on(
 ) -> list[str]:
     """Return the command that runs `argv` in all namespaces of a running server or the client.
 
-    `processes_of`: descriptor of `pid_namespace`, which the command inherits.
+    `processes_of` is a file descriptor from `pid_namespace`, which the command inherits.
     """
     state = _running(lab, node)
     spaces = ("--mount", "--uts", "--ipc", "--net", "--cgroup")
@@ -64,8 +64,9 @@ def argv_on(
 def pid_namespace(lab: plan.Plan, node: plan.Node) -> int:
     """Open the PID namespace of a running server or the client.
 
-    A server may end at any moment, and its pid then belong to a process of this machine. With this
-    descriptor a `reboot` that was meant for the server runs nowhere, rather than here.
+    A server may stop at any moment, and a host process may then reuse its pid. Using this
+    descriptor instead of the pid ensures that a command for the server, such as `reboot`, never
+    runs on the host.
     """
     state = _running(lab, node)
     descriptor = os.open(f"/proc/{state.init}/ns/pid", os.O_RDONLY | os.O_CLOEXEC)
@@ -84,7 +85,7 @@ def _running(lab: plan.Plan, node: plan.Node) -> power.Power:
 
 
 def node_environment(lab: plan.Plan) -> dict[str, str]:
-    """Return the environment of programs on a server, with the settings of this terminal."""
+    """Return the environment for programs on a lab server, including the terminal settings."""
     kept = {key: os.environ[key] for key in ("TERM", "NO_COLOR", "COLUMNS") if key in os.environ}
     if lab.image:  # what is installed there must not find the code of this lab
         return {"PATH": SERVER_PATH, "HOME": "/root", "LANG": "C.UTF-8", **kept}
@@ -129,7 +130,10 @@ def run_on(
     stdin: str = "",
     timeout_s: float = CALL_TIMEOUT_S,
 ) -> subprocess.CompletedProcess[str]:
-    """Run a program on a server and wait for its end. Never raises for its exit status."""
+    """Run a program on a server, and wait until it exits.
+
+    A non-zero exit status raises no error.
+    """
     with start_on(lab, node, argv) as process:
         try:
             output, errors = process.communicate(stdin, timeout_s)
@@ -161,9 +165,9 @@ def run_in_lab(
 
 
 def press(lab: plan.Plan, nodes: Sequence[plan.Node], action: str) -> None:
-    """Switch servers `on` or `off`, `crash` or `reset` them, all at the same time.
+    """Apply a power action (`on`, `off`, `crash` or `reset`) to several servers at the same time.
 
-    Return when those that boot have booted; a BMC does not wait for that.
+    Unlike a BMC, this function waits until the servers have booted.
     """
     program = [lab.python, "-S", "-m", "clusterctl.lab.switch", str(lab.directory)]
     started = [
@@ -204,7 +208,10 @@ def _wait_for_systemd(lab: plan.Plan, nodes: Sequence[plan.Node]) -> None:
 
 
 def ask_daemon(lab: plan.Plan, question: Mapping[str, Any]) -> dict[str, Any]:
-    """Ask the lab's daemon a question and return its answer. Raise `LabError` if there is none."""
+    """Send a request to the lab's daemon, and return the response.
+
+    Raise `LabError` if none comes.
+    """
     try:
         with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as connection:
             connection.settimeout(CONTROL_TIMEOUT_S)

@@ -86,7 +86,7 @@ def read_only_everywhere() -> None:
 
 
 def reboot(command: int) -> None:
-    """End this PID namespace as a machine would end. Never called in the outermost one."""
+    """Reboot or power off this PID namespace. This is never called in the host's namespace."""
     _checked(_libc().reboot(ctypes.c_int(command - (1 << 32) if command >> 31 else command)), "")
 
 
@@ -103,7 +103,7 @@ def set_subreaper() -> None:
 def process_start(pid: int) -> int | None:
     """Return the start time of a process in clock ticks, or None if it is gone.
 
-    A pid with another start time belongs to another process.
+    The start time shows whether a pid has been reused by another process.
     """
     try:
         text = Path(f"/proc/{pid}/stat").read_text()
@@ -116,7 +116,7 @@ def process_start(pid: int) -> int | None:
 def kill_and_wait(pid: int, start: int, timeout_s: float) -> bool:
     """Kill one process and wait until it is gone. Return False if it still lives after `timeout_s`.
 
-    The init of a PID namespace is gone when the whole namespace is empty.
+    If the process is the init of a PID namespace, this waits until the whole namespace is empty.
     """
     try:
         descriptor = os.pidfd_open(pid)

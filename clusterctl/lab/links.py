@@ -25,9 +25,9 @@ def build_networks(lab: plan.Plan) -> None:
 
 
 def plug_host(lab: plan.Plan, lab_pid: int) -> None:
-    """Connect this machine with the lab, so that programs reach the store and the BMCs.
+    """Connect the host to the lab, so that programs on the host can use the store and the BMCs.
 
-    The public network stays inside. Called in the machine's own network namespace.
+    The lab's public network is not connected. This must be called in the host's network namespace.
     """
     for network in plan.HOST_NETWORKS:
         name = plan.host_interface(lab.lab_id, network)
@@ -45,7 +45,7 @@ def plug_host(lab: plan.Plan, lab_pid: int) -> None:
 
 
 def host_port(network: str) -> str:
-    """Return the name of the bridge's end of this machine's cable."""
+    """Return the name of the bridge port that connects the host to a lab network."""
     return f"host-{network[:4]}"
 
 
@@ -55,7 +55,10 @@ def pause_table(node: plan.Node) -> str:
 
 
 def unmute(node: plan.Node) -> None:
-    """Reconnect a server's network. One that was switched off while paused boots unpaused."""
+    """Remove the packet filter of a frozen server.
+
+    A server that was powered off while frozen must have a working network when it boots again.
+    """
     subprocess.run(
         ["nft", "delete", "table", "bridge", pause_table(node)],
         capture_output=True,  # as a rule there is no such table
@@ -65,7 +68,7 @@ def unmute(node: plan.Node) -> None:
 
 
 def plug_cables(lab: plan.Plan, node: plan.Node, pid: int) -> None:
-    """Connect a server with each network: one end in the server, one in the bridge."""
+    """Connect a server to each network with a veth pair between the server and the bridge."""
     lines = []
     for network in node.addresses:
         port = plan.port_name(node, network)
@@ -79,7 +82,7 @@ def plug_cables(lab: plan.Plan, node: plan.Node, pid: int) -> None:
 
 
 def remove_cables(node: plan.Node) -> None:
-    """Remove the cables of the last boot, which the kernel may not have removed yet."""
+    """Remove the veth pairs of the previous boot, which the kernel may not have removed yet."""
     names = [plan.port_name(node, network) for network in node.addresses]
     present = [name for name in names if Path(f"/proc/sys/net/ipv4/conf/{name}").exists()]
     run_ip([f"link del {name}" for name in present], force=True)

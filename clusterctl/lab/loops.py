@@ -2,14 +2,15 @@
 
 Called by power.py and down.py. Standard library only.
 
-The kernel keeps a loop device when processes and mounts are gone. It is detached here only if the
-device and inode numbers of its file prove that it is the lab's. The path that the kernel shows
-proves nothing: it ends at the mount through which the file was opened, so `/srv/d` of a server
-reads `/d`, as anybody's may. A loop device stays if its file was deleted on a file system that
-others use too.
+The kernel keeps a loop device after its processes and mounts are gone. This module detaches a
+device only if the device and inode numbers of its backing file prove that the file belongs to the
+lab. The path that the kernel reports is no proof, because it is relative to a mount point: a
+server's `/srv/d` appears as `/d`. A loop device is kept if its backing file was deleted from a file
+system that is also used outside the lab.
 
-The kernel itself detaches some devices with their last user. Those are left alone: their files are
-often served by a program, as a mirror's is, and asking about a file waits for the program.
+The kernel detaches some loop devices automatically when their last user closes them. This module
+ignores those devices. Their backing files are often served by a program such as a mirror's engine,
+and querying such a file would block on that program.
 """
 
 import errno
@@ -32,9 +33,10 @@ Backing = tuple[int, int]
 
 
 def mounted(pid: int) -> dict[str, str]:
-    """Return the loop devices with file systems of a process, each with its attachment's number.
+    """Return the loop devices that are mounted in a process's namespace, with their `diskseq`.
 
-    The kernel gives each attachment another number. Raise `OSError` if the process is gone.
+    `diskseq` is a number that the kernel changes whenever a file is attached to the device. Raise
+    `OSError` if the process is gone.
     """
     found = {}
     for line in _mounts(pid):
@@ -62,7 +64,7 @@ def _mounts(pid: int) -> list[str]:
 
 
 def _attachment(device: str) -> str:
-    """Return the number of a loop device's attachment, or nothing if no file is attached."""
+    """Return a loop device's `diskseq`, which identifies its attachment, or "" if detached."""
     folder = Path("/sys/block") / Path(device).name
     try:
         return (folder / "diskseq").read_text() if (folder / "loop").is_dir() else ""
@@ -73,7 +75,8 @@ def _attachment(device: str) -> str:
 def gone(loops: dict[str, str], timeout_s: float) -> bool:
     """Wait until the kernel has unmounted these loop devices. Return False after `timeout_s`.
 
-    That is a little after the last process of a namespace has ended. Until then the kernel writes.
+    The unmount happens shortly after the last process of a namespace has exited. Until then, the
+    kernel may still write to the devices.
     """
     deadline = time.monotonic() + timeout_s
     while any(at and _attachment(device) == at for device, at in loops.items()):
@@ -84,9 +87,10 @@ def gone(loops: dict[str, str], timeout_s: float) -> bool:
 
 
 def attached_on(file_systems: Collection[int]) -> dict[str, str]:
-    """Return the loop devices with files on these file systems, with their attachments' numbers.
+    """Return the loop devices whose backing files are on these file systems, with their `diskseq`.
 
-    Ask before a server ends: afterwards the kernel gives its device numbers to others.
+    Call this before the server stops, because the kernel then reuses the device numbers of its file
+    systems.
     """
     found = _attached() if file_systems else {}
     return {
@@ -97,10 +101,10 @@ def attached_on(file_systems: Collection[int]) -> dict[str, str]:
 
 
 def detach(directory: Path, own: Mapping[str, str] | None = None) -> int:
-    """Detach loop devices and return how many.
+    """Detach the lab's loop devices, and return how many were detached.
 
-    These are all devices whose files lie below `directory`, and those of `own` that still have the
-    same attachment. The files must still exist.
+    A device is detached if its backing file is below `directory`, or if it is listed in `own` and
+    has not been reattached since. The backing files must still exist.
     """
     backings, own = _attached(), own or {}
     below = _files_below(directory, set(backings.values())) if backings else set()
@@ -125,7 +129,7 @@ def _attached() -> dict[str, Backing]:
 
 
 def _detached(device: str, backing: Backing) -> bool:
-    """Detach a loop device, unless it has another file by now. Return whether it was detached."""
+    """Detach a loop device unless its backing file has changed. Return whether it was detached."""
     try:
         return _asked(device, backing) == backing
     except OSError as error:
@@ -135,7 +139,10 @@ def _detached(device: str, backing: Backing) -> bool:
 
 
 def _asked(device: str, detach_from: Backing | None) -> Backing:
-    """Return the file behind a loop device. Detach the device if the file is `detach_from`."""
+    """Return the device and inode numbers of a loop device's backing file.
+
+    If they equal `detach_from`, also detach the loop device.
+    """
     descriptor = os.open(device, os.O_RDONLY | os.O_CLOEXEC)
     try:
         status = bytearray(_STATUS_BYTES)
@@ -149,7 +156,7 @@ def _asked(device: str, detach_from: Backing | None) -> Backing:
 
 
 def _files_below(directory: Path, wanted: Set[Backing]) -> set[Backing]:
-    """Return those of `wanted` that are files below `directory`.
+    """Return the entries of `wanted` that identify a file below `directory`.
 
     Only files with a fitting inode number are examined closely, since a lab has many files.
     """

@@ -1,8 +1,8 @@
 """Boots the systemd of a lab server, in a container of systemd-nspawn. Called by board.py.
 
-The server's disk is an overlay of this machine's files. The container, and everything that nspawn
-writes down about it, live in a mount namespace of their own, so they end together. nspawn asks
-nothing of this machine's systemd or D-Bus. Standard library only.
+The server's disk is an overlay on the host's files. The container and nspawn's state files are in a
+separate mount namespace, so they disappear together. nspawn does not use the host's systemd or
+D-Bus. This module uses only the standard library.
 """
 
 import contextlib
@@ -47,10 +47,11 @@ def container(root: Path, name: str, *options: str) -> list[str]:
 
 
 def run(lab: plan.Plan, node: plan.Node, from_board: int, to_board: int) -> Ending:
-    """Boot a server, wait for its end and return how it ended.
+    """Boot a server, wait until it stops, and return an `Ending` that says how it stopped.
 
-    Tell the board the pid whose network namespace gets the cables, and after the boot the boot id
-    and the pid of the server's process 1.
+    Progress is reported to the board process. The first report is the pid whose network namespace
+    needs the network interfaces. After the boot, the boot id and the pid of the server's init
+    follow.
     """
     kernel.unshare(kernel.CLONE_NEWNS | kernel.CLONE_NEWNET)
     os.write(to_board, f"{os.getpid()}\n".encode())
@@ -74,7 +75,7 @@ def run(lab: plan.Plan, node: plan.Node, from_board: int, to_board: int) -> Endi
 
 
 def _mount(lab: plan.Plan, node: plan.Node) -> None:
-    """Mount the server's disk, and what nspawn needs, where only this process sees it."""
+    """Mount the server's disk and nspawn's directories in a private mount namespace."""
     kernel.mount("none", "/", flags=kernel.MS_REC | kernel.MS_PRIVATE)
     own = lab.node_directory(node.name) / "disk"
     flags = kernel.MS_NOSUID | kernel.MS_NODEV
@@ -109,7 +110,7 @@ def _start(lab: plan.Plan, node: plan.Node, boot_id: str) -> int:
 
 
 def _shared(lab: plan.Plan, node: plan.Node) -> list[str]:
-    """Return the options for what a server sees of the lab and of this machine."""
+    """Return the nspawn options that bind-mount lab and host paths into the server."""
     own = lab.node_directory(node.name)
     binds = {lab.directory / "shared": "/srv", own / "watchdog": init.WATCHDOG}
     for target, name in init.ROOMS.items():
@@ -146,7 +147,7 @@ def _leader(listener: socket.socket, nspawn: int) -> int:
 
 
 def _wait(nspawn: int, server: int, keys: int, listener: socket.socket, cgroup: Path) -> Ending:
-    """Wait until a server has ended, and end it when its SysRq key is used."""
+    """Wait until the server stops. Stop it if that is requested through its SysRq trigger."""
     ended, asked = os.pidfd_open(nspawn), None
     while asked is None:
         ready, _, _ = select.select([ended, keys, listener.fileno()], [], [], LOOK_S)
@@ -168,10 +169,11 @@ def _wait(nspawn: int, server: int, keys: int, listener: socket.socket, cgroup: 
 
 
 def _continue_nsenter(cgroup: Path) -> None:
-    """Let `nsenter` collect the commands of `lab exec` that a shutdown has killed.
+    """Resume `nsenter` processes, so that they reap `lab exec` commands killed by a shutdown.
 
-    systemd stops all processes before it kills them, and `nsenter` stops when its child does. The
-    server cannot end while that child is a zombie.
+    systemd suspends all processes before it kills them, and `nsenter` suspends itself when its
+    child is suspended. The killed child then remains a zombie, which prevents the server from
+    shutting down.
     """
     with contextlib.suppress(OSError):  # nobody has entered the server, or has just left it
         pids = (cgroup / "payload/exec/cgroup.procs").read_text().split()

@@ -1,4 +1,4 @@
-"""Describes a lab: names, addresses, files.
+"""Describes the layout of a lab: its server names, its addresses and its files.
 
 The description is one JSON file, DIRECTORY/lab.json, which does not change while the lab runs.
 Standard library only, because the BMC's power program reads it at every command (see switch.py).
@@ -49,12 +49,14 @@ class Node:
 class Plan:
     """Describes a whole lab.
 
-    `programs`: folders in front of PATH. `visible`: folders that every server sees at their own
-    place, such as the interpreter and the code. `state_mib`: size of the servers' state directories
-    in memory; 0 puts them on this machine's disk. `profile`: names the timings. `systemd`: each
-    server boots a systemd of its own. `image`: root file system that the disks of such servers
-    begin with, for tests that install the product there. If empty, the disks begin with this
-    machine's files and the product of this lab.
+    `programs` lists directories that are prepended to PATH. `visible` lists host directories that
+    every server sees at the same path, such as those of the interpreter and the code. `state_mib`
+    is the size of the servers' in-memory state directories; 0 puts them on the host's disk.
+    `profile` names the timing profile.
+
+    If `systemd` is true, each server boots its own systemd. `image` is the initial root file system
+    of such servers, for tests that install clusterctl themselves. If `image` is empty, the servers
+    start with the host's files and the running clusterctl code.
     """
 
     directory: Path
@@ -189,7 +191,7 @@ def cgroup_name(directory: Path) -> str:
 
 
 def find_cgroup_root() -> Path:
-    """Return where cgroup v2 is mounted, with which a lab kills and freezes whole servers."""
+    """Return the mount point of cgroup v2. A lab uses cgroups to kill and freeze whole servers."""
     for line in Path("/proc/self/mounts").read_text().splitlines():
         fields = line.split()
         if len(fields) > 2 and fields[2] == "cgroup2":
@@ -198,12 +200,12 @@ def find_cgroup_root() -> Path:
 
 
 def serial_name(server: str) -> str:
-    """Return the name of a server's end of the serial line, in the folder that all have as /srv."""
+    """Return the file name of a server's serial port in the shared directory /srv."""
     return f"serial-{server}"
 
 
 def port_name(node: Node, network: str) -> str:
-    """Return the name of the bridge's end of a node's cable."""
+    """Return the name of the bridge port that connects a node to a network."""
     return f"{node.name}-{network[:4]}"
 
 
@@ -213,10 +215,12 @@ def host_interface(lab: str, network: str) -> str:
 
 
 def mac(index: int, network: str, number: int, end: int) -> str:
-    """Return a fixed, locally administered MAC. `end` is 0 for the node's end, 1 for the bridge's.
+    """Return a fixed, locally administered MAC address for one end of a node's veth pair.
 
-    A bridge takes its lowest port's MAC, so with random ones it would change as servers come and
-    go.
+    `end` is 0 for the node's end, and 1 for the bridge's end.
+
+    A bridge adopts the lowest MAC address of its ports. With random addresses, the bridge's address
+    would change whenever servers start or stop.
     """
     return f"02:77:{index:02x}:{NETWORKS.index(network):02x}:{number:02x}:{end:02x}"
 

@@ -1,8 +1,8 @@
-"""Records the power state of one lab server, and stops it. `switch.py` starts it.
+"""Records the power state of a lab server, and powers the server off. `switch.py` powers it on.
 
-A server is reported as *off* only when it is: its init is killed, its PID namespace empty, its
-links down, its loop devices detached. A crashed server is still reported as *on*. Standard library
-only.
+A server is reported as *off* only after its init is killed, its PID namespace is empty, its links
+are down and its loop devices are detached. A crashed server is still reported as *on*. This module
+uses only the standard library.
 """
 
 import contextlib
@@ -22,7 +22,7 @@ KILL_TIMEOUT_S = 10.0
 
 
 class Ending(IntEnum):
-    """How a server ended, as the exit status of the process that waited for it."""
+    """The way in which a lab server stopped, encoded as the exit status of its parent process."""
 
     RESET = 64
     POWERED_OFF = 65
@@ -48,7 +48,7 @@ class Power:
 
 
 def read(directory: Path) -> Power:
-    """Return the power of the server whose files are in `directory`."""
+    """Return the power state of the server whose files are in `directory`."""
     try:
         return Power(**json.loads((directory / "power.json").read_text()))
     except FileNotFoundError:
@@ -58,8 +58,8 @@ def read(directory: Path) -> Power:
 def note(directory: Path, what: str) -> None:
     """Append a JSON line {t, wall, power} to the server's power history.
 
-    `t` is monotonic, and taken after the change. `stopped` says that everything in the server has
-    ended, whatever the BMC reports.
+    `t` is the monotonic time just after the change. The state `stopped` means that all processes of
+    the server have exited, whatever the BMC reports.
     """
     line = {"t": time.monotonic(), "wall": time.time(), "power": what}
     path = directory / "power-history.jsonl"
@@ -101,7 +101,7 @@ def off(lab: plan.Plan, node: plan.Node) -> None:
 
 
 def crash(lab: plan.Plan, node: plan.Node) -> None:
-    """End everything in a server at once, as a kernel panic does. The BMC still reports *on*."""
+    """Kill all processes of a server at once, like a kernel panic. The BMC still reports *on*."""
     with locked(lab.node_directory(node.name)):
         stop(lab, node)
 
@@ -109,8 +109,8 @@ def crash(lab: plan.Plan, node: plan.Node) -> None:
 def _outermost(lab: plan.Plan) -> int:
     """Return the pid of the lab's root process, or 0 if it does not run any more.
 
-    Its mount namespace has what this machine had mounted when the lab began, and the lab's own
-    mounts below the lab's directory.
+    The mount namespace of that process contains the host's mounts from when the lab started, and
+    the lab's own mounts below the lab's directory.
     """
     try:
         state = json.loads((lab.directory / "root.json").read_text())
@@ -129,7 +129,7 @@ def own_connections(lab: plan.Plan, node: plan.Node) -> set[int]:
 def own_file_systems(lab: plan.Plan, node: plan.Node) -> set[int]:
     """Return the device numbers of file systems that only this server has: its memory and overlays.
 
-    Return none if the server does not run, or if this cannot be found out any more.
+    The result is empty if the server is not running, or if its mounts can no longer be read.
     """
     directory = lab.node_directory(node.name)
     power, root = read(directory), _outermost(lab)
@@ -151,9 +151,10 @@ def own_file_systems(lab: plan.Plan, node: plan.Node) -> set[int]:
 
 
 def stop(lab: plan.Plan, node: plan.Node, file_systems: Collection[int] = ()) -> None:
-    """End everything that runs in the server. The caller holds the lock.
+    """Kill all processes of the server. The caller must hold the server's power lock.
 
-    `file_systems` is the result of `own_file_systems` from before, if init has ended already.
+    If the server's init has already exited, pass an earlier result of `own_file_systems` as
+    `file_systems`.
     """
     directory = lab.node_directory(node.name)
     power = read(directory)

@@ -1,13 +1,14 @@
 """Runs as the outermost process of a lab.
 
-The process holds the lab's network and mount namespace, starts the daemon, reaps orphans, and
-presses power buttons for the BMC simulators.
+The process holds the lab's network and mount namespaces, starts the daemon, reaps orphans, and
+performs the power actions that the BMC simulators request.
 
     python -S -m clusterctl.lab.root DIRECTORY
 
-Started by up.py into the lab's cgroup. Standard library only. The process outlives its daemon and
-the command that started it. Each server has two FIFOs, `button` and `lamp` (see power.sh). A forked
-child does each press: everything is loaded already, so a fork takes milliseconds.
+up.py starts this process in the lab's cgroup. It keeps running after the daemon or the starting
+command has exited. Each server has two FIFOs, `button` and `lamp` (see power.sh). Each power action
+runs in a forked child, which takes only milliseconds because all modules are already loaded. This
+module uses only the standard library.
 """
 
 import contextlib
@@ -86,7 +87,7 @@ def _fifo(lab: plan.Plan, node: plan.Node, name: str) -> int:
 
 
 def _press(lab: plan.Plan, node: plan.Node, lamp: int, words: Sequence[str]) -> None:
-    """Perform one power action in a child process, and signal its completion by its id."""
+    """Perform one power action in a child process, and report completion with the request id."""
     if not words or os.fork():
         return
     result = "failed"

@@ -1,10 +1,10 @@
-"""Connects two lab servers by a serial line, for heartbeats beside the networks.
+"""Connects two lab servers by a serial line, as a heartbeat path independent of the networks.
 
 The line is two pseudo terminals, joined by the lab's daemon. The servers find their ends as
 /srv/serial-n1 and /srv/serial-n2.
 
-Whatever nobody reads is lost, as on a real line. The networks may be cut as they like: only the
-power of a server, or the end of the daemon, silences it.
+Data that nobody reads is lost, as on a real serial line. Network cuts do not affect the line. It
+fails only if a server is powered off or the daemon exits.
 """
 
 import asyncio
@@ -21,10 +21,10 @@ OWN_TERMINALS = "/run/serial"
 
 
 class SerialLine:
-    """Joins two servers until the daemon ends.
+    """A simulated serial line between two lab servers, which works until the lab's daemon exits.
 
-    `shared` is the directory that both have as /srv. `terminals` is where servers see the terminals
-    of this machine.
+    `shared` is the directory that both servers see as /srv. `terminals` is the path at which
+    servers see the host's pseudo terminals.
     """
 
     def __init__(self, shared: Path, servers: tuple[str, str], terminals: str = "/dev/pts") -> None:
@@ -39,10 +39,10 @@ class SerialLine:
             loop.add_reader(here, _pass_on, here, there)
 
     def _end(self, server: str) -> int:
-        """Open one end and return the daemon's side of it.
+        """Open the pseudo terminal for one server, and return its master side.
 
-        The other side stays open here as well, since a terminal that nobody holds open would hang
-        up.
+        The server's side is also kept open in this process, because the terminal would hang up
+        whenever no process has it open.
         """
         ours, theirs = os.openpty()
         self._open += [ours, theirs]

@@ -6,9 +6,9 @@ from clusterctl.lab import faults, inside, plan, power
 
 
 def lab_status(lab: plan.Plan) -> dict[str, Any]:
-    """Return servers with power, processes and BMC mode, and the cuts in force.
+    """Return each server's power state, processes and BMC mode, and the active network cuts.
 
-    A dead daemon is reported, not an error.
+    If the lab's daemon has died, the result says so, and no error is raised.
     """
     try:
         modes = inside.ask_daemon(lab, {"do": "status"})["modes"]
@@ -30,7 +30,7 @@ def lab_status(lab: plan.Plan) -> dict[str, Any]:
 
 
 def _limits(cut: faults.Cut) -> dict[str, Any]:
-    """Return the restrictions of a partial cut."""
+    """Return the settings that make a network cut partial: traffic type, direction and loss."""
     limits: dict[str, Any] = {}
     if cut.traffic != "all":
         limits["only"] = cut.traffic

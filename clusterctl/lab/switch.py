@@ -15,7 +15,7 @@ from clusterctl.lab.power import Power, crash, locked, note, off, read, stop, wr
 
 
 def on(lab: plan.Plan, node: plan.Node) -> None:
-    """Switch a server on. One that is on already, even crashed, stays as it is."""
+    """Power a server on. Nothing happens if the server is already on, even if it has crashed."""
     directory = lab.node_directory(node.name)
     with locked(directory):
         if not read(directory).on:
@@ -23,7 +23,7 @@ def on(lab: plan.Plan, node: plan.Node) -> None:
 
 
 def reset(lab: plan.Plan, node: plan.Node) -> None:
-    """Restart a server as its reset button does. One that is off stays off."""
+    """Restart a server as its reset button would. A server that is powered off stays off."""
     directory = lab.node_directory(node.name)
     with locked(directory):
         if read(directory).on:

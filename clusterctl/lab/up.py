@@ -60,10 +60,10 @@ def require_programs(tools: tuple[str, ...], *, systemd: bool = False) -> tuple[
 
 
 def outermost(folders: Iterable[str]) -> tuple[str, ...]:
-    """Return the folders without those that lie in another one.
+    """Return the given directories, omitting any that are inside another given directory.
 
-    A server with a /tmp of its own is shown each of them there, and an inner one would hide what is
-    beside it.
+    Each returned directory is mounted into servers that have a private /tmp. Mounting an inner
+    directory as well would hide its siblings.
     """
     paths = dict.fromkeys(map(Path, folders))
     return tuple(str(path) for path in paths if not paths.keys() & set(path.parents))
@@ -79,7 +79,7 @@ def make_plan(
     systemd: bool = False,
     image: str = "",
 ) -> plan.Plan:
-    """Decide everything about a new lab and take a number for it. Raise `LabError`."""
+    """Return the plan for a new lab, and reserve a lab number for it. Raises `LabError`."""
     if not 1 <= count <= plan.SERVER_LIMIT:
         raise plan.LabError(f"--servers must be between 1 and {plan.SERVER_LIMIT}")
     for taken in ("/etc", "/var", "/run", "/proc", "/sys", "/dev", "/srv"):
@@ -118,7 +118,7 @@ def make_plan(
 
 
 def bring_up(lab: plan.Plan, report: Report) -> None:
-    """Do everything until the servers run. Nothing is installed on them."""
+    """Build the lab, and power on its servers. The cluster is not installed on them yet."""
     _write_files(lab)
     for name in ("lab", ROOT_CGROUP):
         (lab.cgroup / name).mkdir(parents=True, exist_ok=True)
@@ -226,7 +226,10 @@ def _hold_agents(lab: plan.Plan, *, hold: bool) -> None:
 def _together(
     lab: plan.Plan, what: str, jobs: Sequence[tuple[plan.Node, list[str], str]]
 ) -> list[str]:
-    """Run (server, command, input) in parallel. Return their outputs, or raise `LabError`."""
+    """Run the jobs in parallel, and return their outputs. Raises `LabError` if a job fails.
+
+    Each job consists of a server, a command and the command's standard input.
+    """
     started = [inside.start_on(lab, node, argv) for node, argv, _ in jobs]
     for process, (_, _, text) in zip(started, jobs, strict=True):
         if process.stdin is not None:
@@ -247,7 +250,10 @@ def _together(
 
 
 def _store_ports(lab: plan.Plan) -> list[str]:
-    """Name only unusual ports, because a lab may run a release without this option."""
+    """Return the option that sets the store's ports, or nothing for the default ports.
+
+    The option is omitted by default because a lab may run a release that lacks it.
+    """
     if lab.store_ports == plan.STORE_PORTS:
         return []
     return ["--store-ports", ",".join(map(str, lab.store_ports))]
@@ -270,7 +276,9 @@ def _index_lock() -> Iterator[None]:
 
 
 def _take_index(directory: Path, cgroup_root: Path) -> int:
-    """Take the first free number. It decides the addresses, so that labs run side by side.
+    """Reserve the first free lab number.
+
+    The number determines the lab's addresses, so that several labs can run at the same time.
 
     The caller holds `_index_lock`.
     """
@@ -289,7 +297,7 @@ def _take_index(directory: Path, cgroup_root: Path) -> int:
 
 
 def _in_use(index: int) -> bool:
-    """Return whether this machine has a route to the addresses of that number already."""
+    """Return whether the host already has a route to the addresses for this lab number."""
     done = subprocess.run(
         ["ip", "-json", "route", "show", "root", f"10.77.{index * 4}.0/22"],
         capture_output=True,

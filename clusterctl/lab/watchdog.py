@@ -1,8 +1,8 @@
 """Gives each lab server a hardware watchdog, which powers the server off when it is not fed.
 
-The watchdog is a unix socket of the lab's daemon; the server finds it as /run/watchdog. It takes
-what `reconciler.pulse.watchdog` sends to a socket: lines `timeout SECONDS`, which arms it, `feed`,
-and `stop`. The end of a connection means nothing, as with a device that stays open.
+The watchdog is a Unix socket of the lab's daemon, which the server sees as /run/watchdog. It
+accepts three lines from `reconciler.pulse.watchdog`: `timeout SECONDS` arms the watchdog, `feed`
+resets its timer, and `stop` disarms it. Closing the connection does not disarm the watchdog.
 """
 
 import asyncio
@@ -23,7 +23,10 @@ log = logging.getLogger("lab")
 
 
 class LabWatchdog:
-    """Watches one server. `directory` has the server's files; `power_off` acts as its BMC does."""
+    """The simulated hardware watchdog of one lab server.
+
+    `directory` contains the server's files. `power_off` is a callback that cuts the server's power.
+    """
 
     def __init__(
         self, directory: Path, server: str, power_off: Callable[[], Awaitable[None]]
@@ -33,7 +36,7 @@ class LabWatchdog:
         self._changed = asyncio.Event()
 
     async def start(self) -> None:
-        """Begin to listen. Only `run` powers the server off."""
+        """Start listening on the watchdog's socket. Timeouts are enforced only while `run` runs."""
         # a socket's path may have 107 characters only, the lab's directory may have more
         directory = os.open(self._directory, os.O_PATH | os.O_CLOEXEC)
         try:
@@ -45,7 +48,7 @@ class LabWatchdog:
         self._listening = await asyncio.start_unix_server(self._serve, sock=listener)
 
     async def run(self) -> None:
-        """Power the server off whenever the boot that armed the watchdog does not feed it."""
+        """Power the server off if it arms the watchdog and stops feeding it in the same boot."""
         while True:
             await self._wait()
             if time.monotonic() < self._deadline:

@@ -1,7 +1,8 @@
-"""Makes `clusterctl status` quick on a server, where it is typed most and polled by monitoring.
+"""Speeds up `clusterctl status` on servers, where it is run most often and polled by monitoring.
 
-Nearly all the time of a fresh command goes into imports. `service` has made them once, and runs the
-ordinary command for whoever asks through its Unix socket; it remembers nothing of the cluster. It
-is not a part of the agent, whose real-time loop must not work for readers. Begin with `client`,
-which may import only the standard library and `reconciler.json_lines`.
+A new process spends nearly all its time on imports. `service` imports the modules once, and then
+runs the ordinary command for each request on its Unix socket. It caches no cluster state. It is
+separate from the agent, so that status queries cannot delay the agent's real-time loop.
+
+The entry point is `client`, which may import only the standard library and `reconciler.json_lines`.
 """

@@ -1,4 +1,4 @@
-"""Asks this server's status service. Whatever goes wrong, the caller runs the command itself."""
+"""Sends a `status` command to the local status service. On any error, the caller runs it itself."""
 
 import os
 import socket
@@ -21,7 +21,7 @@ _WORDS = frozenset({"--check", "-o", "--output", "text", "json", "--no-color", "
 
 
 def is_served(argv: Sequence[str]) -> bool:
-    """Return whether the command line asks once for the status of this server's own cluster."""
+    """Return whether the command line is a one-time `status` of this server's own cluster."""
     return list(argv[:1]) == ["status"] and _WORDS.issuperset(argv[1:])
 
 
@@ -32,7 +32,10 @@ def installation() -> str:
 
 
 def ask(argv: Sequence[str], path: str = SOCKET) -> tuple[int, str, str] | None:
-    """Return exit status, output and errors of the command, or None without a whole answer."""
+    """Run the command through the status service, and return its exit status, stdout and stderr.
+
+    Return None if the service sends no complete response.
+    """
     if not is_served(argv) or any(map(os.environ.get, CHOOSING_VARIABLES)) or not sys.stdout:
         return None
     request = {

@@ -1,7 +1,7 @@
 """`python -m clusterctl.quick_status.service [SOCKET]`: runs `status` for root on this server.
 
-Each request gets a fork, which reads the context file and the store again. This process itself
-never opens the store, because gRPC's threads do not survive a fork.
+Each request is handled in a forked child, which reads the context file and the store afresh. The
+parent process never opens the store, because gRPC's threads do not survive a fork.
 """
 
 import gc
@@ -29,7 +29,7 @@ _REAP_EVERY_S = 10.0
 
 
 class _Screen(io.TextIOWrapper):
-    """Collects text, and looks like the client's standard output."""
+    """Captures output, while reporting the terminal properties of the client's standard output."""
 
     def __init__(self, encoding: str, *, terminal: bool) -> None:
         super().__init__(io.BytesIO(), encoding, errors="replace", newline="")
@@ -75,7 +75,10 @@ def _answer(request: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def serve(path: Path) -> None:
-    """Answer on this socket, which only our own user may open, until a signal ends the process."""
+    """Serve requests on this socket until a signal arrives.
+
+    Only the process's own user may connect.
+    """
     for module in _PRELOADED:
         importlib.import_module(module)
     build_models(Record)

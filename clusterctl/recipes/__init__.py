@@ -1,4 +1,5 @@
-"""Groups of well-known services, for `clusterctl create`.
+"""Recipes that generate the specs of groups for well-known services, for `clusterctl create`.
 
-One file is one recipe: `haproxy.py` is `clusterctl create haproxy`. It is found by being there.
+Each file is one recipe: `haproxy.py` implements `clusterctl create haproxy`. New files are
+discovered automatically.
 """

@@ -1,4 +1,4 @@
-"""Makes a recipe out of the answers of a form, which are read as its options are."""
+"""Runs a recipe with the values of a console form, parsing them like command-line options."""
 
 import importlib
 import pkgutil
@@ -25,7 +25,9 @@ def all_recipes() -> Mapping[str, RecipeCommand]:
 
 
 def answered(recipe: RecipeCommand, answers: Mapping[str, str], facts: Facts) -> str:
-    """Return the YAML. Blanks or commas separate the values of an option that may be repeated.
+    """Return the YAML that the recipe generates from the form's answers.
+
+    For a repeatable option, an answer may contain several values, separated by spaces or commas.
 
     Raises `Failure` (2).
     """

@@ -23,7 +23,7 @@ _ANY_SERVERS = ("n1", "n2", "n3")
 
 
 def check_recipe(text: str, basics: Basics, types: "TypeCatalogue") -> None:
-    """Raise `Failure` (2) with every mistake that the options have led to."""
+    """Validate the generated specs, and raise `Failure` (exit 2) with all errors that are found."""
     try:
         given = load([Source("recipe", text.encode())], types)
         mirrors = filter(None, (one.spec.mirror() for one in given.resources.values()))
@@ -42,7 +42,7 @@ def check_recipe(text: str, basics: Basics, types: "TypeCatalogue") -> None:
 
 
 def _cluster(basics: Basics, named: list[str]) -> str:
-    """Return a cluster in which the address, servers and networks of the recipe have a place."""
+    """Return the specs of a dummy cluster with the recipe's address, servers and networks."""
     network = ipaddress.ip_interface(basics.address or _ANY_NETWORK).network
     widest = 16 if network.version == 4 else 48
     if network.prefixlen > widest:

@@ -38,8 +38,11 @@ _WHY_DRBD = (
 
 @dataclass(frozen=True, slots=True)
 class Disk:
-    """Where the data of a group are. `shared` is a device that every server sees; without it the
-    disk is mirrored, on a file or device at `mirror`."""
+    """The disk that holds a group's data.
+
+    `shared` names a device that all servers can access. If `shared` is not set, the disk is
+    mirrored, and `mirror` names its backing file or device.
+    """
 
     mirror: str
     shared: str
@@ -91,7 +94,7 @@ def _size(text: str) -> str:
 
 
 def with_disk(cook: Cook) -> Cook:
-    """Give a recipe the options of a disk, and a `Disk` as its second argument."""
+    """Add the disk options to a recipe, and pass their values as its second argument, a `Disk`."""
 
     @functools.wraps(cook)
     def made(

@@ -29,9 +29,10 @@ _FAILURES = (Failure, StoreError, RepositoryError, SpecErrors, OSError)
 
 @dataclass(frozen=True)
 class Facts:
-    """What is known of the cluster; by default nothing.
+    """What a recipe knows about the live cluster. A default instance contains no information.
 
-    `ask` has the servers check resources as `plan` does. `note` tells the user of a guess.
+    `ask` is a callback that makes the servers check resources, as `plan` does. `note` is a callback
+    that tells the user when a value was guessed.
     """
 
     types: TypeCatalogue
@@ -48,7 +49,9 @@ class Facts:
     def could_start(
         self, programs: Sequence[Mapping[str, Any]], servers: Sequence[str], about: str
     ) -> dict[str, list[bool]]:
-        """Return by server whether it could start each `application` with these fields.
+        """Check which of the given `application` resources each server could start.
+
+        Return one list per server, with a boolean for each entry of `programs`.
 
         Nothing is started. Servers that give no answer are left out, with a note.
         """
@@ -77,7 +80,7 @@ class Facts:
 
 
 def facts_of(cli: CliContext) -> Facts:
-    """Return the facts of the chosen cluster, or none if there is no cluster that answers."""
+    """Return the `Facts` of the selected cluster, or empty `Facts` if no cluster responds."""
     types = cli.types()
     try:
         if (settings := _chosen(cli)) is None:

@@ -1,5 +1,7 @@
-"""Chooses how a recipe's mirror connects. One that exists keeps its settings: a change of any of
-them would restart its group."""
+"""Chooses the port, the networks and the encryption of a recipe's mirrored disk.
+
+An existing mirror keeps its settings, because changing any of them would restart its group.
+"""
 
 import ipaddress
 from itertools import count, islice
@@ -22,7 +24,7 @@ def has_drbd(facts: Facts, name: str) -> bool:
 def connection(
     basics: Basics, name: str, engine: str | None, port: int | None, first_port: int
 ) -> dict[str, Any]:
-    """Return the fields `port`, and `networks` and `encryption` unless their defaults will do."""
+    """Return the mirror's `port` field, plus `networks` and `encryption` if not the default."""
     old = basics.facts().spec_of(name)
     if old is not None and old.mirror() is not None:
         port, networks, encrypts = port or old.port, list(old.networks), old.encryption == "tls"
@@ -64,7 +66,10 @@ def _free_port(basics: Basics, first: int) -> int:
 
 
 def _networks(basics: Basics) -> list[str]:
-    """Return all common networks with the clients' one last; [] if that is the default order."""
+    """Return the networks that all servers share, with the client network last.
+
+    Return [] if that is already the default order.
+    """
     cluster, addresses = basics.facts().specs.cluster, _addresses(basics)
     if cluster is None or not addresses or not basics.address:
         return []

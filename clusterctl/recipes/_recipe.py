@@ -13,7 +13,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Piece:
-    """One object of the group. `about` is the comment above it, `notes` those above its fields."""
+    """One generated object of a group.
+
+    `about` is the YAML comment above the object. `notes` are the comments above its fields.
+    """
 
     kind: str
     name: str
@@ -24,7 +27,7 @@ class Piece:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """A manual preparation step on each server: a sentence, and lines to type or write."""
+    """A manual preparation step for each server: an explanation, and commands or file content."""
 
     text: str
     lines: tuple[str, ...] = ()
@@ -32,7 +35,7 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Recipe:
-    """A group with everything in it."""
+    """The output of a recipe: a group with all its resources and monitors."""
 
     about: str
     steps: tuple[Step, ...]
@@ -43,7 +46,7 @@ class Recipe:
 class Basics:
     """The options common to all recipes: the group's name, its servers and its address.
 
-    `facts` asks the cluster at its first call.
+    `facts` is a function that queries the cluster when it is first called.
     """
 
     name: str
@@ -58,11 +61,11 @@ class Basics:
 
     @property
     def url_host(self) -> str:
-        """Return the address as a URL has it."""
+        """Return the group's address in the form used in a URL."""
         return f"[{self.host}]" if ":" in self.host else self.host
 
     def named(self, what: str) -> str:
-        """Return the name of an object of the group."""
+        """Return the full name for one of the group's resources or monitors."""
         return f"{self.name}-{what}"
 
     def group(self) -> Piece:
@@ -95,7 +98,7 @@ class Basics:
         return Piece("Resource", self.named("config"), spec, _CONFIG)
 
     def client_probe(self, target: str, about: str, **probe: Any) -> Piece:
-        """Return a monitor that connects to the address as a client does, and only reports."""
+        """Return a monitor that connects like a client, and reports failures without recovery."""
         spec = {
             "type": probe.pop("type", "custom"),
             "target": f"resource/{target}",
@@ -120,7 +123,7 @@ _ANY_SERVER = (
 
 
 class Parsed(click.ParamType[str]):
-    """A text that a parser of specs accepts."""
+    """A parameter type for text that is validated by one of the spec parsers."""
 
     def __init__(self, name: str, parse: Callable[[str], object]) -> None:
         self.name = name
@@ -160,7 +163,10 @@ Cook = Callable[..., Recipe]
 
 @dataclass(frozen=True, slots=True)
 class RecipeCommand:
-    """A recipe and its `questions`: options of `clusterctl create`, and fields in the console."""
+    """A recipe together with its inputs, `questions`.
+
+    The inputs appear as options of `clusterctl create`, and as form fields in the console.
+    """
 
     cook: Cook
     questions: list[click.Parameter]

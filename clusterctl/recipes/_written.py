@@ -17,7 +17,7 @@ _WIDTH = 96
 
 
 def as_yaml(recipe: Recipe, basics: Basics, *, as_file: bool = True) -> str:
-    """Return the text of a file: what to do first, then the objects."""
+    """Return the recipe as YAML: the manual preparation steps first, followed by the objects."""
     lines = [*_comment(recipe.about), "#"]
     if recipe.steps:
         lines += _comment("First, on each server that may run the group:")

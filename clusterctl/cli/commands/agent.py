@@ -1,4 +1,4 @@
-"""`agent`: shows all agents, and lets one be stopped for maintenance."""
+"""`agent`: shows all agents, and allows an agent to be stopped for maintenance."""
 
 import asyncio
 import json

@@ -25,9 +25,10 @@ _AS_KUBECTL = {"--dry-run=client": "--check-only", "--dry-run=server": "--dry-ru
 
 
 class ApplyCommand(ClusterCommand):
-    """Accepts kubectl's values for --dry-run.
+    """The `apply` command, extended to accept kubectl's values for --dry-run.
 
-    A plain optional value would consume the PATH that follows it.
+    Declaring the value as optional would not work, because --dry-run would then consume a PATH that
+    follows it.
     """
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:

@@ -1,4 +1,4 @@
-"""`audit`: shows who logged in, changed something or was refused."""
+"""`audit`: shows who logged in, who changed something, and whose request was refused."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""`backup`: saves the specs and their history to a file, and starts a new store from one."""
+"""`backup`: saves the specs and their history to a file, or restores a store from such a file."""
 
 import asyncio
 import json

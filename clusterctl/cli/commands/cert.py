@@ -86,7 +86,10 @@ def _server(layout: Any) -> str:
 
 
 async def _others(cli: CliContext, own: str, now: datetime) -> tuple[list[dict[str, Any]], str]:
-    """Return (rows that the other servers' agents published, why they could not be read)."""
+    """Return the certificate rows that the other servers have published, and an error text.
+
+    The error text explains why the rows could not be read.
+    """
     from clusterctl.bootstrap.renewal import WARN_DAYS
     from clusterctl.client.failure import explained
     from clusterctl.views.cluster_state import read_run

@@ -79,7 +79,7 @@ def command(
 
 
 def _saved(paths: Sequence[str], types: TypeCatalogue) -> SpecSet:
-    """Read specs that were saved from a cluster. Their script files did not come with them."""
+    """Read specs that were saved from a cluster. The script files that they refer to are absent."""
     sources = read_sources(paths, sys.stdin.buffer)
     return load(
         [replace(one, read=lambda _: b"#!/bin/sh\n", stored=True) for one in sources], types
@@ -87,7 +87,10 @@ def _saved(paths: Sequence[str], types: TypeCatalogue) -> SpecSet:
 
 
 def _problems(given: SpecSet, base: SpecSet, types: TypeCatalogue) -> list[SpecProblem]:
-    """Return the errors of both sets together, and the warnings about the given files."""
+    """Validate the `given` specs together with the `base` specs, and return the problems.
+
+    Errors are reported for both sets, but warnings only for the given files.
+    """
     whole = base.merged(given)
     texts = {str(ref): item.text for ref, item in given.objects.items()}
     proposal = Proposal(StoredSet(0), base, whole, texts, frozenset(), diff(base, whole), ())

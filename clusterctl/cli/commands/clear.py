@@ -1,4 +1,4 @@
-"""`clear`: forgets the failures of a group, or the final actions of a server."""
+"""`clear`: resets a group's failure count, or a server's count of final actions (reboots)."""
 
 import click
 

@@ -10,7 +10,7 @@ from clusterctl.cli.global_options import ClusterCommand
 from clusterctl.client.exit_codes import ExitCode
 
 SECOND_NAME = "haclusterctl"
-"""For machines on which Cluster API's program is also called `clusterctl`."""
+"""An alternative program name, for machines on which Cluster API's `clusterctl` is installed."""
 
 
 @click.command(cls=ClusterCommand)

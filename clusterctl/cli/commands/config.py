@@ -32,7 +32,7 @@ LOOK_EVERY_S = 0.05
 
 
 class VersionNumber(click.ParamType[int]):
-    """The number of a version, written as `7` or `v7`."""
+    """A parameter type for the number of a file version, written as `7` or `v7`."""
 
     name = "version"
 
@@ -255,7 +255,7 @@ def allow(cli: CliContext) -> ExitCode:
 def _with_archive(
     cli: CliContext, resource: str, work: Callable[[Connection, ConfigArchive], Awaitable[ExitCode]]
 ) -> ExitCode:
-    """Run the work on the resource's archive, which must have at least one version."""
+    """Call `work` with the resource's archive of file versions, which must not be empty."""
 
     async def opened() -> ExitCode:
         async with connected(cli) as connection:

@@ -104,7 +104,10 @@ def _edit_folder(cli: CliContext, folder: Path, port: int, *, print_url: bool) -
 
 
 async def _of_listeners(cli: CliContext, role: Role) -> tuple[list[str], str]:
-    """Return the consoles of the servers, this one's first, and the secret of a link to them."""
+    """Return the console URLs that Listeners serve, and the secret for a one-time login link.
+
+    The URL of the local server comes first.
+    """
     with suppress(QuorumLost, NoLeader):
         async with connected(cli) as connection:
             cluster = await read_cluster_state(connection, ("Listener", "Server"), cli.types())

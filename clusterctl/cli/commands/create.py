@@ -1,4 +1,4 @@
-"""`create`: prints commented YAML of a group. Each recipe is a file in `clusterctl/recipes`."""
+"""`create`: prints commented YAML for a new group, using a recipe from `clusterctl/recipes`."""
 
 import functools
 import importlib
@@ -14,7 +14,7 @@ from clusterctl.recipes._recipe import Basics, RecipeCommand
 
 
 class _Recipes(click.Group):
-    """Finds each recipe in the module of its name."""
+    """Loads each subcommand of `create` from the recipe module with the same name."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:  # noqa: ARG002
         found = (module.name for module in pkgutil.iter_modules(recipes.__path__))

@@ -1,4 +1,4 @@
-"""`delete`: removes objects that no other object uses and that run nowhere."""
+"""`delete`: removes objects that are neither running nor referred to by another object."""
 
 import asyncio
 

@@ -86,7 +86,10 @@ def _lines(
 
 
 def _output(events: list[EventRecord]) -> list[str]:
-    """Return all lines that a program wrote at its last failure. Reasons have only the first."""
+    """Return the full output of a program's last failure.
+
+    Status reasons show only its first line.
+    """
     found = [event for event in events if event.fields.get(WHOLE_OUTPUT)]
     if not found:
         return []

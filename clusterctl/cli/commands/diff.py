@@ -1,4 +1,7 @@
-"""`diff`: shows what `apply` would change. Exit 0 means nothing, 1 something, 2 an error."""
+"""`diff`: shows what `apply` would change.
+
+The exit code is 0 if nothing would change, 1 if something would, and 2 after an error.
+"""
 
 import asyncio
 import json
@@ -19,7 +22,7 @@ from clusterctl.render.plan import apply_command, painted_changes, plan_lines, r
 from specs.diff import ObjectChange
 
 _Shown = tuple[Sequence[ObjectChange], list[str], str]
-"""The changes, the lines that show them, and the command that would apply them."""
+"""The result of a comparison: the changes, their display lines, and the command to apply them."""
 
 
 @click.command(cls=ClusterCommand)

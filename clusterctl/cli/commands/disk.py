@@ -92,7 +92,7 @@ def show(device: str, output: str) -> ExitCode:
 
 @contextmanager
 def _opened(device: str, flags: int) -> Iterator[int]:
-    """Open the device without this server's page cache. Raises `Failure`."""
+    """Open the device, bypassing this server's page cache. Raises `Failure`."""
     try:
         descriptor = os.open(device, flags | os.O_DIRECT | os.O_CLOEXEC)
     except OSError as error:

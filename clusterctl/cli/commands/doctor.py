@@ -1,4 +1,4 @@
-"""`doctor`: shows what could make the next failover fail or wait."""
+"""`doctor`: shows problems that could delay the next failover or make it fail."""
 
 import asyncio
 import json

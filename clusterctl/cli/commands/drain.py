@@ -1,4 +1,4 @@
-"""`drain`: moves all groups away from a server, and keeps it free until `undrain`."""
+"""`drain`: moves all groups off a server, and keeps groups off that server until `undrain`."""
 
 import asyncio
 from dataclasses import replace
@@ -82,7 +82,7 @@ def command(
 async def drain_for_shutdown(
     cli: CliContext, server: str, boot_id: str, options: OperationOptions
 ) -> ExitCode:
-    """Request the drain, wait for it, and print its result."""
+    """Drain this server before it shuts down, wait for the drain, and print the result."""
     async with connected(cli) as connection:
         ref = Ref("Server", server)
         await require(connection, ref)

@@ -1,4 +1,4 @@
-"""`drift`: shows how the stored specs differ from the files, and the servers from those specs."""
+"""`drift`: compares the files with the stored specs, and the stored specs with the servers."""
 
 import asyncio
 import json

@@ -74,7 +74,7 @@ def command(cli: CliContext, ref: str, stop: bool, options: ApplyOptions) -> Exi
 
 
 class Draft:
-    """An object and its scripts in a private directory."""
+    """A temporary copy of an object and its scripts, kept in a private directory for editing."""
 
     def __init__(self, ref: Ref, item: StoredObject) -> None:
         directory = Path(tempfile.mkdtemp(prefix="clusterctl-edit-")).resolve()
@@ -92,7 +92,10 @@ class Draft:
             raise Failure(message, ExitCode.FAILED, "set TMPDIR to another directory") from None
 
     def open(self, editor: list[str]) -> None:
-        """Run the editor, without a timeout. Ctrl-C goes to the editor meanwhile."""
+        """Run the editor, without a timeout.
+
+        While the editor runs, only the editor handles Ctrl-C.
+        """
         before = signal.signal(signal.SIGINT, lambda *_: None)
         try:
             code = subprocess.run([*editor, self.path], check=False).returncode

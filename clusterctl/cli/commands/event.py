@@ -1,4 +1,4 @@
-"""`event post`: lets an outside monitor or a script report something to the cluster."""
+"""`event post`: lets an external monitor or a script post a message or a failure to the cluster."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""`fence`: switches servers off and on, confirms that one is off, and tests fence devices."""
+"""`fence`: powers servers off and on, confirms that a server is off, and tests fence devices."""
 
 import asyncio
 import functools
@@ -28,11 +28,11 @@ from clusterctl.views.server import ServerView
 from reconciler.decide.records import OperationKind
 
 DRILL_WAIT_S = 1200.0
-"""A large server takes many minutes to boot."""
+"""How long to wait for a fence drill. A large server takes many minutes to boot."""
 
 
 class _FenceCommands(click.Group):
-    """Reads `fence SERVER` as `fence off SERVER`, unless the word is a command of its own."""
+    """Treats `fence SERVER` as `fence off SERVER`, unless SERVER is the name of a subcommand."""
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]
@@ -48,7 +48,7 @@ def command() -> None:
 
 
 def _confirmed_name(server: str, said: str | None, what: str) -> str:
-    """Return the server's name once it was typed a second time. Raises `Failure` (5)."""
+    """Return the server's name if the user has confirmed it. Otherwise raise `Failure` (exit 5)."""
     name = server
     if said is None and sys.stdin.isatty():
         said = click.prompt(f"{what} Type the server's name to continue", err=True)

@@ -41,7 +41,11 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True)
 class Selection:
-    """Which objects to show: `names` by kind, where none means all, and their `labels`."""
+    """Selects the objects to show.
+
+    `names` maps each kind to the wanted names; an empty set selects all objects of that kind.
+    `labels` are the label requirements that the objects must meet.
+    """
 
     names: Mapping[str, frozenset[str]]
     labels: Sequence[Requirement]
@@ -71,7 +75,7 @@ class Selection:
 
 
 class _GetCommand(ClusterCommand):
-    """Hands `get events` and `get mirrors` over to the commands that list them."""
+    """Forwards `get events` to the `events` command, and `get mirrors` to `mirror status`."""
 
     def make_context(
         self,
@@ -98,7 +102,10 @@ def _complete(ctx: click.Context, _param: click.Parameter, typed: str) -> list[A
 
 
 def _selected(cli: CliContext, words: tuple[str, ...]) -> dict[str, frozenset[str]]:
-    """Parse kinds and names. A first word that is no kind may be the bare name of an object."""
+    """Parse the kinds and names to list.
+
+    A first word that is not a kind may be an object's name.
+    """
     try:
         return parse_selection(words)
     except NoKind as no_kind:
@@ -174,7 +181,10 @@ def command(
 def _print_revision(
     cli: CliContext, stored: "StoredSet", selection: Selection, output: str
 ) -> None:
-    """Print an earlier revision's specs, without status: the current one does not apply to them."""
+    """Print the specs of an earlier revision.
+
+    The current status is omitted, as it does not apply.
+    """
     output = output if output in ("json", "name") else "yaml"
     specs = parse_kinds(stored, selection.kinds_to_parse(output), cli.types())
     cluster = ClusterState(stored, StoredRecords(), 0.0, specs)

@@ -1,4 +1,4 @@
-"""`history`: lists the revisions of the specs, newest first, or shows what one has changed."""
+"""`history`: lists the revisions of the specs, newest first, or shows one revision's changes."""
 
 import asyncio
 import json

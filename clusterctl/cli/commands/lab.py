@@ -1,6 +1,6 @@
 """`clusterctl lab …`: a cluster of simulated servers on this machine, for learning and testing.
 
-Every server is made of namespaces, with its own etcd, agent, addresses, files and BMC.
+Each server runs in its own Linux namespaces, with its own etcd, agent, addresses, files and BMC.
 """
 
 import json
@@ -165,7 +165,7 @@ def lab_up(
 
 
 def _end(number: int, frame: object) -> None:  # noqa: ARG001
-    """Clean up after this signal, too, as after Ctrl-C."""
+    """Raise `KeyboardInterrupt` on a signal, so that the lab is cleaned up as after Ctrl-C."""
     raise KeyboardInterrupt
 
 

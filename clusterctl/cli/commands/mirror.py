@@ -1,4 +1,4 @@
-"""`mirror`: shows, copies and compares mirrored disks, and chooses the authoritative side."""
+"""`mirror`: shows, resynchronises and verifies mirrored disks, and chooses which copy is valid."""
 
 import asyncio
 import json
@@ -65,7 +65,7 @@ def status(cli: CliContext, name: str | None, watch: bool, output: str) -> ExitC
 def _show(
     cli: CliContext, cluster: ClusterState, name: str | None, output: str, before: str | None = None
 ) -> str:
-    """Print the state of the mirrors unless it equals `before`, and return it."""
+    """Return the current state of the mirrors, and print it if it differs from `before`."""
     views = [view_of(cluster, name)] if name else mirrors_of(cluster)
     if output == "json":
         found: Any = views[0].to_json() if name else [view.to_json() for view in views]
@@ -300,10 +300,12 @@ def _operate(
     result: Callable[[MirrorView], str] | None = None,
     code: Callable[[MirrorView], ExitCode] | None = None,
 ) -> ExitCode:
-    """Perform a verb of `VERBS` on a mirror, and print its result. `fields` are of `Action`.
+    """Perform one of the actions in `VERBS` on a mirror, and print its result.
 
-    Some operations only begin a copy or a comparison. For them, `done` waits for its end, `result`
-    describes it, and `code` returns the exit code.
+    `fields` are passed to `Action`.
+
+    Some operations only start a resync or a comparison. For those, `done` waits until the resync or
+    comparison has finished, `result` describes the outcome, and `code` returns the exit code.
     """
 
     async def work() -> ExitCode:

@@ -1,4 +1,4 @@
-"""`notify`: has the servers test a Notifier, or switch a warning lamp off."""
+"""`notify`: makes the servers send a test notification, or turn off a warning lamp."""
 
 import asyncio
 import json
@@ -21,11 +21,13 @@ from clusterctl.views.cluster_state import ClusterState, read_cluster_state
 from clusterctl.views.events import parse_event
 
 START_S = 30.0
-"""Extra time beyond a Notifier's timeout, since its processes may still be starting after `apply`.
+"""Extra time to wait beyond a Notifier's timeout.
+
+Right after `apply`, the Notifier's processes may still be starting.
 """
 
 Results = dict[tuple[str, str], dict[str, Any]]
-"""The answers by notifier and server."""
+"""The servers' responses to a notification request, keyed by notifier and server."""
 
 
 @click.group()

@@ -1,4 +1,4 @@
-"""`operation`: lists operations, and cancels one that has not begun."""
+"""`operation`: lists operations, and cancels an operation that has not started yet."""
 
 import asyncio
 import json

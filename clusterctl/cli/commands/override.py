@@ -17,7 +17,7 @@ from clusterctl.views.sync import exemption_words, overrides_json
 
 
 class _OverrideCommand(ClusterCommand):
-    """Reads `override cancel NAME` as `override --end NAME`."""
+    """Treats `override cancel NAME` as `override --end NAME`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         first = next(operands(args, self.params), None)

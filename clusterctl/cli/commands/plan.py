@@ -1,4 +1,4 @@
-"""`plan`: shows what `apply` would change, stop and start, and saves that for later."""
+"""`plan`: shows what `apply` would change, stop and start, and can save the plan to a file."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""`rehearse`: tries faults in a lab that is made of the user's own specs."""
+"""`rehearse`: injects faults into a lab that is built from the user's own specs."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""`report`: writes one archive with all that support needs to understand an incident."""
+"""`report`: writes an archive with everything that support needs to analyse an incident."""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""`resume`: says what the end of a pause would do, and ends it."""
+"""`resume`: shows what the cluster would do after a pause, and then ends the pause."""
 
 import asyncio
 import json

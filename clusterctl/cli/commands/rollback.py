@@ -1,4 +1,4 @@
-"""`rollback`: stores the specs of an earlier revision as a new one."""
+"""`rollback`: stores the specs of an earlier revision as a new revision."""
 
 import click
 

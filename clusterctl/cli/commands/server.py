@@ -1,4 +1,4 @@
-"""`server`: reboots one server or shuts it down, after its groups have moved."""
+"""`server`: moves all groups off a server, then reboots the server or shuts it down."""
 
 from typing import Any
 

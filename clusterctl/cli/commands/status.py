@@ -71,7 +71,10 @@ async def _read(cli: CliContext) -> tuple[str, ClusterState, Health]:
 
 
 async def _watch(cli: CliContext, output: str) -> None:
-    """Print the status at each change. On a terminal, it replaces the previous one."""
+    """Print the status whenever it changes.
+
+    On a terminal, the new output replaces the old output.
+    """
     clear = sys.stdout.isatty() and output != "json"
     async with connected(cli) as connection:
         name = connection.settings.cluster
@@ -105,7 +108,7 @@ def _check(cli: CliContext) -> int:
 
 
 def status_lines(name: str, cluster: ClusterState, found: Health, style: Style) -> list[str]:
-    """Return the lines of the whole status."""
+    """Return the complete output of `status` as a list of lines."""
     return [
         _headline(name, found, style),
         *_attention(found, style),
@@ -175,7 +178,10 @@ def _servers(cluster: ClusterState, found: Health, style: Style) -> list[str]:
 
 
 def _heartbeats(heartbeats: dict[str, dict[str, str]], style: Style) -> str:
-    """Return the peers that this server hears, each with the networks where it is not heard."""
+    """Return a table cell that lists the peers of a server.
+
+    A peer whose heartbeats are missing on some networks is marked with the names of those networks.
+    """
     cells = []
     for peer, paths in sorted(heartbeats.items()):
         lost = sorted(network for network, state in paths.items() if state != HEARD)

@@ -1,4 +1,4 @@
-"""`store`: rebuilds a lost store, accepts a restored one, and frees space in a full one."""
+"""`store`: rebuilds a lost store, accepts a restored store, and frees space in a full store."""
 
 import asyncio
 import json
@@ -127,7 +127,7 @@ def _is_confirmed(connection: Connection, life: object) -> bool:
 
 
 def _require_name(cluster: str, said: str | None) -> None:
-    """Check that the cluster's name was typed as a confirmation. Raises `Failure` (5)."""
+    """Raise `Failure` (exit 5) unless the user has confirmed by typing the cluster's name."""
     what = f"This stops everything that cluster {cluster} runs, and starts it again."
     if said is None and sys.stdin.isatty():
         said = click.prompt(f"{what} Type the cluster's name to continue", err=True)

@@ -57,7 +57,7 @@ def command() -> None:
 
 
 def duration_option(*names: str, least_s: float, most_s: float, **more: Any) -> Callable[[F], F]:
-    """Return an option for a duration within limits."""
+    """Return a command-line option that accepts a duration between a minimum and a maximum."""
 
     def within(_ctx: click.Context, _param: click.Parameter, value: float | None) -> float | None:
         if value is not None and not least_s <= value <= most_s:
@@ -304,7 +304,7 @@ def forget(cli: CliContext) -> None:
 
 
 async def show_next_sync(cli: CliContext, connection: Connection) -> None:
-    """Print the syncer's reaction to a change of its control record, if a syncer is running."""
+    """Print the result of the next sync after the sync settings changed, if a syncer is running."""
     if (await control.read_sync(connection)).records.syncers:
         show_result(cli, await control.sync_now(connection, DEFAULT_WAIT_S), "text")
 

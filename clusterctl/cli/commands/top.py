@@ -1,4 +1,4 @@
-"""`top`: shows live what the servers and the resources use."""
+"""`top`: shows the live CPU and memory use of servers and resources."""
 
 import asyncio
 import json
@@ -102,7 +102,7 @@ class _Screen:
                 await self._connection.clock.sleep(REFRESH_S)
 
     async def _ask_newcomers(self, inquiries: AsyncExitStack) -> None:
-        """Send a separate request to newly joined servers, since each request names its servers."""
+        """Request usage data from servers that joined after the earlier requests."""
         if new := set(self._cluster.refs("Server")) - self._asked:
             query = LogQuery(topic="usage", follow=True)
             inquiry = asking(self._connection, (ref.name for ref in new), query, lambda _: None)

@@ -1,4 +1,4 @@
-"""`topology`: shows what the cluster is made of as a tree, with the state of each part."""
+"""`topology`: shows servers, groups, resources and monitors as a tree, each with its state."""
 
 import asyncio
 import json

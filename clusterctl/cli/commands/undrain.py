@@ -1,4 +1,4 @@
-"""`undrain`: lets a drained server take groups again."""
+"""`undrain`: allows a drained server to run groups again."""
 
 import click
 

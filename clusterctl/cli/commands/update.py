@@ -28,7 +28,7 @@ def command() -> None:
 
 
 def _words(_ctx: click.Context, _param: click.Parameter, text: str) -> tuple[str, ...]:
-    """Split the command into words. Refuse what only a shell would understand."""
+    """Split the update command into arguments. Refuse shell syntax, because no shell is used."""
     if len(text) > MAX_COMMAND_LENGTH:
         raise click.BadParameter(f"it is longer than {MAX_COMMAND_LENGTH} characters; use a script")
     try:

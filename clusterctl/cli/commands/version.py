@@ -1,4 +1,4 @@
-"""`version`: prints the version of this program, and with --all those of the agents."""
+"""`version`: prints the version of this program; with --all, also the versions of the agents."""
 
 import asyncio
 import json

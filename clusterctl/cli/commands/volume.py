@@ -1,4 +1,4 @@
-"""`volume`: keeps the OS from using the cluster's disks, and unlocks one for an operator."""
+"""`volume`: keeps the OS from using the cluster's disks, or unlocks a disk for manual use."""
 
 import asyncio
 import shutil

@@ -1,4 +1,4 @@
-"""`wait`: waits until an object is in a state, or cannot reach it without an operator."""
+"""`wait`: waits until an object reaches a state, or cannot reach that state without an operator."""
 
 import asyncio
 import json
@@ -95,9 +95,12 @@ def _checked(target: Ref, wanted: Sequence[str]) -> Ref:
 
 
 class Watched:
-    """Watches objects. `unmet` has a sentence for each one that is not as wanted.
+    """Watches objects until they reach the wanted state.
 
-    Only a state that lasts is final: a group may be *blocked* for a moment between two attempts.
+    `unmet` contains a sentence for each object that has not reached that state.
+
+    Waiting fails only if an unwanted state persists, because a group may be *blocked* briefly
+    between two start attempts.
     """
 
     def __init__(self, target: Ref, wanted: frozenset[str], others: Sequence[Ref] = ()) -> None:
@@ -106,9 +109,9 @@ class Watched:
         self.unmet = {ref: f"{ref.short} is not known yet" for ref in self._targets}
 
     async def until_met(self, states: AsyncGenerator[ClusterState, None]) -> ClusterState:
-        """Return the first state of the cluster in which all objects are as wanted.
+        """Wait until all objects are in a wanted state, and return the cluster state at that time.
 
-        Raises `Failure` (6) if that needs an operator.
+        Raises `Failure` (exit 6) if an object cannot reach that state without an operator.
         """
         final: Failure | None = None
         upcoming: asyncio.Future[ClusterState] | None = None
@@ -145,7 +148,10 @@ class Watched:
 
 
 def _state(cluster: ClusterState, ref: Ref) -> tuple[str, str]:
-    """Return (state of the object, reasons as text). A missing object is "deleted"."""
+    """Return the object's state and the reasons for it.
+
+    A missing object has the state "deleted".
+    """
     if not cluster.exists(ref):
         return "deleted", ""
     status = document(cluster, ref)["status"]
@@ -156,7 +162,7 @@ def _state(cluster: ClusterState, ref: Ref) -> tuple[str, str]:
 
 
 def _hopeless(cluster: ClusterState, ref: Ref, text: str) -> Failure | None:
-    """Return the failure (6) to report if only an operator can change the state, or None."""
+    """Return a `Failure` (exit 6) if only an operator can change the state, otherwise None."""
     if not cluster.exists(ref):
         return None
     if ref.kind == "Operation":

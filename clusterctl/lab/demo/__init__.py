@@ -1,1 +1,1 @@
-"""The guided demos: a lab, a client that notices each outage, and the steps to show."""
+"""The guided demos, which inject faults into a lab while a client measures each outage."""

@@ -1,4 +1,4 @@
-"""Asks an HTTP address every 5 ms, and reports each outage.
+"""Sends an HTTP request to an address every 5 ms, and reports each outage.
 
 Run as `python3 -S client.py ADDRESS PORT [GAP_MS]` on the lab's client, with the standard library
 only. It prints {"event": "ready"} at the first answer, and one JSON line at the end of each outage
@@ -18,7 +18,10 @@ GAP_S = 0.05
 
 
 class Client:
-    """Uses many short connections at once, so that a hanging one does not hide later answers."""
+    """An HTTP client that uses many short connections in parallel.
+
+    A connection that hangs therefore does not delay the detection of a recovery.
+    """
 
     def __init__(self, address: str, port: int, gap_s: float = GAP_S) -> None:
         self._target, self._gap_s = (address, port), gap_s
@@ -28,7 +31,10 @@ class Client:
         self._last: tuple[float, str] | None = None
 
     def run(self) -> None:
-        """Run until standard input ends. A signal would not get through the lab's namespaces."""
+        """Send requests until standard input is closed.
+
+        Standard input is used for stopping because signals do not cross the lab's namespaces.
+        """
         self._selector.register(sys.stdin, selectors.EVENT_READ, "end")
         due = time.monotonic()
         while True:

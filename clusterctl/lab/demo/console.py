@@ -17,7 +17,10 @@ spec: {network: private, port: 7443, serve: [console]}
 
 
 def open_console(lab: Lab) -> dict[str, str]:
-    """Let every server serve the console, and return their URLs by name. Raises `Failure`."""
+    """Enable the web console on every server, and return the URLs by server name.
+
+    Raises `Failure`.
+    """
     file = lab.directory / "console.yaml"
     file.write_text(LISTENER)
     lab.clusterctl("apply", "-f", str(file))
@@ -36,7 +39,7 @@ def login_link(lab: Lab) -> str:
 
 
 def invitation(lab: Lab, urls: dict[str, str]) -> str:
-    """Return how to log in, and what to try."""
+    """Return the text that tells the user how to log in to the console, and what to try there."""
     folder = lab.directory
     return (
         f"\nThe lab stays up. This link logs you in to its console, once:\n"

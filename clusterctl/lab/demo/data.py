@@ -37,15 +37,18 @@ GROUP, MIRROR = "db", "db-data"
 EXAMPLE = EXAMPLES / "03-postgres-mirror"
 STEP_S = 180.0
 EVENTS_S = 20.0
-"""Time for the events to reach the store, where everything else goes first."""
+"""How long to wait for events to appear in the store.
+
+All other writes take priority over events.
+"""
 
 
 @dataclass(frozen=True, slots=True)
 class RowOutage:
-    """A time without an acknowledged row, and the rows that the database had afterwards.
+    """A period in which no insert was acknowledged, and the row counts after that period.
 
-    `missing` rows were acknowledged and are lost. `unanswered` rows are there although their
-    acknowledgement was lost.
+    `missing` counts rows that were acknowledged but are lost. `unanswered` counts rows that exist
+    although the client received no acknowledgement.
     """
 
     ms: float
@@ -57,7 +60,10 @@ class RowOutage:
 
 
 class RowClient(LabProgram):
-    """Runs the program that inserts rows, inside the lab. `acknowledged` is its last report."""
+    """Runs the program that inserts rows inside the lab.
+
+    `acknowledged` is the number of acknowledged rows that the program last reported.
+    """
 
     def __init__(self, lab: Lab) -> None:
         super().__init__(lab.directory, [rows_program.__file__, ADDRESS, str(PORT)], STEP_S)
@@ -73,7 +79,10 @@ class RowClient(LabProgram):
             self.missing = said.get("missing", self.missing)
 
     async def next_outage(self, seen: int) -> RowOutage:
-        """Wait for the next outage after the `seen` ones. Raises `Failure` at the timeout."""
+        """Wait until more than `seen` outages were reported, and return the first new outage.
+
+        Raises `Failure` on timeout.
+        """
         await self.until(lambda: len(self.outages) > seen, "no row was acknowledged again")
         return self.outages[seen]
 
@@ -91,7 +100,7 @@ def require_postgres() -> None:
 
 
 def build(lab: Lab) -> None:
-    """Start a lab, apply the example, and wait until both sides are in sync."""
+    """Start a lab, apply the example specs, and wait until the mirrored disk is in sync."""
     say("Three servers on this machine, each with its own network, processes, disk and BMC.")
     step("clusterctl lab up --servers 3 --detach")
     began = time.monotonic()
@@ -107,7 +116,7 @@ def build(lab: Lab) -> None:
 
 
 def wait_in_sync(lab: Lab, timeout_s: float = STEP_S) -> None:
-    """Wait until both sides have all data."""
+    """Wait until both copies of the mirrored disk have all data."""
     deadline = time.monotonic() + timeout_s
     while (state := status(lab)["state"]) != "in-sync":
         if time.monotonic() > deadline:
@@ -149,7 +158,7 @@ async def _power_loss(cli: CliContext, lab: Lab, client: RowClient) -> tuple[Row
 
 
 def _timeline(lab: Lab, outage: RowOutage, victim: str) -> list[str]:
-    """Return the timeline: the cluster's steps, the start of each resource, the next row."""
+    """Return the failover timeline: cluster actions, resource starts, and the first new row."""
     deadline = time.monotonic() + EVENTS_S
     while True:
         events = [EventRecord.model_validate(one) for one in events_since(lab, outage.began)]
@@ -171,7 +180,7 @@ def _timeline(lab: Lab, outage: RowOutage, victim: str) -> list[str]:
 
 
 async def _way_back(cli: CliContext, lab: Lab, client: RowClient, victim: str) -> None:
-    """Wait until the victim, which the fence switches on again, has all data."""
+    """Wait until the failed server, which is powered on again after fencing, has resynchronised."""
     say(f"\n{victim} comes back. What it lacks is copied to it while rows come in:")
     async with _shown(cli, client):
         await asyncio.to_thread(lab.wait_servers, 3, STEP_S)

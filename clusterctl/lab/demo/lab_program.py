@@ -1,7 +1,7 @@
 """Runs a program on the lab's client, and reads its reports. Both demos use this.
 
-Each report is a JSON object in a line of its own. The first one says that the program is ready. The
-program ends when its standard input ends.
+Each report is one line of JSON. The first report says that the program is ready. The program exits
+when its standard input is closed.
 """
 
 import asyncio
@@ -17,10 +17,10 @@ from clusterctl.client.failure import Failure
 
 
 class LabProgram:
-    """The program runs inside the block of `async with`.
+    """An async context manager that runs a program on the lab's client and reads its reports.
 
-    `program` is one of our files, then its arguments. No wait is longer than `limit_s` unless the
-    call says so.
+    `program` consists of a script of this package and its arguments. `limit_s` is the default
+    timeout for each wait.
     """
 
     def __init__(self, directory: Path, program: Sequence[str], limit_s: float) -> None:
@@ -53,13 +53,13 @@ class LabProgram:
         await self._end()
 
     def hear(self, event: str, said: dict[str, Any]) -> None:
-        """Receive one report after the first: its event, and its other fields."""
+        """Handle a report from the running program, given as an event name and further fields."""
         raise NotImplementedError
 
     async def until(
         self, holds: Callable[[], bool], otherwise: str, limit_s: float | None = None
     ) -> None:
-        """Wait until `holds()`, which each report may change. Raises `Failure` at the timeout."""
+        """Wait until `holds()` is true, checking after each report. Raises `Failure` on timeout."""
         seconds = limit_s or self._limit_s
         try:
             async with asyncio.timeout(seconds):

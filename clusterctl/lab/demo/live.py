@@ -36,10 +36,12 @@ async def live_table(
     more: More = _no_more,
     count: Callable[[], str] = str,
 ) -> AsyncIterator[None]:
-    """Show the cluster while the block runs. The block waits only for the first state.
+    """Display the live cluster state while the `with` block runs.
 
-    `more` adds cells, for which the specs of `kinds` are read. `count` returns a text with a number
-    that grows by itself.
+    Entering the block waits only until the first state has been read.
+
+    `more` returns additional table cells, and `kinds` names the specs that it needs. `count`
+    returns the text of a running counter.
     """
     terminal = sys.stdout.isatty() and os.environ.get("TERM") != "dumb"
     screen = _Screen(terminal, cli.style, more, count)
@@ -74,7 +76,7 @@ async def _show(cli: CliContext, kinds: Sequence[str], screen: "_Screen") -> Non
 class _Screen:
     """Prints one line for each change, and on a terminal the current state below them.
 
-    The first line has all cells, and each other line the cells that changed.
+    The first line shows all table cells. Each later line shows only the cells that changed.
     """
 
     def __init__(self, terminal: bool, style: Style, more: More, count: Callable[[], str]) -> None:

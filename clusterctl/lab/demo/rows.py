@@ -1,9 +1,11 @@
 """Inserts numbered rows into PostgreSQL, and remembers which ones were acknowledged.
 
-Run as `python3 -S rows.py ADDRESS PORT` on the lab's client, with the standard library only. It
-speaks the database's own protocol. After each outage it first counts the acknowledged rows that the
-database still has. It prints one JSON line for each event: "ready", "rows" five times a second,
-"outage" at the end of an outage, and "end" when standard input ends.
+Run this as `python3 -S rows.py ADDRESS PORT` on the lab's client. It needs only the standard
+library, because it implements the PostgreSQL wire protocol itself. After each outage, it first
+counts the acknowledged rows that the database still has.
+
+It prints one JSON line for each event: "ready" at the start, "rows" five times a second, "outage"
+after an outage, and "end" when standard input is closed.
 """
 
 import json
@@ -17,10 +19,13 @@ from contextlib import suppress
 
 CONNECT_S = 0.2
 ANSWER_S = 0.4
-"""Time for an answer. A server without power never answers, so a longer time prolongs outages."""
+"""Timeout for a database response.
+
+A server without power never responds, so a longer timeout would lengthen each measured outage.
+"""
 
 LOOK_S = 5.0
-"""Time for an answer before the first write, because a starting database is slow."""
+"""Timeout for database responses before the first write. A database that is starting is slow."""
 
 PAUSE_S = 0.02
 TELL_EVERY_S = 0.2
@@ -29,7 +34,7 @@ TABLE = "CREATE TABLE IF NOT EXISTS rows (n bigint PRIMARY KEY, at timestamptz D
 
 
 class Refused(Exception):
-    """The server answered with an error. The message is the server's."""
+    """Raised if PostgreSQL returns an error. The message is PostgreSQL's error text."""
 
 
 class Session:
@@ -88,7 +93,7 @@ class Session:
         return found
 
     def patience(self, seconds: float) -> None:
-        """Set how long an answer may take from now on."""
+        """Set the timeout for all further responses from the database."""
         self._socket.settimeout(seconds)
 
     def close(self) -> None:
@@ -106,7 +111,7 @@ def _columns(body: bytes) -> Iterator[str]:
 
 
 class Writer:
-    """Inserts the rows. All numbers up to `acknowledged` were acknowledged."""
+    """Inserts numbered rows. The database has acknowledged all rows up to `acknowledged`."""
 
     def __init__(self, address: str, port: int) -> None:
         self._address, self._port = address, port
@@ -117,7 +122,10 @@ class Writer:
         self._began = 0.0
 
     def run(self) -> None:
-        """Run until standard input ends. A signal would not get through the lab's namespaces."""
+        """Insert rows until standard input is closed.
+
+        Standard input is used for stopping because signals do not cross the lab's namespaces.
+        """
         while not _ended():
             try:
                 if self._session is None:
@@ -169,7 +177,7 @@ class Writer:
         self._answered_at = now
 
     def _found(self, session: Session) -> tuple[int, int]:
-        """Return (highest number, how many acknowledged rows are missing)."""
+        """Return the highest stored row number, and the number of missing acknowledged rows."""
         ((highest,),) = session.query("SELECT coalesce(max(n), 0) FROM rows")
         ((count,),) = session.query(
             f"SELECT count(*) FROM rows WHERE n <= {self.acknowledged}"  # noqa: S608 - own number

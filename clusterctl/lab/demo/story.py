@@ -1,4 +1,4 @@
-"""Drives a lab and its client for `clusterctl demo`. Each step is a command of a user.
+"""Controls a lab and its client for `clusterctl demo`, using commands that a user could type.
 
 The benchmarks use `Lab` and `Client`, too.
 """
@@ -26,7 +26,7 @@ STEP_S = 60.0
 
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """A time in which the client got no answer. `began` and `ended` are wall seconds."""
+    """A period in which the client got no response. `began` and `ended` are Unix timestamps."""
 
     ms: float
     began: float
@@ -37,13 +37,16 @@ class Outage:
 
 @dataclass(slots=True)
 class Lab:
-    """Drives the lab in a directory by commands."""
+    """Controls the lab in a given directory by running clusterctl commands."""
 
     directory: Path
     say: bool = True
 
     def clusterctl(self, *words: str, timeout_s: float = 180.0, check: bool = True) -> str:
-        """Run one command and return its output. Raises `Failure` with its last lines."""
+        """Run a clusterctl command, and return its output.
+
+        If the command fails, raise `Failure` with the last lines of that output.
+        """
         environment = {**os.environ, "CLUSTERCTL_CONTEXT": str(self.directory / "context.yaml")}
         done = subprocess.run(
             [sys.executable, "-m", "clusterctl", *words],
@@ -90,7 +93,10 @@ class Lab:
             raise Failure(f"clusterctl lab up: {said}", ExitCode.FAILED)
 
     def stall(self, server: str, seconds: float) -> None:
-        """Freeze a server. Commands would add the time that they need to start."""
+        """Freeze a server for `seconds`.
+
+        This does not use `clusterctl lab`, whose startup time would lengthen the freeze.
+        """
         lab = plan.load(self.directory)
         faults.pause(lab, lab.server(server))
         try:
@@ -116,7 +122,7 @@ class Lab:
 
 
 class Client(LabProgram):
-    """Runs the HTTP client inside the lab. `outages` has its reports, of those above `gap_ms`."""
+    """Runs the HTTP client inside the lab. `outages` lists the outages longer than `gap_ms`."""
 
     def __init__(self, lab: Lab, gap_ms: int = 50) -> None:
         program = [client_program.__file__, ADDRESS, str(PORT), str(gap_ms)]
@@ -130,9 +136,10 @@ class Client(LabProgram):
     async def next_outage(
         self, seen: int, *, same_server: bool = False, timeout_s: float = STEP_S
     ) -> Outage:
-        """Wait for the next outage after the `seen` ones that ends at another server.
+        """Wait for an outage after which a different server responds, and return that outage.
 
-        With `same_server` it must end at the same one. Raises `Failure` at the timeout.
+        The first `seen` outages are ignored. With `same_server`, the same server must respond after
+        the outage. Raises `Failure` on timeout.
         """
 
         def found() -> list[Outage]:

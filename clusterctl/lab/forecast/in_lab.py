@@ -1,7 +1,10 @@
-"""The two programs of a rehearsal that run inside its lab. Standard library only.
+"""The stand-in service and the client that `rehearse` runs inside its lab.
 
-A stand-in holds a lock on a file that the client sees too. So the client knows where each group
-runs without asking the cluster, which may be wrong or without quorum.
+Standard library only.
+
+Each stand-in service holds a lock on a file that the client can see. The client uses these locks to
+find out where each group runs. It does not ask the cluster, which may be wrong or may have lost its
+quorum.
 """
 
 import asyncio
@@ -21,7 +24,10 @@ _IP_FREEBIND = 15
 
 
 def stand_in(group: str, endpoints: list[tuple[str, int]]) -> None:
-    """Accept connections, until killed. With a `group`, show that all of it has started."""
+    """Accept connections in place of a real service, until the process is killed.
+
+    If `group` is given, also signal to the client that the whole group has started.
+    """
     listeners = []
     for address, port in endpoints:
         listener = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)

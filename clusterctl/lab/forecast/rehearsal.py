@@ -1,4 +1,4 @@
-"""Builds a lab out of a cluster's specs, breaks it, and reports what its client sees."""
+"""Builds a lab from a cluster's specs, injects faults, and reports what a client observes."""
 
 import asyncio
 import json
@@ -41,7 +41,7 @@ _ENDINGS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
 class _Client(LabProgram):
-    """Where each group runs, and for how long it has not served."""
+    """Tracks where each group runs in the lab, and how long each group has been unavailable."""
 
     def __init__(self, lab: plan.Plan, endpoints: Mapping[str, object]) -> None:
         super().__init__(lab.directory, ["-P", PROGRAM, "client", json.dumps(endpoints)], START_S)
@@ -63,7 +63,10 @@ class _Client(LabProgram):
 
 
 class Rehearsal:
-    """One rehearsal. Without `watch_s`, it watches until no further change is expected."""
+    """Injects faults into a lab copy of a cluster, and observes the result.
+
+    The lab is observed for `watch_s`, or by default until no further change is expected.
+    """
 
     def __init__(
         self, subject: Subject, faults: Faults, watch_s: float | None, say: Callable[[str], None]
@@ -80,7 +83,10 @@ class Rehearsal:
         self._places = {g.name: self._names[g.before] for g in self._forecast.groups if g.before}
 
     def run(self) -> Outcome:
-        """Raise `LabError` or `Failure`. The lab is gone in any case."""
+        """Run the rehearsal, and always remove the lab afterwards.
+
+        Raises `LabError` or `Failure`.
+        """
         self._say(f"building a lab of {len(self._names)} servers; the real ones are not touched")
         with _lab(len(self._names), self._subject.specs.timing.profile) as lab:
             endpoints = self._stand_ins.endpoints()
@@ -109,7 +115,7 @@ class Rehearsal:
             return await self._outcome(connection, client, began)
 
     async def _arrange(self, connection: Connection, client: _Client) -> None:
-        """Bring each group to the server that has it in the real cluster."""
+        """Move each group to the lab server that represents its owner in the real cluster."""
 
         async def operate(kind: OperationKind, target: str, **more: Any) -> None:
             await finished(connection, await request(connection, kind, target, **more), START_S)
@@ -204,7 +210,7 @@ class Rehearsal:
 
 
 def states_left_out(subject: Subject) -> Iterator[str]:
-    """Yield what may hinder a failover in the live cluster, but not in the lab."""
+    """Yield the conditions that may hinder a failover in the live cluster, but not in the lab."""
     wiring = Wiring.of(subject)
     pauses = subject.records.pauses.values() if subject.records else ()
     lacking = {

@@ -1,7 +1,7 @@
-"""Turns a cluster's specs into specs for a lab, which can touch nothing of the real cluster.
+"""Converts a cluster's specs into lab specs that cannot affect the real cluster.
 
-Only what is named here is taken over: timings, the rules of groups, the order of resources,
-addresses and ports. No command, script, device, secret or fence device of the user gets into a lab.
+Only timings, group policies, the order of resources, addresses and ports are copied. The user's
+commands, scripts, devices, secrets and fence devices are never copied into a lab.
 """
 
 import itertools
@@ -26,7 +26,7 @@ from specs.monitor import MonitorSpec
 
 PROGRAM = str(Path(__file__).with_name("in_lab.py"))
 SPARE_PORT = 9
-"""What the client tries on an address of which no spec names a port."""
+"""The port that the client probes on an address for which no spec names a port."""
 
 _Object = tuple[str, str, dict[str, Any]]
 _OF_MONITORS = ("target", "interval", "timeout", "retry", "startDelay", "timing", "activeWith")
@@ -34,7 +34,7 @@ _OF_RECOVERIES = ("restarts", "failovers", "finalAction")
 
 
 class StandIns:
-    """`names` maps each server to the server of the lab that stands for it."""
+    """The lab's version of a cluster. `names` maps each real server to its lab server."""
 
     def __init__(self, specs: Specs) -> None:
         self._specs = specs
@@ -50,7 +50,10 @@ class StandIns:
         return re.sub(r"(?<![\w-])n\d+(?![\w-])", lambda found: real.get(found[0], found[0]), text)
 
     def cuts(self, faults: Faults) -> list[Cut]:
-        """Return the cuts in the lab, whose second network stands for all but the first one."""
+        """Return the lab's network cuts for the requested faults.
+
+        The lab's second network represents all real networks except the first.
+        """
         found = []
         for server, there in self.names.items():
             cut = {network for name, network in faults.cuts if name == server}
@@ -142,7 +145,11 @@ class StandIns:
         yield "Resource", next(more), program("") | {"group": group, "dependsOn": sorted(resources)}
 
     def _proofs(self, group: str) -> list[str]:
-        """Return the proofs in force. Stand-ins lack the disks that decide about `expired`."""
+        """Return the proofs that the group accepts as evidence that its old owner has stopped.
+
+        Whether `expired` is accepted depends on the group's disks. The lab lacks those disks, so
+        the result is computed from the real specs.
+        """
         specs = self._specs
         proofs: list[str] = list(specs.groups[group].spec.proofs)
         expiry = specs.expiries.get(group)
