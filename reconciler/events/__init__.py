@@ -1,7 +1,8 @@
-"""The catalogue of event names: fields, severity, meaning, and what to do. Plain data, no I/O.
+"""The catalogue of events, with each event's fields, severity, meaning and recommended action.
 
-The journal takes severities from here; `python -m reconciler.events` writes
-docs/reference/events.md. A test checks that the catalogue, the sources and the page agree.
+It is plain data and does no I/O. The event journal takes its severities from this catalogue, and
+`python -m reconciler.events` writes docs/reference/events.md. A test checks that the catalogue, the
+sources and the page agree.
 """
 
 from collections.abc import Mapping
@@ -17,12 +18,15 @@ CATALOGUE: Mapping[str, EventType] = {
 
 
 def severity_of(name: str) -> Severity:
-    """Return the event's severity. An unknown name, maybe from a newer agent, is a WARNING."""
+    """Return the event's severity.
+
+    An unknown event name, which may come from a newer agent, has the severity WARNING.
+    """
     entry = CATALOGUE.get(name)
     return entry.severity if entry else Severity.WARNING
 
 
 def is_retried(name: str) -> bool:
-    """Return whether each retry emits this event again."""
+    """Return whether this event is emitted again at each retry of a failing action."""
     entry = CATALOGUE.get(name)
     return entry is not None and entry.retried

@@ -25,8 +25,8 @@ class TryAgainError(FenceError):
 class Attempt:
     """One fence operation that runs in its own thread.
 
-    `deadline` is in CLOCK_MONOTONIC seconds. `fail` informs the caller at once, before the thread
-    cleans up.
+    `deadline` is in CLOCK_MONOTONIC seconds. The callback `fail` reports an error to the caller at
+    once, before the thread cleans up.
     """
 
     def __init__(self, deadline: float) -> None:
@@ -51,7 +51,7 @@ class Attempt:
         return self.deadline - time.monotonic()
 
     def pause(self, seconds: float) -> None:
-        """Wait, but never beyond the deadline."""
+        """Sleep for `seconds`, but not beyond the operation's deadline."""
         self._abandoned.wait(max(0.0, min(seconds, self.remaining())))
 
     def persist(self, request: Callable[[], _Result]) -> _Result:
@@ -71,7 +71,7 @@ class Attempt:
 async def in_thread(
     work: Callable[[Attempt, Callable[[_Result], None]], None], timeout_s: float, name: str
 ) -> _Result:
-    """Run `work(attempt, deliver)` in a daemon thread, and return what it delivers.
+    """Run `work(attempt, deliver)` in a daemon thread; return the value it passes to `deliver`.
 
     After that the thread may continue, for example to close its session, without delaying the
     caller. Raises `FenceError` at the timeout. The thread is left behind then, and cannot send

@@ -1,8 +1,8 @@
 """Common fields and operations of all baseboard management controllers (BMCs).
 
 Each operation uses a session that was opened before, or a new one. `ipmi` and `redfish` are based
-on this. BMCs have few sessions, and some keep one for half an hour, so every opened session is
-closed at the BMC.
+on this. BMCs allow only a few sessions, and some keep an unused session for half an hour. Every
+session is therefore closed explicitly.
 """
 
 import asyncio
@@ -33,10 +33,12 @@ from specs.declaration import live_field
 from specs.scalars import Address, Duration, Port
 
 FRESH_S = 20.0
-"""A session that has been idle for longer may have expired at the BMC (60 s by the IPMI standard).
+"""Idle time in seconds after which a session may have expired at the BMC.
+
+The IPMI standard lets a BMC close an idle session after 60 s.
 """
 IDLE_S = 20.0
-"""A prepared session is closed after this time without a request for it."""
+"""Seconds after which a session that was opened in advance is closed if it is not used."""
 CLOSE_S = 5.0
 """Time for a BMC to end a session, which may need a new connection first."""
 _MIN_CLOSE_S = 0.2
@@ -79,9 +81,9 @@ class BmcSettings(FenceType):
         return self if self.guid else self.model_copy(update={"guid": guid})
 
     def _place(self) -> str:
-        """Return the BMC's address, and its port unless that is the default.
+        """Return the BMC's address, followed by its port unless that is the default port.
 
-        Protocols share this form.
+        The format is the same for all protocols.
         """
         usual = self.port == type(self).model_fields["port"].default
         host = f"[{self.address}]" if ":" in self.address else self.address
@@ -131,11 +133,14 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
 
     @abstractmethod
     def _look(self, session: _Session, attempt: Attempt) -> tuple[str | None, PowerState]:
-        """Return the unverified GUID and the power state from the BMC. Raises `FenceError`."""
+        """Return the GUID and the power state that the BMC reports.
+
+        The GUID is not yet compared with the spec. Raises `FenceError`.
+        """
 
     @abstractmethod
     def _power(self, session: _Session, attempt: Attempt) -> PowerState:
-        """Return only the power state."""
+        """Read the server's power state from the BMC, without reading its GUID."""
 
     @abstractmethod
     def _command(
@@ -192,7 +197,7 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
         await self._run(work)
 
     async def power_cycle(self) -> None:
-        """Implement `FenceDevice.power_cycle`."""
+        """Switch the server off and on again with one BMC command (`FenceDevice.power_cycle`)."""
 
         def work(session: _Session, attempt: Attempt) -> None:
             if self._identified(session, attempt)[1] is PowerState.ON:
@@ -215,7 +220,7 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
         return await self._run(work)
 
     async def self_test(self) -> SelfTest:
-        """Test login, GUID and power state in a session of its own. Never raises."""
+        """Test the login, the GUID and the power state in a new BMC session. Never raises."""
         started = time.monotonic()
         warning = self._settings.password_from.warning()
         try:
@@ -230,7 +235,7 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
         return SelfTest(True, "; ".join(parts), took, guid, power)
 
     async def prepare(self) -> None:
-        """Keep one session open for the next call, if one is available now.
+        """Open a BMC session in advance for the next operation, if the BMC has one available.
 
         The session is closed if it stays unused for `IDLE_S`.
         """
@@ -241,7 +246,10 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
             await self._look_and_keep()
 
     async def look(self) -> tuple[str | None, PowerState]:
-        """See `ports.power.WatchableDevice`. Raises `FenceError`."""
+        """Return the server's GUID and power state (`ports.power.WatchableDevice`).
+
+        Raises `FenceError`.
+        """
         self._prepare_asked_at = time.monotonic()
         guid, power = await self._look_and_keep()
         return self._checked(guid), power
@@ -273,7 +281,7 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
         return f"{self.what} {self._settings.address}:{self._settings.port}"
 
     def _taken(self) -> _Session | None:
-        """Return the prepared session, which the caller owns from now on."""
+        """Return the session that was opened in advance, or None. The caller must close it."""
         prepared, self._prepared = self._prepared, None
         return prepared[0] if prepared is not None else None
 
@@ -301,10 +309,11 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
         fresh: bool = False,
         urgent: bool = False,
     ) -> _Result:
-        """Run `work` in a thread with the prepared session, or with a new one.
+        """Run `work` in a thread with a BMC session, and return its result.
 
-        The session is closed before the result is returned, because the process may end then. With
-        `urgent` it is closed afterwards.
+        A session that was opened in advance is used if possible. The session is normally closed
+        before this returns, because the process may exit right afterwards. With `urgent`, the
+        result is returned first and the session is closed later.
         """
         prepared = None if fresh else self._taken()
 
@@ -353,7 +362,7 @@ class BmcDevice(ABC, Generic[_Settings, _Session]):
     ) -> None:
         """Send the command, and poll until the requested power state is reached.
 
-        While the power changes, BMCs are busy or give useless answers. A command that was
+        While the power changes, BMCs are busy or give invalid responses. A command that was
         temporarily refused or not answered is resent. At the deadline, raises `FenceError` with the
         last error.
         """

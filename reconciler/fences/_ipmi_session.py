@@ -1,4 +1,7 @@
-"""One IPMI session over LAN+. `ipmi` uses it in a thread, because python-ipmi blocks."""
+"""Implements one IPMI session over LAN+.
+
+The fence type `ipmi` uses it in a thread, because the library python-ipmi blocks.
+"""
 
 import contextlib
 import logging
@@ -49,7 +52,10 @@ _SESSION_FORGOTTEN = (0x02, 0x08)
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Address and login of a BMC. With `cipher_suite` None, 17 is tried first, then 3."""
+    """The address and login of a BMC.
+
+    If `cipher_suite` is None, cipher suite 17 is tried first, then suite 3.
+    """
 
     address: str
     port: int
@@ -82,9 +88,9 @@ class IpmiSession:
         return PowerState.ON if data[0] & 1 else PowerState.OFF
 
     def guid(self, attempt: Attempt) -> str | None:
-        """Return the system GUID as 32 hexadecimal digits in the order sent, or None.
+        """Return the system GUID as 32 hexadecimal digits, in the byte order that the BMC sent.
 
-        BMCs without a GUID report that with all kinds of codes.
+        Return None if the BMC has no GUID. BMCs report that with many different completion codes.
         """
         for _ in range(_GUID_TRIES):
             answer = self._ask(attempt, _APPLICATION, bytes([_SYSTEM_GUID]))
@@ -200,7 +206,7 @@ class IpmiSession:
 
 
 def _no_ping() -> None:
-    """Do nothing. The library pings before each login, but some BMCs do not answer that."""
+    """Replace the IPMI library's ping before each login, which some BMCs do not answer."""
 
 
 def _wait(attempt: Attempt, longest_s: float, rounds: int) -> float:
@@ -209,7 +215,7 @@ def _wait(attempt: Attempt, longest_s: float, rounds: int) -> float:
 
 
 def _checked(target: Target, answer: bytes, what: str) -> bytes:
-    """Return the data of an answer. Raises `FenceError` for any code but success."""
+    """Return the data of a BMC response. Raises `FenceError` unless its code means success."""
     if not answer:
         raise FenceError(f"{target} gave an empty answer to {what}")
     text = f"{target} refused {what} (code 0x{answer[0]:02x})"

@@ -1,4 +1,4 @@
-"""One Redfish session: HTTPS to a BMC, with JSON in both directions. `redfish` uses it in a thread.
+"""Implements one Redfish session with a BMC (JSON over HTTPS), for use in a thread.
 
 Nothing is sent before the BMC's certificate was checked. Redirects are followed only on the same
 machine and port, so the password and the session are sent nowhere else.
@@ -52,7 +52,8 @@ class Target:
     """Address and login of a BMC, and which certificate to trust.
 
     `fingerprint` is the SHA-256 of the certificate, 64 hexadecimal digits. `ca_file` has the
-    certificates of its issuer. Without both, this machine's own authorities are used.
+    certificates of its issuer. If neither is set, the certificate authorities that this machine
+    trusts are used.
     """
 
     address: str
@@ -70,7 +71,7 @@ class Target:
 class System:
     """The server as its BMC reports it now.
 
-    `resets` are the commands that it accepts, or () if unknown.
+    `resets` are the reset commands that the BMC accepts, or () if unknown.
     """
 
     power: PowerState
@@ -85,7 +86,10 @@ class RedfishSession:
     """
 
     def __init__(self, target: Target, system: str | None, attempt: Attempt) -> None:
-        """Connect with TLS and log in. If the BMC has exactly one system, use that."""
+        """Connect to the BMC with TLS and log in.
+
+        If `system` is not given and the BMC manages exactly one system, that system is used.
+        """
         self._target, self._headers = target, {"Accept": "application/json"}
         self._location = self._reset = ""
         self._pool = urllib3.HTTPSConnectionPool(
@@ -109,7 +113,7 @@ class RedfishSession:
             raise
 
     def system(self, attempt: Attempt) -> System:
-        """Return power state and identity."""
+        """Return the server's power state and identity, as the BMC reports them."""
         found, _ = self._asked(attempt, "GET", self._system)
         state = found.get("PowerState")
         if state is None:
@@ -127,7 +131,7 @@ class RedfishSession:
         )
 
     def reset(self, attempt: Attempt, kind: str, may_leave: Callable[[], None]) -> bool:
-        """Send one reset command, once, after `system` was read.
+        """Send one reset command, without retries. The method `system` must be called first.
 
         `may_leave` is called right before the command can take effect, and raises to cancel it.
         Return False if there was no response, in which case the command may or may not have taken
@@ -142,7 +146,7 @@ class RedfishSession:
         return True
 
     def identify(self, attempt: Attempt, *, lit: bool) -> None:
-        """Light the locator LED, using the newer or the older name of the field."""
+        """Switch the locator LED on or off, using the newer or the older Redfish property."""
         found, headers = self._asked(attempt, "GET", self._system)
         if "LocationIndicatorActive" in found or "IndicatorLED" not in found:
             self._change(attempt, {"LocationIndicatorActive": lit}, headers)
@@ -155,7 +159,10 @@ class RedfishSession:
             self._change(attempt, {"IndicatorLED": "Blinking"}, headers)  # some can only blink
 
     def close(self, within_s: float) -> None:
-        """Close the session, since BMCs allow only a few and may keep them for half an hour."""
+        """Log out of the BMC.
+
+        BMCs allow only a few sessions, and may keep an unused session for half an hour.
+        """
         location, self._location = self._location, ""
         if location:
             with contextlib.suppress(HTTPError, OSError):
@@ -171,7 +178,10 @@ class RedfishSession:
     # -- parts ----------------------------------------------------------------------------------
 
     def _root(self, attempt: Attempt) -> dict[str, Any]:
-        """Return the service root, which names the other resources, or {} if it needs a login."""
+        """Return the Redfish service root, which links to the other resources.
+
+        Return {} if reading it needs a login.
+        """
         try:
             return self._call(attempt, "GET", _ROOT)[0]
         except TryAgainError:
@@ -229,7 +239,7 @@ class RedfishSession:
         body: Mapping[str, Any] | None = None,
         may_leave: Callable[[], None] = lambda: None,
     ) -> tuple[dict[str, Any], Mapping[str, str]]:
-        """Send a request in the session.
+        """Send a request in the session, and return the response's JSON body and headers.
 
         If the session has expired, repeat the request once in a new one.
         """
@@ -249,7 +259,10 @@ class RedfishSession:
         body: Mapping[str, Any] | None = None,
         may_leave: Callable[[], None] = lambda: None,
     ) -> tuple[dict[str, Any], Mapping[str, str]]:
-        """Return (answer, its headers). Follows redirects. Raises `FenceError`."""
+        """Send a request, following redirects, and return the response's JSON body and headers.
+
+        Raises `FenceError`.
+        """
         for _ in range(_MAX_REDIRECTS + 1):
             status, headers, data = self._exchange(attempt, method, path, body, may_leave)
             if status not in _REDIRECTS:
@@ -300,8 +313,9 @@ class RedfishSession:
 def _held_back(text: bytes, attempt: Attempt, may_leave: Callable[[], None]) -> Iterator[bytes]:
     """Yield the request body after a final check that the command may be sent.
 
-    The body is requested once the connection exists and the headers were sent: a new connection can
-    take seconds. Without its body the request has no effect.
+    The HTTP library reads the body only after it has connected, which can take seconds, and has
+    sent the headers. The check therefore runs at the last moment. Without its body the request has
+    no effect.
     """
     attempt.check()
     may_leave()
@@ -375,7 +389,10 @@ def _link(holder: Any, name: str) -> str | None:
 
 
 def _moved(target: Target, path: str, location: str) -> str:
-    """Return the path of a redirect on the same machine. Raises `FenceError` for any other."""
+    """Return the path to which the BMC redirects.
+
+    Raises `FenceError` if the redirect leads to another machine.
+    """
     host = f"[{target.address}]" if ":" in target.address else target.address
     here = urlsplit(f"https://{host}:{target.port}{path}")
     try:
@@ -394,9 +411,9 @@ def _moved(target: Target, path: str, location: str) -> str:
 
 
 def _path(location: str) -> str:
-    """Return the path of a location, always on the same machine.
+    """Return only the path of the URL `location`, so that requests stay on the same BMC.
 
-    Raises `FenceError` without one.
+    Raises `FenceError` if the URL has no path below /redfish/.
     """
     path = urllib3.util.parse_url(location).path or ""
     if not path.startswith("/redfish/"):
@@ -405,7 +422,10 @@ def _path(location: str) -> str:
 
 
 def _verifying(target: Target) -> ssl.SSLContext:
-    """Return a context into which urllib3 loads `ca_file` when it connects."""
+    """Return a TLS context that verifies certificates.
+
+    urllib3 loads `ca_file` into the context when it connects.
+    """
     context = with_fixed_flags(urllib3.util.create_urllib3_context())
     if target.ca_file is None:
         context.load_default_certs()

@@ -32,7 +32,7 @@ _HOW = re.compile(
     r"|secure|notls|method|lanplus|privlvl|cipher|auth|hexadecimal_kg|inet[46]_only|identity_file"
     r"|(verbose|debug|disable).*|quiet|separator)$"
 )
-"""Options that describe how to reach a device, not what it switches."""
+"""Matches the options that say how to connect to a device, not which outlet it switches."""
 _SAME = {"ipaddr": "ip", "plug": "port"}
 _ON, _OFF = 0, 2  # exit status of the action `status`; any other means unknown
 _LARGEST_OUTPUT = 64 * 1024
@@ -46,15 +46,18 @@ _NO_POWER_SWITCH = frozenset(
         *("ack_manual", "crosslink", "evacuate", "heuristics_ping", "kdump"),
     )
 )
-"""Agents that leave the server running.
+"""Fence agents that do not power the server off.
 
-The first row only cuts off disks or networks; the second row only asks, waits or checks. Other
-agents of the first kind are recognised by an automatic *on* action in their metadata.
+The agents in the first row only cut the server off from disks or networks (fabric fencing). Those
+in the second row only ask, wait or check. Other fabric agents are recognised by an automatic *on*
+action in their metadata.
 """
 _ACTION = re.compile(r"<action\b[^>]*>")
 _MARK = "CLUSTERCTL_FENCE_CALL"
 _WITH_US = ("/usr/bin/setpriv", "--pdeathsig", "KILL", "--")
-"""Started programs must die with the cluster agent, because its right to fence ends with it.
+"""Command prefix that makes a fence program die when the cluster agent exits.
+
+The agent's permission to fence ends when it exits.
 """
 _KILL_ROUNDS = 20
 _ENVIRONMENT = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8"}
@@ -69,10 +72,11 @@ class Agent(FenceType):
     line, as its own manual lists them. It cannot identify the server whose power it controls, so an
     *off* status before the command proves nothing.
 
-    Its *off* must end the server. Agents that only cut it off from disks or networks (fabric
-    fencing: fence_scsi, fence_mpath, fence_brocade, ...) are refused, because the server runs on. A
-    server with two power supplies is off when both outlets are: use `port: "7,8"` on one PDU, or
-    the type `all` for two PDUs. Some clouds need a longer `timeout`.
+    The agent's *off* action must power the server off. Agents that only cut it off from disks or
+    networks (fabric fencing: fence_scsi, fence_mpath, fence_brocade, ...) are refused, because the
+    server runs on. A server with two power supplies is off only when both outlets are off. For such
+    a server, use `port: "7,8"` on one PDU, or the type `all` for two PDUs. Some clouds need a
+    longer `timeout`.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -139,9 +143,9 @@ class Agent(FenceType):
 
     @property
     def spares_the_server(self) -> bool:
-        """Whether the agent, judging by its name, leaves the server running.
+        """Whether the fence agent's name shows that its *off* action leaves the server running.
 
-        Metadata is checked later.
+        The agent's metadata is checked separately, when the device is used.
         """
         return self.program in _NO_POWER_SWITCH
 
@@ -153,9 +157,10 @@ class Agent(FenceType):
         return AgentDevice(self, clock)
 
     def outlets(self) -> frozenset[str]:
-        """Identify the switched outlets, from the options that all fence agents have in common.
+        """Return identifiers of the outlets that this device switches.
 
-        Options that may distinguish two devices are included.
+        They are built from the options that all fence agents have in common, and from any option
+        that may distinguish two devices.
         """
         named = {key.replace("-", "_"): value.strip() for key, value in self.options.items()}
         named = {_SAME.get(key, key): value for key, value in named.items() if not _HOW.match(key)}
@@ -180,10 +185,10 @@ class AgentDevice:
     async def power_off(
         self, valid_until: float, boots: tuple[str, ...] = (), wanted: Wanted = always
     ) -> PowerOffReport:
-        """Implement `FenceDevice.power_off`.
+        """Power the server off with the fence agent (`FenceDevice.power_off`).
 
-        All processes of the program are ended before the right to fence expires, so it cannot send
-        a late command.
+        All processes of the program are killed before the permission to fence expires, so it cannot
+        send a late command.
         """
         started, end = time.monotonic(), self._end()
 
@@ -213,7 +218,10 @@ class AgentDevice:
             await self._switch(PowerState.ON, end, lambda: end)
 
     async def power_cycle(self) -> None:
-        """Refuse: a fence agent that runs on the target server would die after *off*."""
+        """Raise `FenceError`, because a server cannot power-cycle itself with a fence agent.
+
+        The fence agent would die with the server after *off*, and never send *on*.
+        """
         raise FenceError(
             f"{self._name()} would end together with this server, so it could not switch it on"
         )
@@ -222,11 +230,15 @@ class AgentDevice:
         return await self._status(self._end())
 
     async def identify(self, seconds: int) -> None:
-        """Refuse: no fence agent can do this."""
+        """Raise `FenceError`, because fence agents cannot light a locator LED."""
         raise FenceError(f"{self._name()} has no locator LED (asked for {seconds} s)")
 
     async def self_test(self) -> SelfTest:
-        """Check the kind of agent, the action `monitor`, then the power state. Never raises."""
+        """Test the fence agent, and return the result. Never raises.
+
+        The test checks that the agent can cut power, runs its `monitor` action, and reads the power
+        state.
+        """
         started, end = time.monotonic(), self._end()
         warnings = [w for s in self._settings.secrets.values() if (w := s.warning())]
         try:
@@ -274,7 +286,7 @@ class AgentDevice:
         self._switches_power = version
 
     async def _metadata(self, end: float) -> str:
-        """Return the metadata, or "" for a program without any."""
+        """Return the fence agent's metadata, or "" if it provides none."""
         status, output, _ = await self._run("action=metadata\n", "metadata", end)
         return output if status == 0 else ""
 
@@ -331,7 +343,10 @@ class AgentDevice:
                 raise trouble
 
     async def _await(self, wanted: PowerState, until: float, end: float) -> FenceError | None:
-        """Poll until the requested power state is reached. At `until`, return why it was not."""
+        """Poll until the power state is `wanted`, and then return None.
+
+        If that state is not reached by the time `until`, return an error that explains why.
+        """
         seen: FenceError | None = None
         while True:
             try:
@@ -346,7 +361,10 @@ class AgentDevice:
             await asyncio.sleep(_POLL_S)
 
     async def _call(self, action: str, end: float) -> tuple[int, str]:
-        """Return (exit status, last line without secrets). Raises `FenceError` at `end`."""
+        """Run a fence agent action; return its exit status and last output line, without secrets.
+
+        Raises `FenceError` if the action has not finished by the deadline `end`.
+        """
         secrets = {key: source.read() for key, source in self._settings.secrets.items()}
         options = {**self._settings.options, **secrets, "action": action}
         text = "".join(_line(key, value) for key, value in options.items())
@@ -356,7 +374,11 @@ class AgentDevice:
         return status, f": {said}" if said else ""
 
     async def _run(self, text: str, action: str, end: float) -> tuple[int, str, str]:
-        """Return (exit status, output, last line of the errors). Raises `FenceError` at `end`."""
+        """Run the fence agent; return its exit status, its output and its last error line.
+
+        `text` is its standard input. Raises `FenceError` if the agent has not finished by the
+        deadline `end`.
+        """
         path, mark = _program(self._settings.program), token_hex(16)
         try:
             process = await asyncio.create_subprocess_exec(
@@ -385,10 +407,11 @@ class AgentDevice:
 
 
 def _line(key: str, value: str) -> str:
-    """Return one option for standard input. Raises `FenceError` for a line break.
+    """Format one option as a line for the fence agent's standard input.
 
-    Agents remove trailing blanks and one pair of quotes around a value. So a value that has them
-    itself gets another pair.
+    Fence agents remove trailing blanks and one pair of quotes around a value. A value with such
+    blanks or quotes is therefore put in extra quotes. Raises `FenceError` if the value contains a
+    line break.
     """
     if "\n" in value or "\r" in value:
         raise FenceError(f"the value of the option {key!r} has a line break")
@@ -397,9 +420,10 @@ def _line(key: str, value: str) -> str:
 
 
 def _is_fabric(metadata: str) -> bool:
-    """Return whether this is a fabric agent, which needs *on* at each start of a server.
+    """Return whether the metadata describes a fabric fence agent, which does not cut power.
 
-    Only agents that leave the server running need that, to restore the access that *off* revoked.
+    Such an agent is recognised by an automatic *on* action at each server start, which restores the
+    access that *off* revoked.
     """
     return any(
         'name="on"' in action and 'automatic="1"' in action for action in _ACTION.findall(metadata)
@@ -407,7 +431,7 @@ def _is_fabric(metadata: str) -> bool:
 
 
 async def _converse(process: asyncio.subprocess.Process, text: str) -> tuple[str, str]:
-    """Return standard output and standard error of the process, once it has ended."""
+    """Send `text` to the process, and return its standard output and error after it exits."""
     outputs = [bytearray(), bytearray()]
     streams = (process.stdout, process.stderr)
     readers = [
@@ -439,7 +463,7 @@ async def _read(stream: asyncio.StreamReader, output: bytearray) -> None:
 
 
 def _kill_tree(process: asyncio.subprocess.Process, mark: str) -> None:
-    """Kill the process and everything that it started, in whatever session it is."""
+    """Kill the process and all its descendants, including those in other sessions."""
     if process.returncode is None:
         with contextlib.suppress(ProcessLookupError):
             os.kill(process.pid, signal.SIGSTOP)  # so that it starts nothing more
@@ -462,9 +486,9 @@ def _marked(mark: bytes) -> set[int]:
 
 
 def _program(name: str) -> Path:
-    """Return the installed program.
+    """Return the path of the installed fence agent `name`.
 
-    Raises `FenceError` if it is missing, or if others may change it.
+    Raises `FenceError` if it is missing, or if users other than root may change it.
     """
     for directory in DIRECTORIES:
         path = directory / name

@@ -27,14 +27,14 @@ _LAST_WORDS_S = 1.0
 
 
 class All(FenceType):
-    """Several devices as one level: the server is off when all of them report off.
+    """Combines several fence devices into one level. The server is off when all report off.
 
     This is for a server with two power supplies on two PDUs, which keeps running as long as one
     outlet has power.
 
     All devices get the command at the same time, and all are switched on again. The self-test fails
-    if one does not answer, or if one reports off and another one on. A BMC needs no second device:
-    it ends the server whatever supplies it.
+    if a device does not answer, or if the devices report different power states. A BMC needs no
+    second device: it powers the server off however many power supplies there are.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -100,7 +100,10 @@ class All(FenceType):
 
     @property
     def dies_with_the_server(self) -> bool:
-        """Whether any device loses power with the server. One suffices, as all must report off."""
+        """Whether any of the devices loses power together with the server.
+
+        One such device is enough to prevent a confirmation, because all devices must report off.
+        """
         return any(one.dies_with_the_server for one in self._parts())
 
     def device(self, clock: Clock) -> "AllDevices":
@@ -162,7 +165,7 @@ class AllDevices:
         await self._each(lambda device: device.power_on())
 
     async def power_cycle(self) -> None:
-        """Power cycle with the first device that can do so alone, such as a BMC."""
+        """Power-cycle the server with the first device that can do so alone, such as a BMC."""
         said = []
         for _, device in self._parts:
             try:
@@ -172,12 +175,12 @@ class AllDevices:
         raise FenceError("; ".join(said))
 
     async def status(self) -> PowerState:
-        """Return off if all devices are off."""
+        """Return the server's power state, which is off only if all devices report off."""
         states = set(await self._each(lambda device: device.status()))
         return PowerState.OFF if states == {PowerState.OFF} else PowerState.ON
 
     async def identify(self, seconds: int) -> None:
-        """Use the first device that has a locator LED."""
+        """Light the locator LED of the first device that has one."""
         said = []
         for _, device in self._parts:
             try:
@@ -216,9 +219,10 @@ class AllDevices:
     async def _each(
         self, work: Callable[[FenceDevice], Coroutine[Any, Any, _Result]]
     ) -> list[_Result]:
-        """Do `work` on all devices at the same time. One that fails delays none of the others.
+        """Run `work` on all devices at the same time, and return the results.
 
-        Raises `FenceError` with the errors of all devices that failed.
+        A device that fails does not delay the others. Raises `FenceError` with the errors of all
+        devices that failed.
         """
         tasks = {asyncio.create_task(work(device)): label for label, device in self._parts}
         try:
@@ -244,7 +248,10 @@ class AllDevices:
 
 
 def _common(guids: list[str | None]) -> str | None:
-    """Return the GUID that the devices report, if any. Raises `FenceError` if they report two."""
+    """Return the server GUID that the devices report, or None if none reports a GUID.
+
+    Raises `FenceError` if they report different GUIDs.
+    """
     told = [guid for guid in guids if guid is not None]
     if any(not same_guid(guid, told[0]) for guid in told):
         raise FenceError(f"the devices belong to different servers: {', '.join(told)}")

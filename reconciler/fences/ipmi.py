@@ -21,7 +21,7 @@ from specs.scalars import Address, Port
 
 
 class Ipmi(BmcSettings):
-    """A BMC that is reached over the network. Nearly every server has one.
+    """A server's management controller (BMC), controlled with IPMI over the network.
 
     Every operation reads the power state, sends the command, and polls until the requested state is
     reached. The BMC's system GUID is compared with the machine's own. A wrong address therefore
@@ -72,7 +72,7 @@ class Ipmi(BmcSettings):
 class IpmiDevice(BmcDevice[Ipmi, IpmiSession]):
     """`ports.power.FenceDevice` for one BMC.
 
-    `BmcDevice` compares the identity, sends the command, and reads until the power is off.
+    `BmcDevice` verifies the server's identity, sends the command, and polls until the power is off.
     """
 
     async def identify(self, seconds: int) -> None:

@@ -36,12 +36,12 @@ class PoisonPill(FenceType):
     It writes a message (the pill) into the server's mailbox on a heartbeat disk (`heartbeatPaths`
     of the Cluster, with `mailbox`).
 
-    The server must have a `watchdog`. At each boot it writes a promise to the disk: it lets the
-    watchdog reset it if it finds a pill, or if it cannot read its mailbox for the time `mailbox`.
-    The proof therefore needs no response, only a wait of about 1.2 times (mailbox + watchdog) plus
-    one second. A pill applies only to the boot that is being fenced; a server that has rebooted
-    meanwhile is not affected. A pill cannot switch a server on. It is useful as a second level
-    after a BMC.
+    The server must have a `watchdog`. At each boot it writes a promise to the disk: it will let the
+    watchdog reset it if it finds a pill, or if it cannot read its mailbox for the duration set in
+    `mailbox`. The proof therefore needs no response, only a wait of about 1.2 times (mailbox +
+    watchdog) plus one second. A pill applies only to the boot that is being fenced; a server that
+    has rebooted meanwhile is not affected. A pill cannot switch a server on. It is useful as a
+    second level after a BMC.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -86,9 +86,10 @@ class PoisonPill(FenceType):
 
 
 class PoisonPillDevice:
-    """A `ports.power.FenceDevice` that writes a pill and waits.
+    """A `ports.power.FenceDevice` that resets a server with a message (pill) on a shared disk.
 
-    It resets the server's current boot.
+    It writes the pill and waits for the server's watchdog. The pill applies only to the server's
+    current boot.
     """
 
     def __init__(self, settings: PoisonPill, clock: Clock) -> None:
@@ -97,10 +98,11 @@ class PoisonPillDevice:
     async def power_off(
         self, valid_until: float, boots: tuple[str, ...] = (), wanted: Wanted = always
     ) -> PowerOffReport:
-        """Write the pill, and wait until the server's watchdog must have reset it.
+        """Write a reset request (the pill), and wait until the watchdog must have reset the server.
 
-        Raises `FenceError` without writing anything if the promise on the disk is from a boot that
-        is not in `boots`, or if the wait would outlast the right to fence.
+        Raises `FenceError` without writing anything in two cases: the server's watchdog promise on
+        the disk is from a boot that is not in `boots`, or the permission to fence would expire
+        during the wait.
         """
         return await in_thread(
             lambda attempt, deliver: deliver(self._end(attempt, valid_until, boots, wanted)),
@@ -109,9 +111,9 @@ class PoisonPillDevice:
         )
 
     async def self_test(self) -> SelfTest:
-        """Check that the disk answers, and that the server's newest promise is valid.
+        """Check that the disk responds, and that it holds a valid watchdog promise of the server.
 
-        Never raises.
+        The promise is the server's record that it will reset when it finds a pill. Never raises.
         """
         began = time.monotonic()
         try:
@@ -134,7 +136,7 @@ class PoisonPillDevice:
         raise FenceError(f"a disk has no locator LED (asked for {seconds} s)")
 
     async def prepare(self) -> None:
-        """Do nothing, since there is nothing to open early."""
+        """Do nothing, because this device has no session to open in advance."""
 
     async def _call(self, work: Callable[["_Disk"], str]) -> str:
         def body(_: Attempt, deliver: Callable[[str], None]) -> None:
@@ -185,7 +187,7 @@ class PoisonPillDevice:
 
 
 class _Disk:
-    """The mailbox of one server, read and written without the page cache."""
+    """One server's area (mailbox) on the heartbeat disk, accessed without the page cache."""
 
     def __init__(self, settings: PoisonPill) -> None:
         self._settings = settings
@@ -211,7 +213,10 @@ class _Disk:
         os.close(self._descriptor)
 
     def promise(self) -> dict[str, Any]:
-        """Return the server's latest promise. Raises `FenceError` if it never wrote one."""
+        """Return the server's latest promise: its record that it will reset when it finds a pill.
+
+        Raises `FenceError` if the server never wrote a promise.
+        """
         numbers = range(MAX_SERVERS) if self._number is None else (self._number,)
         for number in numbers:
             note = read_note(self._read(promise_offset(number)))
@@ -223,7 +228,10 @@ class _Disk:
         )
 
     def write_pill(self, boot_id: str) -> None:
-        """Write a pill. Raises `FenceError` if it does not read back as written."""
+        """Write a reset request (pill) for the boot `boot_id`.
+
+        Raises `FenceError` if reading it back gives different data.
+        """
         if self._number is None:
             raise FenceError("the promise must be read before a pill is written")
         block = write_note({"boot_id": boot_id, "nonce": token_hex(8)})
@@ -248,7 +256,8 @@ class _Disk:
 def _wait_s(promise: dict[str, Any]) -> float:
     """Return the seconds after which the server is reset, even if it cannot read the pill.
 
-    This allows for a slow clock there and a fast one here.
+    The time includes a margin in case the target's clock runs slow and this server's clock runs
+    fast.
     """
     watchdog, patience = float(promise["watchdog_s"]), float(promise["patience_s"])
     if watchdog <= 0:

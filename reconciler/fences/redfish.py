@@ -32,7 +32,7 @@ def _redfish_path(path: str) -> str:
 
 
 class Redfish(BmcSettings):
-    """A BMC that supports Redfish, as nearly every server of the last ten years does.
+    """A server's management controller (BMC), controlled with Redfish over HTTPS.
 
     Every operation reads the power state, sends the command, and polls until the requested state is
     reached. The BMC must present the certificate that the spec names before the password is sent.
@@ -96,7 +96,10 @@ class Redfish(BmcSettings):
         return RedfishDevice(self, clock)
 
     def outlets(self) -> frozenset[str]:
-        """Return the BMC, with the system if it has several: each system counts as a device."""
+        """Return an identifier of what this device switches: the BMC's address and the system.
+
+        If a BMC manages several systems, each system counts as a separate device.
+        """
         return frozenset({" ".join(filter(None, (self._place(), self.system)))})
 
 
@@ -108,7 +111,10 @@ class RedfishDevice(BmcDevice[Redfish, "RedfishSession"]):
     pauses_s = (0.05, 0.5)
 
     async def identify(self, seconds: int) -> None:
-        """Light the locator LED until this is called with 0, because Redfish has no duration."""
+        """Switch the locator LED on, or off if `seconds` is 0.
+
+        Redfish has no timer for the LED, so it stays on until it is switched off.
+        """
         await self._run(lambda session, attempt: session.identify(attempt, lit=seconds > 0))
 
     # -- parts ----------------------------------------------------------------------------------

@@ -19,7 +19,7 @@ def _table(text: str) -> str:
 
 
 class Levels(ResultMonitor):
-    """Adds the fields that choose what the probe does in the database."""
+    """Adds the fields that select whether a database probe only connects, reads, or writes."""
 
     level: Literal["connect", "read", "write"] = monitor_field(
         "connect: log in and query the state; read: also count the rows of `table`; write: write "

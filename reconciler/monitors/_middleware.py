@@ -43,9 +43,9 @@ class CommandMonitor(ResultMonitor):
         variables: Mapping[str, str] | None = None,
         stdin: str = "",
     ) -> dict[str, Any]:
-        """Return the settings of the probe `middleware`.
+        """Return the settings for the probe named `middleware`, which runs `command`.
 
-        All components in `names` must be running.
+        The probe succeeds only if all components in `names` are running.
         """
         environment = {"PATH": DEFAULT_PATH, "LANG": "C", **(variables or {}), **self.env}
         run = {"command": command, "environment": environment, "user": self.user, "input": stdin}

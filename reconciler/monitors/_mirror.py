@@ -1,4 +1,4 @@
-"""Base classes of the mirror monitors, which read the status of the local engine.
+"""Base classes of the mirror monitors, which read the status of the local mirror engine.
 
 The engine reconnects and copies all known differences by itself. Differences that only a
 verification finds are copied if the monitor's `repair` says so.
@@ -28,7 +28,7 @@ class MirrorMonitor(MonitorType):
         return (("resource", self.resource),)
 
     async def engine(self, site: Site) -> EngineView | None:
-        """Return the engine's view, or None if none runs here.
+        """Return the mirror engine's status, or None if no engine runs on this server.
 
         Raises `ProbeUnavailable` if the resource is not a mirrored disk of the expected type.
         """
@@ -38,14 +38,14 @@ class MirrorMonitor(MonitorType):
         return await site.host.mirrors.view(self.resource)
 
     def bad(self, reason: str) -> Sample:
-        """Return a warning or a fault, as the spec says."""
+        """Return a probe result that is a warning or a fault, as the field `broken` selects."""
         if self.broken == "fault":
             return Sample(False, reason)
         return Sample(True, reason, warning=True)
 
 
 class PairMonitor(MirrorMonitor):
-    """A monitor of the state of both sides."""
+    """A monitor that checks the replication state of both sides of a mirror."""
 
     repair: Literal["none", "checksum"] = monitor_field(
         "Reaction when `clusterctl mirror verify` finds differences: only report them, or run "
@@ -73,7 +73,7 @@ class PairMonitor(MirrorMonitor):
 
 
 def different_parts(view: EngineView) -> int:
-    """Return how many parts differed in the last comparison and were not copied since."""
+    """Return how many disk regions differed in the last verification and were not copied since."""
     said = view.details.get("verify") or {}
     if not view.serves or said.get("ended") != "done" or said.get("repair"):
         return 0
@@ -82,7 +82,7 @@ def different_parts(view: EngineView) -> int:
 
 
 def state_of(monitor: MirrorMonitor, view: EngineView) -> Sample:
-    """Return the state of the mirror as seen from this server."""
+    """Return the probe result for the mirror's state, as this server's engine reports it."""
     details = view.details
     if view.over:
         return Sample(False, view.over)

@@ -56,7 +56,10 @@ def port_field(default: int) -> int:
 
 
 def secret_setting(source: SecretSource | None) -> dict[str, str] | None:
-    """Describe a secret's source to the probe, which reads the file because that may hang."""
+    """Return a setting that tells the probe process where to read a secret, or None.
+
+    The probe reads the file itself, because a read may hang and must not block the agent.
+    """
     if source is None:
         return None
     return {"file": str(source.file)} if source.file else {"text": source.read()}

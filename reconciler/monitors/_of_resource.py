@@ -12,7 +12,7 @@ from specs.scalars import Name
 
 
 class OfResource(MonitorType):
-    """Checks one resource, whose type is given by `watches`."""
+    """A monitor that checks one resource. The class attribute `watches` names the resource type."""
 
     watches: ClassVar[str]
 

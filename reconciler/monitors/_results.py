@@ -100,7 +100,10 @@ class ResultMonitor(MonitorType):
 
 
 def severity(sample: Sample) -> int:
-    """Rank a sample: healthy, warning, unknown, waiting, failed."""
+    """Return a sample's rank, for finding the best or worst result.
+
+    From lowest to highest, the ranks are healthy, warning, unknown, waiting and failed.
+    """
     if sample.healthy is None:
         return 2
     if sample.healthy:

@@ -14,7 +14,7 @@ from specs.scalars import Name
 
 
 class Address(MonitorType):
-    """Checks that an address is on an interface of this server: that of a resource, or any other.
+    """Checks that an IP address, of a resource or given directly, is configured on this server.
 
     The cluster repairs the addresses of its own resources by itself. This monitor is a second
     check, and can watch addresses that something else configures.

@@ -21,7 +21,7 @@ from specs.scalars import Duration, Port
 
 
 class Antivirus(ResultMonitor):
-    """Checks the virus scanner of this server: ClamAV by a scan, OfficeScan by processes and port.
+    """Checks this server's virus scanner: ClamAV with a test scan, OfficeScan by process and port.
 
     clamd must recognise the harmless EICAR test file. It logs each test as a detection and runs its
     `VirusEvent`; `scan: false` avoids that. OfficeScan was not tested; the same check fits any

@@ -1,4 +1,4 @@
-"""Checks that changed files reach the store."""
+"""Checks that changes to synchronised files are saved in the store."""
 
 from typing import ClassVar, Literal
 

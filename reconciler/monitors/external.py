@@ -15,8 +15,8 @@ class External(MonitorType):
 
     Report a failure with `clusterctl event post --monitor NAME`, or with `POST /events` of a
     Listener. The first recovery step follows at once. Further steps follow according to `interval`
-    and `retry`, until the failure is cleared or expires. A failure does not follow its group to the
-    next server.
+    and `retry`, until the failure is cleared or expires. When the group moves, the failure does not
+    apply on the new server.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -58,7 +58,8 @@ def _free_header(name: str) -> str:
 class Http(Login):
     """Sends one HTTP/1.1 request over its own connection.
 
-    Redirects count as answers, and are not followed. The result `tls` is a failure here.
+    Redirects count as answers, and are not followed. For this monitor type, a TLS problem (the
+    result `tls`) counts as a failure.
 
     If the URL has a name instead of an address, a slow name server counts against the timeout. To
     check one of several HTTPS sites behind a floating address, write the address into `url` and the

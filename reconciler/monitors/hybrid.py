@@ -1,4 +1,4 @@
-"""Checks that a hybrid disk has both copies."""
+"""Checks that both copies of a hybrid disk are up to date."""
 
 from typing import ClassVar, Literal
 
@@ -10,8 +10,9 @@ from reconciler.ports.probes import Sample
 class Hybrid(PairMonitor):
     """Checks the state of a `hybrid-disk`, as `mirror` does for a `mirror-disk`.
 
-    Only the current server of each server group has an engine. With `timing: always` every other
-    server is healthy, and reports that it is not the current one.
+    In each server group, only the server that currently uses the shared disk runs the mirror
+    engine. With `timing: always`, the other servers report a healthy result, which says that they
+    do not use the disk.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -23,9 +23,9 @@ class Link(ResultMonitor):
     """Checks carrier, speed and bond members of a network interface.
 
     It probes at once when a link changes. A restart cannot restore a link, so the results `down`
-    and `timeout` cause a failover without one. With `timing: always` the group also avoids servers
-    whose link is down. If the interface's name differs between servers, write one monitor for each
-    name, with `servers`.
+    and `timeout` cause a failover without a restart. With `timing: always` the group also avoids
+    servers whose link is down. If the interface's name differs between servers, write one monitor
+    for each name, with `servers`.
 
     ```yaml
     apiVersion: clusterctl/v1

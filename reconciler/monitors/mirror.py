@@ -1,4 +1,4 @@
-"""Checks that a mirrored disk has both copies."""
+"""Checks that both copies of a mirrored disk are up to date."""
 
 from typing import ClassVar, Literal
 
@@ -8,11 +8,11 @@ from reconciler.ports.probes import Sample
 
 
 class Mirror(PairMonitor):
-    """Checks the state of a `mirror-disk`, as the engine on this server knows it.
+    """Checks the state of a `mirror-disk`, as reported by the mirror engine on this server.
 
-    Healthy: both sides are in sync. Warning: the other side is resynchronising, or is not
-    connected (with `broken: fault` the latter is a fault). Always a fault: this side failed, or
-    writes wait for the store.
+    The result is healthy if both sides are in sync. It is a warning if the other side is
+    resynchronising or disconnected; with `broken: fault`, a disconnected side is a fault. It is
+    always a fault if this side has failed, or if writes are waiting for the store.
 
     The mirror recovers by itself: it keeps trying to connect, and copies the differences. After a
     split brain it does not; `clusterctl mirror` says what can be done. Differences that only a

@@ -14,9 +14,10 @@ class MirrorConnect(MirrorMonitor):
     This includes addresses that are not in use. Otherwise the loss of a second path would be
     noticed only when the first one is lost.
 
-    The result is a warning while at least one path is left. If none is, `broken` decides. The other
-    side of a hybrid disk has the addresses of all servers of the other server group. With `timing:
-    always` servers that are not the current ones are healthy, and report that.
+    The result is a warning while at least one path is left. If no path is left, the field `broken`
+    selects a warning or a fault. The other side of a hybrid disk has the addresses of all servers
+    of the other server group. With `timing: always` servers that do not currently use the hybrid
+    disk report a healthy result that says so.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -18,9 +18,9 @@ class Multi(MonitorType):
     """Fails when a given number of other monitors have failed on this server.
 
     It is evaluated whenever a member changes its state. After each recovery step it waits for the
-    members' next probes. Give them `recovery: {restarts: 0, failovers: 0}`, or they also start
-    their own recovery. A member that is unknown, or does not probe here, is neither healthy nor
-    faulty.
+    members' next probes. Give the members `recovery: {restarts: 0, failovers: 0}`, or they also
+    start their own recovery. A member that is unknown, or does not probe here, is neither healthy
+    nor faulty.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -15,8 +15,8 @@ class Mysql(Certificate, DatabaseMonitor):
 
     It needs `clusterctl[mysql]`. It never writes while `read_only` is on, even if the user could.
     For a replica use `level: read`; `maxLag` needs the privilege `REPLICA MONITOR` (MySQL:
-    `REPLICATION CLIENT`). The table is created only with that privilege, and without a binary log
-    or Galera; elsewhere the monitor warns until you create it.
+    `REPLICATION CLIENT`). The monitor creates its table only if it has that privilege and the
+    server uses neither a binary log nor Galera. Otherwise it warns until you create the table.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -13,9 +13,9 @@ from specs.scalars import Port
 class Postgresql(Certificate, DatabaseMonitor):
     """Logs in to PostgreSQL, and writes a row and reads it back.
 
-    It needs `clusterctl[postgresql]`. For a replica use `level: read`. `maxLag` on a primary checks
-    its connected replicas; for that, and to see all sessions in the details of a failure, the user
-    needs the role `pg_monitor`.
+    It needs `clusterctl[postgresql]`. For a replica use `level: read`. On a primary, `maxLag`
+    checks the connected replicas, and the user needs the role `pg_monitor` for that. The role is
+    also needed to see all sessions in the details of a failure.
 
     ```yaml
     apiVersion: clusterctl/v1

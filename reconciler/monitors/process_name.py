@@ -22,8 +22,8 @@ def _name(text: str) -> str:
 class ProcessName(ResultMonitor):
     """Counts the processes with exactly this name, as `ps -e` shows it.
 
-    Zombies and processes that a signal has stopped do not count. The kernel wakes the monitor when
-    a process that it needs ends. To search whole command lines, use the type `process`.
+    Zombies and processes that a signal has stopped do not count. The monitor probes at once when a
+    required process exits. To search whole command lines, use the type `process`.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -12,9 +12,9 @@ from specs.scalars import Port
 class Radius(Login):
     """Sends Status-Server to a RADIUS server, or logs a user in with PAP.
 
-    A RADIUS server ignores unknown clients and wrong secrets, which looks like a hang. So no
-    response gives the result `misconfigured`, until the server has accepted this secret once since
-    the agent started.
+    A RADIUS server ignores unknown clients and wrong secrets, which looks like a hang. A missing
+    response therefore gives the result `misconfigured`, unless the server has accepted this secret
+    once since the agent started.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -43,7 +43,7 @@ class ServerHealth(MonitorType):
 
     A group leaves only for a healthy server that can run it; otherwise it stays. An unhealthy
     server still takes a group that nobody else can run. After `resetAfter` good probes it counts as
-    healthy again. Checks that a server has no sensor for are listed in the monitor's output.
+    healthy again. The monitor's output lists the checks for which the server has no sensor.
 
     ```yaml
     apiVersion: clusterctl/v1

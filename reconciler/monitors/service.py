@@ -14,7 +14,7 @@ from specs.unit import unit_name
 
 
 class Service(MonitorType):
-    """Checks that a systemd service is active: that of a resource, or any other.
+    """Checks that a systemd service, of a resource or given by name, is active on this server.
 
     The cluster restarts the services of its own resources by itself, as soon as they end. This
     monitor is a second check, and can watch services that the cluster does not start. A service

@@ -10,7 +10,8 @@ from specs.declaration import monitor_field
 class Smtp(StartTlsMonitor):
     """Greets an SMTP server, logs in if there is a user, and begins a mail that it never sends.
 
-    A server whose queue is full says so at that point. The port is 25, or 465 with `tls: implicit`.
+    Beginning a mail is enough to detect a server whose queue is full. The port is 25, or 465 with
+    `tls: implicit`.
 
     ```yaml
     apiVersion: clusterctl/v1

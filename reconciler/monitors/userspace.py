@@ -1,4 +1,4 @@
-"""Checks that ordinary processes still get their work done."""
+"""Checks that this server can still run processes of normal priority."""
 
 import time
 from collections.abc import Mapping
@@ -15,7 +15,7 @@ from specs.scalars import ByteSize
 
 
 class Userspace(ResultMonitor):
-    """Starts an ordinary process, which needs a thread, memory and a file.
+    """Checks that a process of normal priority can start and use a thread, memory and a file.
 
     Heartbeats and the agent have real-time priority, so they continue when a server is too
     overloaded, or too short of memory or processes, to serve clients. This monitor detects that,

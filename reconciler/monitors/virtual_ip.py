@@ -11,10 +11,10 @@ from specs.program import DEFAULT_PATH, Command
 
 
 class VirtualIp(OfResource):
-    """Checks that the address of a `virtual-ip` is here, and that a neighbour gets its route.
+    """Checks that a `virtual-ip` is configured on this server and announced to a router.
 
     It probes at once when the routing daemon ends or a link changes. A restart in place would bring
-    back neither a daemon nor a session, so the group fails over without one.
+    back neither a daemon nor a session, so the group fails over without a restart.
 
     ```yaml
     apiVersion: clusterctl/v1

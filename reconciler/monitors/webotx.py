@@ -12,8 +12,8 @@ from specs.program import Directory
 class Webotx(CommandMonitor):
     """Asks `otxadmin list-domains` whether a domain of NEC WebOTX runs.
 
-    On the domain's own server the command needs no login. It starts Java: give it time. It was not
-    tried against a real WebOTX.
+    On the domain's own server the command needs no login. The command starts Java, so set a long
+    timeout. It was not tried against a real WebOTX.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -16,8 +16,8 @@ class Websphere(CommandMonitor):
     """Asks `serverStatus.sh` whether an IBM WebSphere application server is started.
 
     The command takes its login from the profile's `properties/soap.client.props`, so no password
-    appears in the process list. It starts Java: give it time. It was not tried against a real
-    WebSphere.
+    appears in the process list. The command starts Java, so set a long timeout. It was not tried
+    against a real WebSphere.
 
     ```yaml
     apiVersion: clusterctl/v1

@@ -33,12 +33,12 @@ OwnPath = Annotated[Line, AfterValidator(_own_path)]
 
 
 def lacking(sentence: object) -> StartCheck:
-    """Return a missing prerequisite that has no specific code."""
+    """Return a check result that reports one missing prerequisite, with no specific code."""
     return StartCheck((Lack(code=LackCode.OTHER, name=str(sentence)),))
 
 
 def check_secrets(sources: Iterable[SecretSource]) -> StartCheck:
-    """Return a missing prerequisite for each secret that this server cannot read."""
+    """Return a check result that lists each secret which this server cannot read."""
     found = StartCheck()
     for source in sources:
         found += StartCheck(looked=(str(source.file),) if source.file else ())
@@ -67,6 +67,6 @@ def require_unique(names: Iterable[str], what: str) -> None:
 
 
 def refuse_newer(running: int | None, epoch: int) -> None:
-    """Raise `ResourceError` if the resource was already started at a later epoch."""
+    """Raise `ResourceError` if the resource already runs at an epoch later than `epoch`."""
     if running is not None and running > epoch:
         raise ResourceError(f"it runs at the newer epoch {running} already", retry=False)

@@ -1,4 +1,7 @@
-"""Base class of resource types that count as running while they hold a claim (`ports.claims`)."""
+"""Base class of resource types that count as running while they hold a claim.
+
+A claim is a local record of what a resource uses on this server (see `ports.claims`).
+"""
 
 from dataclasses import replace
 
@@ -8,9 +11,10 @@ from reconciler.ports.driver import Observation, ResourceState
 
 
 class Claimed(ResourceType):
-    """A resource whose state is its local claim.
+    """A resource whose state is read from its claim, a local record of what it uses.
 
-    Observing it involves no other machine, so an outage elsewhere cannot fail its stop.
+    Reading the state involves no other machine. An outage of another machine therefore cannot make
+    the resource's stop fail.
     """
 
     async def observe(self, place: Place) -> Observation:
@@ -30,7 +34,10 @@ def claim_of(place: Place) -> ResourceClaim | None:
 
 
 def note_problem(place: Place, problem: str) -> bool:
-    """Record a problem of the background task, or "" for none. Return whether a problem began."""
+    """Record the background task's current problem; "" means that there is none.
+
+    Return True if there is a problem now and there was none before.
+    """
     claim = claim_of(place)
     if claim is None or claim.problem == problem:
         return False

@@ -19,10 +19,11 @@ async def use_consent(
     begun: bool = False,
     disk: str = "",
 ) -> None:
-    """Consume the consent before the first byte is written. Raises `ResourceError`.
+    """Mark `formatConsent` as used, before the first byte of a file system is written.
 
     An interrupted start therefore needs a new consent, and one consent never creates two file
     systems. `what` names the blank disk or volume. `begun` and `disk` are as in `Consents.use`.
+    Raises `ResourceError` if the consent cannot be used.
     """
     with _explained(what):
         await place.consents.use(
@@ -38,7 +39,10 @@ async def use_consent(
 async def check_consent(
     place: Place, permit: Permit, consent: str | None, what: str, *, disk: str = ""
 ) -> None:
-    """Fail like `use_consent`, but without consuming it, so that a refusal precedes a long scan."""
+    """Raise the same errors as `use_consent`, but do not mark the consent as used.
+
+    This lets a start fail before the long scan of the disk.
+    """
     with _explained(what):
         await place.consents.check(
             place.name, place.group, permit.epoch, _given(place, consent, what), disk=disk
@@ -64,10 +68,10 @@ def _explained(what: str) -> Iterator[None]:
 
 
 async def spend_consent(place: Place, permit: Permit, consent: str | None, disk: str = "") -> None:
-    """Mark the consent in the spec of a mounted disk as used, even if it was not needed.
+    """Mark the `formatConsent` of a mounted disk as used, even if nothing was formatted.
 
-    If the disk is later found blank, that is an accident and must not lead to formatting. This
-    retries until the store accepts the write, or until the background task ends.
+    Otherwise the unused consent would permit formatting the disk if it is later wiped by accident.
+    The write is retried until the store accepts it, or until the background task ends.
     """
     while consent is not None:
         try:

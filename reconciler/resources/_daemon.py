@@ -1,7 +1,8 @@
 """Base class of resource types that run a dedicated daemon with its state on the group's disk.
 
-A runner supervises the daemon, so the dead-man switch and the freeze apply to it like to any other
-program. Its configuration is generated from the spec at each start, under /run.
+The daemon runs under a supervisor process (a runner), so an isolated server can freeze or kill it
+like any other program. The daemon's configuration is generated from the spec at each start, under
+/run.
 """
 
 import hashlib
@@ -37,7 +38,10 @@ from specs.scalars import Address, Port
 TOOL_S = 20.0
 CONNECT_EVERY_S = 0.02
 MAX_STATE_DIRECTORY = 70
-"""Daemons create sockets in this directory, and a socket path is limited to 107 bytes."""
+"""The maximum length of the state directory's path.
+
+Daemons create sockets in that directory, and a socket path is limited to 107 bytes.
+"""
 
 
 def _plain_path(text: str) -> str:
@@ -104,7 +108,7 @@ class Daemon(ResourceType):
 
     @property
     def binds_address(self) -> bool:
-        """The daemon may listen on an address of its group, so that address must start first."""
+        """Return True: the group's addresses must start first, as the daemon listens on them."""
         return True
 
     async def observe(self, place: Place) -> Observation:
@@ -172,7 +176,10 @@ class Daemon(ResourceType):
         await end_processes(place, found, self.stop_timeout * 0.4)
 
     async def _unheld(self, place: Place) -> tuple[FoundProcess, ...]:
-        """Return daemons that use this resource's configuration, and not the system's."""
+        """Return the daemon processes that were started with this resource's configuration file.
+
+        The system's own instance of the daemon is not included.
+        """
         command = self._command(place.host.daemons.directory(place.name))
         return await place.host.processes.running(command)
 
@@ -219,7 +226,7 @@ class Daemon(ResourceType):
             await place.clock.sleep(CONNECT_EVERY_S)
 
     async def _remembered(self, place: Place) -> dict[str, str]:
-        """Return what the specs added to the daemon's state, as opposed to manual changes."""
+        """Return the entries that specs added to the daemon's state, excluding manual additions."""
         text = await place.host.daemons.read(f"{self.state_directory}/clusterctl.json")
         try:
             return dict(json.loads(text or "{}"))
@@ -242,7 +249,10 @@ class Daemon(ResourceType):
 
 
 async def run_tool(host: Host, what: str, *command: str, stdin: str = "") -> str:
-    """Return the output of a tool. If it fails, raise `HostError` with `what` and its last line."""
+    """Run a command-line tool and return its output.
+
+    If the tool fails, raise `HostError` with the text `what` and the last line of the output.
+    """
     code, output = await host.daemons.run(command, TOOL_S, stdin)
     if code:
         raise HostError(f"{what}: {final_line(output) or f'{command[0]} {ended(code)}'}")

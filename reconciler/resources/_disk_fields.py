@@ -21,7 +21,10 @@ _OPTIONS = re.compile(r"^[^\s\0]*$")
 _NO_FILES = {"dev", "proc", "sys"}
 _SYSTEM_FOLDERS = {"bin", "boot", "etc", "lib", "lib64", "root", "run", "sbin", "usr", "var"}
 _SYSTEM = {"/etc/clusterctl", "/run/clusterctl", "/var/lib/clusterctl"}
-"""A mount on these directories would hide files that all programs need, including the agent."""
+"""System directories that must not be used as mount points.
+
+A mount there would hide files that all programs need, including the agent.
+"""
 
 SECTOR = 4096
 PEER_TIMEOUT_S = 2.0
@@ -234,7 +237,7 @@ class MirroredDisk(MountedDisk):
         return FileSystem(kind, options, check, check_timeout_s=limit, mount_timeout_s=limit)
 
     def mount_uses(self) -> tuple[Use, ...]:
-        """Return the mount points in the form that `uses` needs."""
+        """Return each mount point as a `Use`, for the resource type's `uses` method."""
         if self.mount_point is not None:
             return (Use("mountPoint", self.mount_point),)
         return tuple(

@@ -8,10 +8,11 @@ POLL_INTERVAL_S = 0.2
 
 
 async def see_it_nowhere_else(place: Place, *, also_later: bool = False) -> None:
-    """Before the first start, wait until the other servers have checked for the resource.
+    """Refuse to start the resource if it runs on another server outside cluster control.
 
-    Raises `ResourceError` if it runs on one of them. With `also_later`, later starts are checked
-    too, but only against the existing reports, without waiting.
+    Before the first start, this waits until the other servers have checked for the resource. It
+    raises `ResourceError` if one of them found it running. With `also_later`, later starts are
+    checked too, but only against the existing reports, without waiting.
     """
     until = place.clock.now() + REPORT_TIMEOUT_S
     while (found := place.elsewhere()).unknown or found.silent:

@@ -1,8 +1,8 @@
-"""The file systems of one mirrored disk.
+"""Creates, mounts and unmounts the file systems of one mirrored disk.
 
-They are created only with `formatConsent`, mounted parents first, and unmounted in reverse order.
-`_mirrored` uses this module with the file that the engine exports. A disk without `volumes` is one
-volume.
+File systems are created only with `formatConsent`. Parent directories are mounted first and
+unmounted last. `_mirrored` uses this module with the file that the engine exports. A disk without
+`volumes` is one volume.
 """
 
 from collections.abc import Sequence
@@ -24,7 +24,10 @@ from reconciler.resources._scanning import refusal, scan
 from specs.volume_layout import Extent
 
 SERVED = ("/dev/loop", "/dev/drbd")
-"""Devices that a mirror engine exports. Any other device on a mount point is not ours."""
+"""Path prefixes of the devices that a mirror engine exports.
+
+A mount of any other device was not made by the cluster.
+"""
 
 _CHECKERS = {"ext4": "e2fsck", "xfs": "xfs_repair"}
 
@@ -55,8 +58,8 @@ class DiskVolume:
     def limit(self, size: int) -> int:
         """Return the size limit of the volume's device on a disk of `size` bytes; 0 means none.
 
-        A device's limit cannot be changed while it is mounted. So the last volume has none, and can
-        grow with the disk.
+        A device's limit cannot be changed while it is mounted. The last volume therefore has no
+        limit, so that it can grow with the disk.
         """
         return self.extent.size if self.extent.name and self.extent.end < size else 0
 
@@ -88,7 +91,10 @@ class FileSystems:
         return tuple(need for volume in self.volumes for need in needs_of(volume.system))
 
     async def mounted(self, place: Place) -> dict[str, str]:
-        """Return the device of each mount point, for our mounts that no other mount hides."""
+        """Return the mounted device for each of this disk's mount points.
+
+        Foreign mounts, and mounts that another mount hides, are left out.
+        """
         found = await self._found(place)
         return {directory: device for directory, device in found.items() if _is_ours(device)}
 
@@ -158,7 +164,7 @@ class FileSystems:
             await volumes.detach(disk)
 
     async def unmount(self, place: Place, disk: str, grace_s: float) -> None:
-        """Unmount the disk in every namespace, ending the processes that use it.
+        """Unmount the disk in every mount namespace, terminating the processes that use it.
 
         Raises `HostError`.
         """
@@ -177,10 +183,11 @@ class FileSystems:
         await release_disk(place, disk, directories, grace_s, self.limit_s)
 
     async def release_unmounted(self, place: Place, disk: str, grace_s: float) -> None:
-        """Release manually unmounted volumes, and those nested in them. Raises `HostError`.
+        """Finish unmounting volumes that somebody unmounted by hand.
 
-        A file system that is still mounted in another namespace would be mounted a second time
-        through a new loop device, which corrupts it.
+        They, and the volumes nested in them, are removed from other mount namespaces too. Otherwise
+        a file system would be mounted a second time through a new loop device, which corrupts it.
+        Raises `HostError`.
         """
         ours = await self.mounted(place)
         lost = [volume.directory for volume in self.volumes if volume.directory not in ours]
@@ -206,8 +213,9 @@ def _is_ours(device: str) -> bool:
 class _Making:
     """Creates the file systems of blank volumes during one activation.
 
-    This needs an unused consent. Otherwise a disk that was wiped by accident would be formatted,
-    which also erases the other side. One consent covers all volumes that are currently blank.
+    This needs an unused `formatConsent`. Without that rule, a disk that was wiped by accident would
+    be formatted, which would also erase its mirror copy. One consent covers all volumes that are
+    currently blank.
     """
 
     def __init__(
@@ -246,7 +254,10 @@ class _Making:
         place.events.emit("mirror_formatted", resource=place.name, kind=system.kind, volume=name)
 
     async def _scan(self, volume: DiskVolume) -> Scanned:
-        """Scan a volume once. Read the exported file, because a loop device hides sparse holes."""
+        """Check whether a volume is blank, reading it only once, and return the scan result.
+
+        The scan reads the engine's exported file, because a loop device hides sparse holes.
+        """
         place, extent = self._place, volume.extent
         if extent not in self._scans:
             what, timeout_s = volume.label(place.name), volume.system.mount_timeout_s

@@ -1,4 +1,8 @@
-"""Finds in a spec what a workload runs outside its runner, and warns of what cannot be tracked."""
+"""Finds the units, containers and virtual machines that a resource's spec starts.
+
+These run outside the resource's supervisor process (its runner), so they must be tracked
+separately. The module also warns of workloads that cannot be tracked.
+"""
 
 import re
 import shlex
@@ -19,7 +23,7 @@ _SWITCH = re.compile(
     r"|ignore|publish-all|no-healthcheck|no-hosts|oom-kill-disable|quiet|rootfs|rmi|volumes)"
 )
 _MAX_LINE = 1000
-"""The time to search a line can grow with the square of its length."""
+"""Limit on the length of a searched line, because the search time can be quadratic in it."""
 _UNIT_KINDS = (".service", ".socket", ".timer", ".path", ".target", ".scope")
 _AFTERWARDS = ("echo", "logger", "exit", "return", "wait", "true", ":")
 _STARTS = ("start", "restart", "run")
@@ -62,9 +66,9 @@ _BY_AGENT = {
 def of_scripts(start: str, stop: str | None, variables: Mapping[str, str]) -> Footprint:
     """Return the units, containers and domains that `start` starts and `stop` stops by name.
 
-    Something that is started but never stopped, such as a container engine, may be shared with
-    others. If `stop` is None, the command is the workload itself, and only a container that it runs
-    counts.
+    Anything that is started but never stopped, such as a container engine, is left out because
+    other workloads may share it. If `stop` is None, the command is the workload itself, and only a
+    container that it runs counts.
     """
     started = set(_targets(start, variables, _STARTS if stop is not None else ("run",)))
     if stop is not None:
@@ -75,11 +79,14 @@ def of_scripts(start: str, stop: str | None, variables: Mapping[str, str]) -> Fo
 
 
 def of_calls(start: Sequence[Call], stop: Sequence[Call], *, is_resident: bool = True) -> Footprint:
-    """Return what the start calls start and the stop calls always stop, plus a final container.
+    """Return the units, containers and domains that belong to a workload, given its commands.
 
-    The final container is the one that the start runs last, in the foreground. A container that is
-    only started in the background may be a shared dependency. One that exits before the start ends
-    is a helper, whose name may be reused afterwards.
+    An object belongs to the workload if the `start` commands start it and the `stop` commands
+    always stop it. The container that `start` runs last, in the foreground, belongs to it too.
+
+    A container that is only started in the background is left out, because it may be a shared
+    dependency. So is a container that exits before the start ends, because its name may be reused
+    afterwards.
     """
 
     def named(calls: Iterable[Call], verbs: tuple[str, ...]) -> set[tuple[str, str]]:
@@ -101,7 +108,7 @@ def _footprint(targets: set[tuple[str, str]]) -> Footprint:
 
 
 def _unconditional(text: str) -> str:
-    """Return the text without conditional commands, such as stopping a daemon if it is unused."""
+    """Return the script without its conditional commands, such as "stop the daemon if unused"."""
     kept, depth = [], 0
     for part in re.split(r"((?<![\w./-])(?:then|fi)(?![\w./-]))", _code(text)):
         if part in ("then", "fi"):
@@ -150,7 +157,10 @@ def _named(command: Sequence[str], verbs: tuple[str, ...]) -> Iterator[tuple[str
 
 
 def _options(words: list[str], *, is_run: bool) -> tuple[dict[str, str], list[str]]:
-    """Parse the arguments of a container engine's command, up to the image name."""
+    """Split a docker or podman command's arguments into its options and the remaining words.
+
+    Option parsing stops at the image name.
+    """
     options, operands, left = dict[str, str](), list[str](), list(words)
     while left and not (is_run and operands):
         word = left.pop(0)
@@ -175,7 +185,7 @@ def _in_foreground(command: Sequence[str]) -> Iterator[tuple[str, str]]:
 
 
 def _code(text: str) -> str:
-    """Return the text without comments and messages, and without commands for other machines."""
+    """Return the script without comments, printed messages and commands for other machines."""
     return re.sub(r"(?m)(^|\s)#.*|\b(ssh|echo|ocf_log) [^;&|\n]*", "", text.replace("\\\n", " "))
 
 
@@ -196,7 +206,10 @@ def of_agent(agent: str, parameters: Mapping[str, str], resource: str) -> Footpr
 
 
 def gaps(text: str, agent: str = "") -> tuple[ReadinessWarning, ...]:
-    """Return a warning for each way in which a script or known agent escapes from its runner."""
+    """Return a warning for each kind of workload that the cluster cannot freeze or kill.
+
+    Such workloads are recognised in the script `text`, or by the name of a known OCF `agent`.
+    """
     code = "\n".join(line[:_MAX_LINE] for line in _code(text).splitlines())
     found = [advice for pattern, advice in _BY_TEXT.items() if re.search(pattern, code)]
     if known := _BY_AGENT.get(agent.removeprefix("heartbeat:")):

@@ -1,8 +1,8 @@
 """Grows a mirrored disk to the size in its spec while it is in use.
 
-The order is: the secondary, the primary, the loop devices, the file systems. Each step is checked
-periodically, so that a new owner of the group finishes what an earlier owner began. `_mirrored`
-calls this while the disk is active.
+The secondary grows first, then the primary, then the loop devices, and finally the file systems.
+Each step is checked periodically, so that a new owner of the group finishes what an earlier owner
+began. `_mirrored` calls this while the disk is active.
 """
 
 from collections.abc import Callable
@@ -20,13 +20,16 @@ from specs.scalars import format_size
 POLL_INTERVAL_S = 2.0
 PLACE_TRIES, PLACE_BACKOFF_S = 40, 0.25
 RETRY_S = 30.0
-"""Backoff after a failed step.
+"""Seconds to wait before a failed resize step is retried.
 
 A step that only waits for the secondary is retried at every poll.
 """
 
 REPORT_AFTER_S = 10.0
-"""The secondary normally grows within seconds. Waiting for it is reported only after this time."""
+"""Seconds after which a wait for the secondary to grow is reported.
+
+The secondary normally grows sooner than that.
+"""
 
 _ADDED = "the added range"
 
@@ -36,14 +39,17 @@ class _Waits(Exception):
 
 
 class Following:
-    """Grows the secondary, which must grow before the primary."""
+    """Enlarges the secondary side of a mirror, which must happen before the primary grows."""
 
     def __init__(self, place: Place) -> None:
         self._place, self._progress = place, Progress(place, _ADDED)
         self._told = ("", "")
 
     async def look(self, name: str, size: int) -> None:
-        """Ask the engine to grow if needed, and report a refusal once. Raises `HostError`."""
+        """Ask the mirror engine to enlarge the disk if it is smaller than `size`.
+
+        If the engine refuses, that is reported once. Raises `HostError`.
+        """
         place = self._place
         view = await place.host.mirrors.view(name)
         if view is None or view.serves or view.header.size >= size:
@@ -63,7 +69,10 @@ class Following:
 
 
 async def _ask(place: Place, name: str, view: EngineView, size: int, progress: Progress) -> bool:
-    """Ask the engine to grow. Return False while it still reads the added range."""
+    """Ask the mirror engine to enlarge the disk to `size`.
+
+    Return False while the engine is still checking that the added space is blank.
+    """
     # The engine may predate an upgrade. Only a device has `room`, and only a device may hold data
     # beyond the end of the mirror.
     if view.details.get("room") and not view.details.get("checks_growth"):
@@ -95,7 +104,7 @@ async def keep_following(place: Place, plan: Callable[[Place], MirrorPlan]) -> N
 
 @dataclass(slots=True)
 class Growing:
-    """Grows the primary. `systems` are its mounted file systems."""
+    """Enlarges the primary side of a mirror, and its mounted file systems (`systems`)."""
 
     place: Place
     permit: Permit
@@ -145,10 +154,10 @@ class Growing:
                     await self._volume(view, volume, mounted[volume.directory])
 
     async def begin(self) -> EngineView:
-        """Grow the mirror before the first mount, because an added volume needs its space first.
+        """Enlarge the mirror before the first mount, so that a newly added volume has space.
 
-        Return the engine's view. A step that fails is reported, and `keep` tries it again. Raises
-        `HostError` and `PermitExpired`.
+        Return the mirror engine's status. A step that fails is reported, and is retried later by
+        the method `keep`. Raises `HostError` and `PermitExpired`.
         """
         place, needed, told = self.place, self.systems.needed, ""
         last, tries = self.systems.volumes[-1], 0
@@ -191,7 +200,7 @@ class Growing:
             )
 
     async def _volume(self, view: EngineView, volume: DiskVolume, device: str) -> None:
-        """Grow the device and the file system of one volume, once for each size."""
+        """Enlarge the device and the file system of one volume, once for each new size."""
         place, directory = self.place, volume.directory
         size = volume.extent.size if volume.extent.name else view.header.size
         if volume.extent.name and volume.extent.end != view.header.size:
@@ -214,7 +223,10 @@ class Growing:
 
 
 def _tell(place: Place, reason: str, told: str) -> str:
-    """Report why the disk cannot grow, once for each reason."""
+    """Report why the disk cannot grow, unless that reason was already reported (`told`).
+
+    Return the reason, which the caller passes as `told` next time.
+    """
     if reason != told:
         place.events.emit("mirror_growth_waits", resource=place.name, reason=reason)
     return reason

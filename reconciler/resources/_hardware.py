@@ -18,7 +18,10 @@ from specs.scalars import ByteSize
 HEARTBEAT_BYTES = 4096
 
 PRESS_EVERY_S = 5.0
-"""A guest that is still booting does not notice its power button."""
+"""Interval at which the virtual power button is pressed again during a shutdown.
+
+A guest that is still booting does not notice the first press.
+"""
 
 GRACE_SHARE = 0.8
 """Fraction of `stopTimeout` in which the guest may shut down. The rest is for ending QEMU."""

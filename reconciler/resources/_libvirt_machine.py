@@ -1,9 +1,9 @@
 """Controls a `virtual-machine` that is a libvirt domain.
 
-Administrators and other programs use the same daemon, so a domain may be started, paused or
-migrated at any time. Invariants: a guest starts running only under a permit; a paused guest is
-resumed only if the previous owner has just migrated it here; a domain that is known to run on
-another server is not booted here.
+Administrators and other programs also use libvirt, so a domain may be started, paused or migrated
+at any time. Three rules always hold. A guest starts running only while this server is permitted to
+run the group. A paused guest is resumed only if the previous owner has just migrated it here. A
+domain that is known to run on another server is not booted here.
 """
 
 import asyncio
@@ -35,12 +35,17 @@ from reconciler.resources._stopping import (
 POLL_INTERVAL_S = 5.0
 RETRY_S = 0.1
 SETTLE_S = 30.0
-"""Grace period for a domain that has just migrated here, since the known owner may be outdated.
+"""Seconds for which a domain that has just migrated here is not treated as a stray instance.
+
+This server may not have learned yet that it is the group's new owner.
 """
 
 _ALIVE = (DomainState.RUNNING, DomainState.BUSY)
 _LEFT = (DomainState.MOVED, DomainState.UNDEFINED)
-"""A migration may remove the definition, too."""
+"""The states of a domain that has left this server.
+
+A migration may also remove the domain's definition.
+"""
 
 _STATES = {
     DomainState.RUNNING: (ResourceState.ACTIVE, ""),
@@ -55,7 +60,7 @@ _STATES = {
 
 @dataclass(frozen=True, slots=True)
 class LibvirtMachine:
-    """A libvirt domain with its resource context. The methods are those of `ResourceType`."""
+    """Starts, stops and observes one libvirt domain, with the methods of `ResourceType`."""
 
     place: Place
     domain: str
@@ -117,7 +122,10 @@ class LibvirtMachine:
         return self._claim() is None
 
     async def _definition(self) -> Definition:
-        """Return the definition. Raises `ResourceError` if the cluster can't use it here."""
+        """Return the domain's libvirt definition.
+
+        Raises `ResourceError` if the cluster cannot use the domain on this server.
+        """
         name, found = self.domain, await self._domains.definition(self.domain)
         if found is None:
             text = f"libvirt has no domain {name} on {self.place.server}: virsh define FILE"
@@ -133,7 +141,11 @@ class LibvirtMachine:
     # -- start ---------------------------------------------------------------------------------
 
     async def prepare(self) -> None:
-        """Do nothing: the checks apply to a boot, and must not delay a running guest."""
+        """Do nothing.
+
+        The domain is checked only when it is booted, so that the checks do not delay a guest that
+        is already running.
+        """
 
     async def activate(self, permit: Permit) -> None:
         domains, claim = self._domains, self._claim()
@@ -155,7 +167,10 @@ class LibvirtMachine:
             await domains.resume(self.domain, permit)
 
     async def _settled(self) -> DomainState:
-        """Return the state once libvirt has finished its job. The start timeout limits the wait."""
+        """Wait until libvirt has finished its current job, and return the domain's state.
+
+        The resource's start timeout limits the wait.
+        """
         while (state := (await self._domains.look(self.domain)).state) is DomainState.BUSY:
             await self.place.clock.sleep(RETRY_S)
         return state
@@ -186,7 +201,10 @@ class LibvirtMachine:
         self._domains.disclaim(self.place.name)
 
     async def _shut_down(self, domain: str) -> None:
-        """Request a shutdown repeatedly until QEMU has exited. A paused guest cannot respond."""
+        """Request a guest shutdown repeatedly until QEMU has exited.
+
+        A paused guest cannot respond to the request.
+        """
         while self._domains.pid(domain) is not None:
             with suppress(HostError):  # a daemon that restarts is no reason to kill the guest
                 if (await self._domains.look(domain)).state not in _ALIVE:
@@ -222,7 +240,10 @@ class LibvirtMachine:
     # -- on the other servers ------------------------------------------------------------------
 
     async def follow(self) -> None:
-        """On a standby, end a duplicate of the owner's guest or an abandoned migration copy."""
+        """On a standby server, stop a domain that should not be there.
+
+        That is a second instance of the owner's guest, or a copy left by an unfinished migration.
+        """
         place, since = self.place, None
         while True:
             try:
@@ -248,7 +269,10 @@ class LibvirtMachine:
         return Stray(f"domain {self.domain} is running", certain=not view.arrived)
 
     async def stop_stray(self, permit: Permit) -> None:
-        """Shut the guest down gracefully, unless the owner's is writing to the same disks."""
+        """Stop a guest that runs on this server although the cluster did not start it.
+
+        The shutdown is graceful, unless the owner's guest is writing to the same disks.
+        """
         permit.check()
         if not self.place.circumstances().active_on:
             with suppress(TimeoutError):
@@ -282,4 +306,4 @@ class LibvirtMachine:
         )
 
     async def unfollow(self) -> None:
-        """Do nothing: `follow` starts nothing."""
+        """Do nothing, because this type runs nothing on a standby server that needs stopping."""

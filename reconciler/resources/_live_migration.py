@@ -26,19 +26,23 @@ from specs.document import Model
 from specs.scalars import ByteSize, Duration, Name, Port
 
 KILL = StopPlan(signal=signal.SIGKILL, grace_s=0.0)
-"""A QEMU that has sent its guest away, or is only receiving one, has nothing to flush."""
+"""Stop plan that kills QEMU at once.
+
+It is for a QEMU whose guest has migrated away or has not arrived yet, which has nothing to flush.
+"""
 
 RECEIVER_WAIT_S = 30.0
 """Timeout for the destination to become ready, while the guest keeps running here.
 
-An older agent never becomes ready.
+A destination that runs an older agent version never becomes ready.
 """
 
 FIRST_DOWNTIME_MS = 1
 LOW_DOWNTIME_PASSES = 3
-"""QEMU pauses a guest once the rest fits into the downtime, even if another pass would shrink it.
+"""Number of memory copy passes after which the full `downtime` is allowed.
 
-So the full `downtime` applies only after this many passes.
+QEMU pauses the guest as soon as the remaining memory can be sent within the allowed downtime. A
+lower limit during the first passes makes that pause shorter.
 """
 
 RETRY_S = 0.1
@@ -102,14 +106,17 @@ class Migration(Model):
     )
 
     def route(self, place: Place, target: str) -> Route:
-        """Return how libvirt sends a domain from this server to `target`. Raises `HostError`."""
+        """Return the libvirt connection settings for migrating a domain to the server `target`.
+
+        Raises `HostError`.
+        """
         host = self.host(place, place.server, target)
         uri = (self.uri or LIBVIRT_URI).replace("{server}", target).replace("{address}", host)
         receiver = "" if self.tunnel else f"{host}:{self.port}"
         return Route(target, uri, receiver, self.downtime, self.bandwidth)
 
     def address(self, place: Place, source: str, target: str) -> str:
-        """Return the address, in QEMU's syntax, at which `target` receives from `source`.
+        """Return the address, in QEMU's syntax, where `target` accepts a migration from `source`.
 
         Raises `HostError`.
         """

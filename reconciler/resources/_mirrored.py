@@ -1,7 +1,8 @@
-"""The primary of a mirror: promotes it, mounts it, and handles its engine's requests.
+"""Promotes and mounts the primary side of a mirror, and handles the mirror engine's requests.
 
 `mirror-disk` and `hybrid-disk` both use this on the owner. The mirror's record in the store decides
-which side may be primary, and each commit is conditional on the ownership of the group.
+which side may be primary, and a write to that record succeeds only while this server owns the
+group.
 """
 
 import asyncio
@@ -48,8 +49,9 @@ HAND_OVER_S = 3.0
 class Side:
     """One side of a mirror.
 
-    `name` and `peer` are the names of this side and the other one in the record. `others` are the
-    servers where the other side may be. `shared` means that other servers see this disk too.
+    `name` is this side's name in the mirror's record in the store, and `peer` is the other side's
+    name. `others` are the servers that may host the other side. `shared` means that other servers
+    see this disk too.
     """
 
     name: str
@@ -63,7 +65,7 @@ class Side:
 def plan_of(
     spec: MirroredDisk, place: Place, mirror: str, size: int, side: Side, history: str = ""
 ) -> MirrorPlan:
-    """Return the plan for this server's engine. Raises `ResourceError`."""
+    """Return the configuration for this server's mirror engine. Raises `ResourceError`."""
     servers = place.servers()
     mine, others = servers[place.server], [servers[name] for name in side.others]
     networks = [
@@ -102,10 +104,10 @@ def serving_side(spec: MirroredDisk, plan: Callable[[Place], MirrorPlan]) -> "Se
 
 @dataclass(frozen=True, slots=True)
 class ServingSide:
-    """The primary of one mirror and its file systems, as described by the spec.
+    """The primary side of one mirror and its file systems, as described by the spec.
 
-    `plan` raises `ResourceError`. `grace_s` is the time in seconds that processes using the disk
-    have to exit.
+    `plan` returns the mirror engine's configuration, or raises `ResourceError`. `grace_s` is the
+    time in seconds that processes using the disk have to exit.
     """
 
     plan: Callable[[Place], MirrorPlan]
@@ -140,8 +142,8 @@ class ServingSide:
     ) -> None:
         """Promote this side to primary and mount the disk.
 
-        `make_ready` returns once the engine runs. It is called only if the engine is not yet
-        primary at this epoch.
+        The callback `make_ready` must return once the mirror engine runs. It is called only if the
+        engine is not yet primary at this epoch.
         """
         view = await place.host.mirrors.view(place.name)
         while self._serves_another(place, view):
@@ -215,7 +217,7 @@ class ServingSide:
             permit.check()
 
     def _misfit(self, view: EngineView, plan: MirrorPlan) -> str | None:
-        """Return how the engine's disk conflicts with the spec, or None if it matches."""
+        """Describe how the mirror engine's disk differs from the spec, or return None."""
         if view.disk not in (None, plan.data):
             return f"its engine uses {view.disk}, not {plan.data}"
         starts = {volume.extent.offset: volume.extent.name for volume in self.systems.volumes}
@@ -268,7 +270,10 @@ class ServingSide:
         await self.systems.mount(place, permit, self.plan(place), view.path, view.header.size)
 
     async def deactivate(self, place: Place, epoch: int) -> None:
-        """Demote a primary of this or an earlier epoch. The engine keeps running as a secondary."""
+        """Demote this side if it became primary at `epoch` or earlier.
+
+        The mirror engine keeps running as a secondary.
+        """
         view = await place.host.mirrors.view(place.name)
         if view is not None and view.serves and view.epoch > epoch:
             return
@@ -297,11 +302,12 @@ class ServingSide:
         await self._stop(place, view.epoch, deadline - place.clock.now())
 
     async def _stop(self, place: Place, epoch: int, left_s: float) -> None:
-        """Tell the engine to stop being primary.
+        """Tell the mirror engine to stop being primary.
 
-        An asynchronous mirror may still have to send its last writes. If they do not arrive in
-        time, the record names only this side as current, which prevents a planned move. If that
-        cannot be stored now, it is stored when the group is released (`decide.mirrors.tail`).
+        An asynchronous mirror may still have to send its last writes. If they do not reach the
+        secondary in time, the store records that only this side is up to date, which prevents a
+        planned move. If the store cannot be written now, that fact is recorded when the group is
+        released (`decide.mirrors.tail`).
         """
         plan = self.plan(place)
         owes = plan.asynchronous
@@ -335,16 +341,21 @@ class ServingSide:
     # -- the engine's questions --------------------------------------------------------------------
 
     async def keep(self, place: Place, permit: Permit) -> None:
-        """Handle the engine's requests, grow the disk, and mark the consent used. Never returns."""
+        """Run the primary's background work until cancelled.
+
+        It handles the mirror engine's requests, enlarges the disk when needed, and marks
+        `formatConsent` as used.
+        """
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._answer(place))
             tasks.create_task(Growing(place, permit, self.plan, self.systems).keep())
             tasks.create_task(spend_consent(place, permit, self.systems.consent))
 
     async def _answer(self, place: Place) -> None:
-        """Handle the engine's requests. Never returns.
+        """Handle the mirror engine's requests to update the store. Never returns.
 
-        Each transaction is conditional on the ownership, so no permit is needed.
+        No permit is needed, because each transaction succeeds only while this server owns the
+        group.
         """
         while True:
             await self._attend(place)
@@ -352,7 +363,10 @@ class ServingSide:
 
     @asynccontextmanager
     async def _attending(self, place: Place) -> AsyncIterator[None]:
-        """Handle the engine's requests in the background, as the peer may be lost at any time."""
+        """Handle the mirror engine's requests in the background while the `with` block runs.
+
+        The engine needs this at any time, because it may lose the connection to the other side.
+        """
         task = asyncio.create_task(self._attend(place))
         try:
             yield

@@ -48,7 +48,7 @@ def explained(code: int | None, output: str) -> str:
 
 
 def reason_in(output: str) -> str:
-    """Return the agent's exit reason, or else its last output, or ""."""
+    """Return the exit reason that the OCF agent printed, or else its last output, or ""."""
     lines = [_STAMP.sub("", line.strip()) for line in output.splitlines() if line.strip()]
     told = [line.partition(_EXIT_REASON)[2].strip() for line in lines if _EXIT_REASON in line]
     last = next((line for line in reversed(told) if line), lines[-1] if lines else "")
@@ -61,9 +61,10 @@ def is_running(said: Sample) -> bool:
 
 
 def heard_of(said: Sample, epoch: int, before: Heard | None) -> Heard:
-    """Evaluate the result of a monitor action for a resource that should be running.
+    """Return the resource's state, given the result of an OCF monitor action.
 
-    Without a result the resource still counts as running for a while, since the server may be busy.
+    The resource is expected to be running. If the action gave no result, the resource still counts
+    as running for a while, because the server may just be busy.
     """
     if before is not None and before.epoch != epoch:
         before = None

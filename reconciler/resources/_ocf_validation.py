@@ -16,9 +16,10 @@ _NO_ADDRESS = "Cannot assign requested address"
 STAND_INS: Mapping[str, Mapping[str, str]] = {
     "heartbeat:nginx": {"status10url": "http://localhost/"},
 }
-"""Substitutes for parameter defaults that fail `validate-all` although the agent starts with them.
+"""Parameter values that replace an agent's defaults during `validate-all`, and only then.
 
-They are used only for `validate-all`, so that it reaches its real checks.
+These defaults fail validation although the agent starts with them. With the replacements,
+`validate-all` goes on to its other checks.
 """
 
 
@@ -33,8 +34,9 @@ def is_below_any(values: Iterable[str], directories: Sequence[str]) -> bool:
 def refuses(
     said: Sample, *, is_offered: bool, mount_points: Sequence[str], addresses: Sequence[str]
 ) -> bool:
-    """Return whether validation would still fail with the group's disks and addresses present.
+    """Return whether a failed `validate-all` means that the resource cannot start here.
 
+    A failure does not count if it is caused only by the absence of the group's disks or addresses.
     An agent whose metadata does not list `validate-all` may simply not implement it.
     """
     if said.exit_code in (None, SUCCESS, NOT_IMPLEMENTED):

@@ -10,7 +10,10 @@ from reconciler.ports.inventory import Need, StartCheck
 async def look_for_with_ports(
     place: Place, runners: Runners, needs: Sequence[Need], ports: Sequence[Need]
 ) -> StartCheck:
-    """Check `needs`, and that `ports` are free unless the resource runs or is starting here."""
+    """Check the prerequisites `needs`, and check that the TCP `ports` are free.
+
+    The ports are not checked while the resource itself is running or starting on this server.
+    """
 
     async def is_absent() -> bool:
         return (await runners.observe(place.name)).state is RunnerState.ABSENT

@@ -31,7 +31,10 @@ class Program(ResourceType):
     )
 
     def _needs_program(self, name: str, code: LackCode = LackCode.PROGRAM) -> Need:
-        """Return the prerequisite for a program, resolved in the same way as at the start."""
+        """Return the prerequisite that this program is installed.
+
+        The program is looked up in the same way as when it is started.
+        """
         return Need(code, name, self.env.get("PATH", DEFAULT_PATH), self.cwd, compared=True)
 
 

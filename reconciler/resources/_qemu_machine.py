@@ -37,7 +37,7 @@ FOLLOW_EVERY_S = 0.5
 
 
 class QemuMachine:
-    """A QEMU process with its resource context. The methods are those of `ResourceType`."""
+    """Starts, stops and observes one QEMU process, with the methods of `ResourceType`."""
 
     def __init__(self, place: Place, hardware: Hardware, migration: Migration | None) -> None:
         self.place, self.hardware, self.migration = place, hardware, migration
@@ -108,7 +108,7 @@ class QemuMachine:
             await self._machines.unload_certificates(self._name)
 
     async def _until(self, *wanted: str) -> None:
-        """Wait until QEMU reports one of these states. Raises `ResourceError` if it has ended."""
+        """Wait until QEMU reports one of the given states. Raises `ResourceError` if QEMU exits."""
         while True:
             with suppress(HostError):  # a busy server makes it slow, and the start has its timeout
                 if await self._machines.status(self._name) in wanted:
@@ -171,7 +171,7 @@ class QemuMachine:
             raise
 
     async def _forget(self) -> None:
-        """Remove an exited or needlessly waiting QEMU of a group that runs elsewhere."""
+        """On a standby server, remove a QEMU that has exited or waits for a migration in vain."""
         view = await self._runners.observe(self._name)
         if view.epoch is None:
             return
@@ -194,7 +194,10 @@ class QemuMachine:
         await self._runners.stop(self._name, epoch, self._end())
 
     async def _shut_down(self) -> None:
-        """Press the power button until QEMU has ended. A paused guest can't react to it."""
+        """Press the guest's power button repeatedly until QEMU has exited.
+
+        A paused guest cannot react to the button.
+        """
         while (await self._runners.observe(self._name)).state is RunnerState.RUNNING:
             with suppress(HostError):  # a QEMU that is slow is asked again, not killed early
                 status = await self._machines.status(self._name)
@@ -237,7 +240,10 @@ class QemuMachine:
 
 
 async def _event(place: Place) -> None:
-    """Wait for QEMU's next event. Its exit is reported by the runner, not here."""
+    """Wait for QEMU's next event.
+
+    An exit of QEMU is not such an event; the runner that supervises QEMU reports it.
+    """
     try:
         async with place.host.virtual_machines.listen(place.name) as next_event:
             await next_event()
@@ -256,7 +262,7 @@ _STATUS = {
 
 
 def _judge(view: RunnerView) -> tuple[ResourceState, str]:
-    """Return the state of a machine whose QEMU does not run."""
+    """Return the resource state and its reason for a machine whose QEMU is not running."""
     match view.state:
         case RunnerState.ABSENT:
             return ResourceState.INACTIVE, ""

@@ -1,4 +1,4 @@
-"""Frees a disk or a share from other mount namespaces before another server gets it."""
+"""Unmounts a disk or a share in other mount namespaces before another server takes it over."""
 
 import re
 from collections.abc import AsyncIterator, Mapping, Sequence
@@ -22,7 +22,10 @@ async def release_disk(
     limit_s: float,
     offset: int | None = None,
 ) -> None:
-    """Call `Volumes.release`, and report the processes that it ended. Raises `HostError`."""
+    """Unmount a disk in all mount namespaces, and report the processes terminated to do so.
+
+    `Volumes.release` does the work. Raises `HostError`.
+    """
     named = [directory for directory in directories if directory]
     _report(place, await place.host.volumes.release(disk, named, grace_s, limit_s, offset=offset))
 
@@ -30,10 +33,11 @@ async def release_disk(
 async def release_share(
     place: Place, directory: str, source: str, limit_s: float, *, exclusive: bool
 ) -> None:
-    """Remove the copies of an unmounted network file system from other mount namespaces.
+    """Remove the remaining mounts of a network file system from other mount namespaces.
 
-    If a copy remains, only an exclusive share raises `HostError`. Any other share does not justify
-    resetting the server, and gets only a part of the stop timeout `limit_s`.
+    If a mount remains and the share is `exclusive`, this raises `HostError`. For any other share it
+    does not, because a failed stop would reset the server. Such a share gets only a part of the
+    stop timeout `limit_s`.
     """
     limit_s *= 0.7 if exclusive else 0.15
     mounts, known = place.host.remote_mounts, source if exclusive else ""
@@ -51,14 +55,18 @@ async def release_share(
 async def separate_mount(place: Place, source: str) -> Stray | None:
     """Look for a writable mount of an exclusive share whose resource does not run here.
 
-    An administrator may have mounted it, so it is never unmounted and never blocks a failover.
+    An administrator may have mounted it, so such a mount is only reported. It is never unmounted
+    and never blocks a failover.
     """
     where = await place.host.remote_mounts.writable_mount(source)
     return Stray(f"{source} is mounted on {where}", certain=False) if where else None
 
 
 def ocf_mount(parameters: Mapping[str, object]) -> tuple[str, str]:
-    """Return the directory of an OCF `Filesystem`, and its network share or ""."""
+    """Return the mount point and the network share of an OCF `Filesystem` resource.
+
+    The share is "" if the file system is not a network file system.
+    """
     device, kind = str(parameters.get("device", "")), str(parameters.get("fstype", ""))
     is_share = _SHARE.fullmatch(device) or kind.startswith(_NETWORK_KINDS)
     return str(PurePosixPath(str(parameters.get("directory", "")))), device if is_share else ""
@@ -68,7 +76,10 @@ def ocf_mount(parameters: Mapping[str, object]) -> tuple[str, str]:
 async def releasing_ocf_mount(
     place: Place, parameters: Mapping[str, object], limit_s: float, *, exclusive: bool = True
 ) -> AsyncIterator[None]:
-    """Wrap the stop of the OCF agent `Filesystem`, which unmounts only in its own namespace."""
+    """Remove the mount from other mount namespaces when the OCF agent `Filesystem` stops.
+
+    The agent's stop action runs inside this context. It unmounts only in its own namespace.
+    """
     volumes, grace_s = place.host.volumes, limit_s * 0.05
     directory, share = ocf_mount(parameters)
     if share:

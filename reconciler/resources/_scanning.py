@@ -1,7 +1,8 @@
 """Scans the range of a disk that mkfs may overwrite, to verify that it is blank.
 
 A scan is valid only within one start, which holds the disk throughout. It is never resumed, because
-another server may have written in between. Its progress extends the start timeout instead.
+another server may have written in between. Instead, the start timeout is extended for as long as
+the scan makes progress.
 """
 
 from dataclasses import dataclass
@@ -35,7 +36,11 @@ class Progress:
 async def scan(
     place: Place, what: str, disk: str, timeout_s: float, begin: int = 0, end: int | None = None
 ) -> Scanned:
-    """Scan a range until data is found, leaving `timeout_s` for the start. Raises `HostError`."""
+    """Read a range of the disk up to the first data, and return the scan result.
+
+    The start's deadline is extended, so that `timeout_s` seconds remain for the rest of the start.
+    Raises `HostError`.
+    """
     offset, progress = begin, Progress(place, what)
     while True:
         found = await place.host.volumes.scan(disk, offset, end)
@@ -48,7 +53,10 @@ async def scan(
 
 
 def refusal(what: str, disk: str, offset: int, advice: str) -> ResourceError:
-    """Return the error for data that a scan found. Another server would find the same."""
+    """Return the error for a disk on which the scan found data.
+
+    Another server would find the same data, so a failover would not help.
+    """
     return ResourceError(
         f"{what} is not blank: {disk} has data at byte {offset}, so no file system is created; "
         f"next: {advice}",

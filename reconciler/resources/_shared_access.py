@@ -1,8 +1,8 @@
 """Claims, reserves, checks and releases a shared disk for this server.
 
-`shared-disk` and `hybrid-disk` both use this. Everything that a resource uses on this server is
-saved as a claim before the first step. The claim is removed only after all of it is confirmed to be
-released.
+`shared-disk` and `hybrid-disk` both use this. Before its first step, a resource saves a local
+record (a claim) of everything that it will use on this server. The claim is removed only after
+everything in it is confirmed to be released.
 """
 
 from contextlib import suppress
@@ -39,9 +39,9 @@ class SharedAccess:
         return await place.host.disks.reserved(claim.device, self.key, claim.epoch)
 
     async def look(self, place: Place, *, ours: bool) -> DiskView | None:
-        """Inspect the device; return None for a file.
+        """Return the current state of the device, or None if the disk is a file.
 
-        Raises `ResourceError` if the disk is used here in any other way.
+        Raises `ResourceError` if something other than this resource uses the disk on this server.
         """
         if not self.is_device:
             return None
@@ -58,9 +58,10 @@ class SharedAccess:
         return found
 
     async def take(self, place: Place, permit: Permit, *, ours: bool = False) -> DiskView | None:
-        """Reserve the disk against other servers, if it supports that. Call `claim` first.
+        """Reserve the disk so that other servers cannot write to it, if the disk supports that.
 
-        Nothing is read or written before the reservation.
+        Return the state of the device, or None if the disk is a file. The caller must have saved
+        its claim with the method `claim`. Nothing is read or written before the reservation.
         """
         disks, reserved = place.host.disks, ""
         if self.is_device and self.reserve:
@@ -79,8 +80,8 @@ class SharedAccess:
     async def let_go(self, place: Place, claim: Claim) -> None:
         """Release the disk after this server has stopped using it.
 
-        Raises `HostError` if the disk is still in use, or if that is unknown and no reservation
-        prevents this server from writing.
+        Raises `HostError` if the disk is still in use on this server. It is also raised if the use
+        cannot be determined and no reservation prevents this server from writing.
         """
         node, problem = claim.node or claim.device, ""
         try:
@@ -105,7 +106,10 @@ class SharedAccess:
             place.events.emit("disk_not_released", resource=place.name, reason=problem)
 
     async def _free(self, place: Place, device: str, directory: str) -> DiskView:
-        """Unmount the disk in other mount namespaces too, which may have copied the mount."""
+        """Unmount the disk in other mount namespaces too, and return the state of the device.
+
+        A namespace that was created while the disk was mounted has its own copy of the mount.
+        """
         view = await place.host.disks.look(device)
         if not view.taken:
             return view

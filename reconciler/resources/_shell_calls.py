@@ -1,8 +1,8 @@
 """Statically analyses a shell script and the local scripts that it calls.
 
 A command is `sure` if it runs unconditionally whenever the script succeeds. Only such commands may
-cause the cluster to stop something, because one wrapper often serves several workloads and chooses
-between them.
+cause the cluster to stop something, because a wrapper script often manages several workloads and
+selects one with a condition.
 """
 
 import asyncio
@@ -36,7 +36,10 @@ _KNOWN = (
     *("mysqld_safe", "mariadbd-safe"),
     *("init-functions", "ocf-shellfuncs", ".ocf-shellfuncs"),
 )
-"""Scripts of the distribution, whose text says nothing about their caller's workload."""
+"""Scripts of the Linux distribution that are not analysed.
+
+Their text reveals nothing about the workload that calls them.
+"""
 _LAUNCHERS = ("exec", "command", "env", "nohup", "setsid", "nice", "timeout", "flock", "sudo")
 _OTHER_USER = ("su", "runuser")
 _OPENS = ("if", "while", "until", "for", "select")
@@ -63,7 +66,10 @@ _Statement = tuple[str, ...]
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """A command with its variables expanded. `script` is "" for the top-level script."""
+    """One command of a script, with its variables expanded.
+
+    `script` names the called script that contains the command; it is "" for the top-level script.
+    """
 
     words: tuple[str, ...]
     sure: bool
@@ -74,8 +80,8 @@ class Call:
 class Calls:
     """The result of analysing a script.
 
-    `texts` are the scripts that were read, by path. `unread` are those skipped because of a limit
-    or an error, and `looked` are the paths that the result depends on.
+    `texts` are the scripts that were read, by path. `unread` are the scripts that were skipped
+    because of a limit or an error. `looked` are all paths whose content affects the result.
     """
 
     commands: list[Call] = field(default_factory=list)
@@ -98,7 +104,10 @@ class _Shell:
 
 @dataclass(slots=True)
 class _Block:
-    """An open `if`, loop or `case`. `word` is what a `case` still compares."""
+    """An `if`, loop or `case` whose end has not been reached yet.
+
+    For a `case`, `word` is the value that the remaining patterns are compared with.
+    """
 
     sure: bool = False
     skipped: bool = False
@@ -113,9 +122,9 @@ async def calls_of(
     read: Reader,
     shared: Sequence[str] = (),
 ) -> Calls:
-    """Return the commands of a script and of those that it calls.
+    """Return the commands of a shell script and of the scripts that it calls.
 
-    `shared` are mount points, whose files only the owner has.
+    `shared` lists the mount points of the group's disks, whose files exist only on the owner.
     """
     walk, shell = _Walk(read, shared), _Shell(dict(variables), directory)
     if is_shell(text):
@@ -283,7 +292,7 @@ class _Walk:
 
 
 def is_remote(variables: Mapping[str, str]) -> bool:
-    """Return whether these variables may point a client to another container engine than ours."""
+    """Return whether these variables may make docker or podman use a non-default engine."""
     return any(map(variables.get, REMOTE_ENGINE))
 
 
@@ -294,7 +303,10 @@ def assignments(text: str) -> dict[str, str]:
 
 
 def _launched(words: list[str], variables: dict[str, str]) -> tuple[list[str], bool]:
-    """Return the command behind `exec`, `env` and the like, and whether it keeps its user."""
+    """Remove prefixes such as `exec` and `env` from a command.
+
+    Return the remaining words, and whether the command still runs as the same user.
+    """
     is_same_user = True
     while words and (launcher := _base(words[0])) in (*_LAUNCHERS, *_OTHER_USER):
         words = words[1:]
@@ -335,7 +347,8 @@ def _end_of_body(statements: list[_Statement], start: int) -> int:
 def _statements(text: str) -> list[_Statement]:
     """Split a script into commands and keywords, without comments and redirections.
 
-    "&&" also stands for "||", "()" begins a function and "pattern)" a branch of a `case`.
+    In the result, "&&" stands for both "&&" and "||". "()" begins a function, and "pattern)" begins
+    a branch of a `case`.
     """
     found: list[_Statement] = []
     words: list[str] = []

@@ -1,6 +1,7 @@
 """Finds the programs that a simple shell script calls.
 
-`script` uses this to find out that a start had no effect, or cannot work on a server.
+The resource type `script` uses this to detect that a start script calls missing programs, and so
+had no effect or cannot work on a server.
 """
 
 import re

@@ -1,4 +1,7 @@
-"""Ends a workload inside and outside its runner, and reports what had to be killed."""
+"""Stops all processes of a workload, and reports those that had to be killed.
+
+This includes processes outside the workload's supervisor (its runner), such as containers.
+"""
 
 from collections.abc import Sequence
 from signal import SIGTERM
@@ -34,7 +37,10 @@ async def end_processes(
 
 
 async def track(place: Place, footprint: Footprint, also: Sequence[FoundProcess] = ()) -> None:
-    """Register processes outside the runner, so that freeze and dead-man switch cover them."""
+    """Register the workload's processes that run outside its runner, such as containers.
+
+    An isolated server can then freeze or kill them together with the rest of the group.
+    """
     try:
         await place.host.processes.track(place.name, footprint | await of_clients(place), also)
     except HostError as error:
@@ -42,14 +48,20 @@ async def track(place: Place, footprint: Footprint, also: Sequence[FoundProcess]
 
 
 async def keep_tracking(place: Place, footprint: Footprint) -> None:
-    """Keep tracking the workload until cancelled, because it may be restarted manually."""
+    """Register the workload's processes again and again, until cancelled.
+
+    Somebody may restart the workload by hand, which gives it new processes.
+    """
     while footprint != Footprint() or place.host.processes.has_container_engine():
         await track(place, footprint)
         await place.clock.sleep(TRACK_INTERVAL_S)
 
 
 async def end_outside(place: Place, footprint: Footprint, grace_s: float) -> None:
-    """End what the workload's own stop left running, such as members of an umbrella unit."""
+    """Stop the processes that are still running after the workload's own stop command.
+
+    An example is a service that belongs to an umbrella unit such as `postgresql.service`.
+    """
     host = place.host
     for unit in footprint.units:
         if await host.units.active_parts(unit) and await host.units.stop(unit, None):

@@ -1,4 +1,7 @@
-"""Checks for stray instances that several types share: by address, and by command line."""
+"""Finds instances of a resource that run outside cluster control (stray instances).
+
+Several resource types share these checks, which search by address or by command line.
+"""
 
 from collections.abc import Sequence
 
@@ -25,10 +28,10 @@ async def _copies(place: Place, address: str, *, on_loopback: bool) -> list[Held
 
 
 async def find_address(place: Place, address: str, *, on_loopback: bool) -> Stray | None:
-    """Check whether the address is configured on this standby.
+    """Return a stray instance if the address is configured on this standby server, else None.
 
-    Behind a load balancer with direct routing, every server has the floating address on its
-    loopback interface on purpose.
+    `on_loopback` says whether the loopback interface counts. Behind a load balancer with direct
+    routing, every server has the floating address on that interface on purpose.
     """
     found = await _copies(place, address, on_loopback=on_loopback)
     return Stray(f"{address} is on {found[0].interface}") if found else None
@@ -41,9 +44,10 @@ async def remove_address(place: Place, address: str, permit: Permit, *, on_loopb
 
 
 async def find_footprint(place: Place, footprint: Footprint) -> Stray | None:
-    """Check for running units, containers and domains that a script names.
+    """Return a stray instance if a unit, container or domain that a script names runs here.
 
-    They are only reported: on a standby, a name in a script is too little evidence for a stop.
+    Such an instance is only reported. A name in a script is too little evidence to stop something
+    on a standby server.
     """
     for unit in footprint.units:
         if parts := await place.host.units.active_parts(unit):
@@ -73,7 +77,7 @@ async def hidden_mount(place: Place, device: str, directory: str) -> Stray | Non
 
 
 async def find_container(place: Place, footprint: Footprint) -> Stray | None:
-    """Look for containers whose names are in the workload's own command."""
+    """Return a stray instance if a container named in the workload's command runs here."""
     for program, name in footprint.containers:
         if await place.host.processes.remaining(place.name, Footprint((), ((program, name),))):
             return Stray(f"container {name} is running")

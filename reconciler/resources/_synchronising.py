@@ -1,4 +1,4 @@
-"""Moves the files of one `config-sync` resource between this server and the store."""
+"""Copies the files of one `config-sync` resource between this server and the store."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Mapping, Sequence
@@ -30,12 +30,21 @@ from reconciler.resources._claimed import claim_of, note_problem
 
 FAILURES = (StoreError, ArchiveError, HostError)
 RESCAN_S = 60.0
-"""The kernel reports no write through a hard link elsewhere, or by another machine."""
+"""Interval between full scans for changed files.
+
+The kernel does not report writes through a hard link in another directory, or writes by another
+machine.
+"""
 FIRST_RETRY_S, MAX_RETRY_S = 0.05, 2.0
 REPORTED_AFTER_S = 1.0
-"""An editor that saves a file may leave it missing or open for a moment."""
+"""Seconds for which a problem with a file must last before it is reported.
+
+An editor that saves a file may leave it missing or open for a moment.
+"""
 BYTES_PER_S, BURST_BYTES, VERSION_BYTES = 32 << 10, 8 << 20, 32 << 10
-"""Write rate limits. The store keeps old writes, so a constantly changing file could fill it.
+"""Limits on the rate of writes to the store.
+
+The store keeps old revisions, so a constantly changing file could fill it.
 """
 
 
@@ -70,9 +79,10 @@ def conflict_warnings(conflicts: Conflicts) -> list[str]:
 async def update_baseline(
     place: Place, scan: Scan, archive: ConfigArchive, *, is_owner: bool
 ) -> None:
-    """Save the baseline if possible: a full disk must not prevent a start.
+    """Save the state of the synchronised files (the baseline), to detect later local changes.
 
-    Without a baseline, local changes are treated as conflicts.
+    A failure to save it is tolerated, because a full disk must not prevent a start. Without a
+    baseline, local changes are treated as conflicts.
     """
     files, version = place.host.config_files, await archive.newest()
     number = max((one.number for one in archive.head.versions), default=0)
@@ -92,8 +102,9 @@ async def record_clean_stop(place: Place, selections: tuple[Selection, ...]) -> 
 class Synchroniser:
     """Synchronises files on the owner during one epoch. Its methods raise one of `FAILURES`.
 
-    `restored` holds what the last restore left for an operator to resolve. The claim holds a copy,
-    so that a restarted agent does not publish the outdated keys of a file that was refused.
+    `restored` lists the problems of the last restore that an operator must resolve. The list is
+    also saved on this server, in the resource's claim. A restarted agent therefore does not publish
+    outdated keys from a file that could not be restored.
     """
 
     def __init__(
@@ -113,7 +124,10 @@ class Synchroniser:
         self.restored = RestoreResult.model_validate_json(held or "{}")
 
     async def restore(self, permit: Permit, *, only_refused: bool = False) -> None:
-        """Update the files to the newest version. May also raise `PermitExpired`."""
+        """Update the local files to the newest version in the store.
+
+        Raises one of `FAILURES`, or `PermitExpired`.
+        """
         archive, name, events = self._archive, self._place.name, self._place.events
         await archive.refresh()
         is_chosen, servers = archive.head.pending, {self._place.server, *self._place.servers()}
@@ -165,7 +179,10 @@ class Synchroniser:
             self._place.host.claims.put(self._place.name, replace(claim, held=held))
 
     async def publish(self) -> str:
-        """Publish what has changed. Return what had to be left out, or ""."""
+        """Save the changed files in the store.
+
+        Return a description of the changes that could not be saved, or "" if there are none.
+        """
         await self._archive.refresh()
         if self._archive.head.pending:
             return ""
@@ -177,7 +194,7 @@ class Synchroniser:
         return self._last
 
     async def follow(self, permit: Permit) -> None:
-        """Publish each change, and carry out each restore that an operator requests.
+        """Save each file change in the store, and carry out restores that an operator requests.
 
         Never returns.
         """
@@ -221,7 +238,11 @@ class Synchroniser:
             await clock.sleep(max(owed, 0.0))
 
     async def _step(self, permit: Permit) -> tuple[str, bool]:
-        """Synchronise once. Return what is unpublished, and whether a retry alone may fix that."""
+        """Synchronise the files once.
+
+        Return a description of the changes that were not saved in the store, and whether a retry
+        may succeed without anybody's help.
+        """
         try:
             await self._archive.refresh()
             if self._archive.head.pending or self.restored.refused:

@@ -5,7 +5,10 @@ from reconciler.ports.units import Gap, Obstacle, UnitGap, UnitObstacle
 
 
 def gap_warning(gap: UnitGap) -> ReadinessWarning:
-    """Return the warning for a coverage gap. `status` shows only those fixable on the server."""
+    """Return the warning for a part of a unit's workload that the cluster cannot track.
+
+    `clusterctl status` shows the warning only if the problem can be fixed on the server.
+    """
     fixable = gap.code in (Gap.NOT_A_MEMBER, Gap.EMPTY, Gap.ENABLED, Gap.UPHELD)
     return ReadinessWarning(code=gap.code, text=_gap_text(gap), needs_action=fixable)
 

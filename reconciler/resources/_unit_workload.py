@@ -28,7 +28,8 @@ async def footprint_of(place: Place, review: UnitReview) -> Footprint:
 def spelled_out(review: UnitReview) -> Footprint:
     """Return the containers that are named literally in the unit files.
 
-    A name from a script or a variable may depend on files that only the owner has.
+    Names that come from a script or a variable are left out, because they may depend on files that
+    only the owner has.
     """
     found = Footprint()
     for one in review.commands:
@@ -38,13 +39,19 @@ def spelled_out(review: UnitReview) -> Footprint:
 
 
 def spelled_in(review: UnitReview, footprint: Footprint) -> Footprint:
-    """Return the part of the footprint that may be stopped as a stray without its unit."""
+    """Return the containers of `footprint` that the unit files name literally.
+
+    Only these may be stopped as stray instances while their unit is not running.
+    """
     spelled = spelled_out(review).containers
     return Footprint(containers=tuple(one for one in spelled if one in footprint.containers))
 
 
 async def coverage(place: Place, review: UnitReview) -> StartCheck:
-    """Return warnings about what the units, and the scripts they call, run without tracking."""
+    """Return warnings about workloads that the units start but the cluster cannot track.
+
+    Scripts that the units call are examined too.
+    """
     found, names = StartCheck(), dict[str, list[str]]()
     for commands in review.commands:
         launch = await _launch(place, commands)

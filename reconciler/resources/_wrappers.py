@@ -19,8 +19,8 @@ _STAYS = re.compile(r"(?m)^.*--(cgroups[= ](split|disabled)|keep-unit).*$")
 class Launch:
     """The shell scripts that start and stop a workload.
 
-    An OCF agent gets the action as an argument (`by_action`). The agent cannot see the podman
-    containers of users other than root.
+    `by_action` means that the script gets the action as an argument, as an OCF agent does. The
+    cluster agent cannot see the podman containers of users other than root.
     """
 
     start: str
@@ -41,7 +41,10 @@ class Launch:
         return await calls_of(text, arguments, variables, self.directory, read, place.mount_points)
 
     async def footprint(self, place: Place, direct: Footprint | None = None) -> Footprint:
-        """Return what certainly belongs to the workload, including what it names (`direct`)."""
+        """Return the units, containers and domains that certainly belong to the workload.
+
+        The result includes `direct`, the objects that the workload names without a wrapper script.
+        """
         start, stop = await self.calls(place, "start"), await self.calls(place, "stop")
         found = of_calls(start.commands, stop.commands, is_resident=self.is_resident)
         foreign = place.other_groups_units()
@@ -49,7 +52,10 @@ class Launch:
         return self.visible(found | (direct or Footprint()))
 
     def visible(self, found: Footprint) -> Footprint:
-        """Omit containers whose names may refer to different containers in the agent's engine."""
+        """Return `found` without the containers that the cluster agent cannot identify by name.
+
+        In the container engine that the agent uses, the same name may mean a different container.
+        """
         hidden = ["podman"] if self.user not in (None, "", "root", "0") else []
         hidden += ["docker", "podman"] if is_remote(self.variables) else []
         kept = tuple(one for one in found.containers if one[0] not in hidden)
@@ -58,7 +64,10 @@ class Launch:
     async def check(
         self, place: Place, known: tuple[ReadinessWarning, ...] = (), *, clients: bool = True
     ) -> StartCheck:
-        """Add warnings about called scripts and running container clients to the `known` ones."""
+        """Return the `known` warnings, plus warnings about workloads that cannot be tracked.
+
+        The added warnings concern called scripts and running docker or podman clients.
+        """
         calls = await self.calls(place, "start")
         texts = dict(calls.texts)
         for call in calls.commands:

@@ -67,15 +67,15 @@ class Readiness(Model):
 
 
 class Application(Program):
-    """A program supervised by a runner, which survives agent restarts and tracks all its children.
+    """A program run by a supervisor that survives agent restarts and tracks all child processes.
 
     With `mode: resident` the program keeps running. If it exits, the resource fails immediately.
     With `mode: one-shot` the start waits for the program to exit, and the resource is active if the
     exit code means success.
 
-    To stop it, `stopCommand` runs (if there is one), then `stopSignal` is sent. Everything that
-    still runs after 60 % of `stopTimeout` is killed, with all its children. For a one-shot program
-    a failing `stopCommand` is a failed stop.
+    To stop the program, the cluster runs `stopCommand` (if there is one) and then sends
+    `stopSignal`. Everything that still runs after 60 % of `stopTimeout` is killed, with all its
+    children. For a one-shot program a failing `stopCommand` is a failed stop.
 
     The program gets `CLUSTER_GROUP`, `CLUSTER_RESOURCE`, `CLUSTER_SERVER` and `CLUSTER_EPOCH` in
     its environment. The epoch increases with each start in the cluster, so that storage can refuse
@@ -292,7 +292,10 @@ class Application(Program):
         return () if self.mode == "one-shot" else await place.host.processes.running(self.command)
 
     def _is_instance(self, found: FoundProcess) -> bool:
-        """Return whether more than a generic command (`sleep 600`) identifies the process."""
+        """Return whether the process is recognisably an instance of this program.
+
+        A match with a generic command such as `sleep 600` is not enough.
+        """
         if (self.user or "0") not in found.user or self.env.items() - found.environment.items():
             return False  # another instance of the same program, such as one for staging
         program, *arguments = self.command

@@ -283,7 +283,10 @@ class CifsShare(Daemon):
             await place.host.daemons.run(command, min(CLOSE_S, self.stop_timeout * 0.2))
 
     async def _ask(self, host: Host, name: str, timeout_s: float) -> Sample:
-        """Connect to a share without a password. A refusal also shows that the share is served."""
+        """Check smbd by connecting to a share without a password.
+
+        A refused login counts as healthy, because it shows that smbd serves the share.
+        """
         paths = [share.path for share in self.shares]
         share = next((one for one in self.shares if one.guests), self.shares[0])
         client = ["smbclient", f"//{name}/{share.name}", "-I", self.listen[0], "-p", str(self.port)]

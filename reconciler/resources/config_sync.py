@@ -126,9 +126,9 @@ class ConfigSync(Claimed):
     store, the start saves a copy, replaces the file and warns. `clusterctl config` lists, compares
     and restores versions.
 
-    A file that is being written, is not valid in its `format`, or is larger than 1MiB stays as it
-    was published last. One resource holds at most 1000 files and 4MiB; beyond that, new files
-    are not synchronised.
+    A file that is being written, is not valid in its `format`, or is larger than 1MiB is not
+    published, and the store keeps its previous version. One resource holds at most 1000 files and
+    4MiB; beyond that, new files are not synchronised.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -229,9 +229,9 @@ class ConfigSync(Claimed):
         await self._synchroniser(place, permit.epoch).follow(permit)
 
     async def deactivate(self, place: Place, epoch: int) -> None:
-        """Publish the workload's last changes.
+        """Save the workload's last file changes in the store.
 
-        An error must not fail the stop and reset the server.
+        Errors do not fail the stop, because a failed stop would reset the server.
         """
         claim = claim_of(place)
         if claim is None or claim.epoch > epoch:

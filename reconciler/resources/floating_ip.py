@@ -24,17 +24,22 @@ from specs.scalars import Duration, parse_address, parse_interface_address
 _T = TypeVar("_T")
 
 FIRST_ANNOUNCEMENTS_S = (0.05, 0.2)
-"""Delays before the second and the third announcement. The activation sends the first one."""
-NEXT_ANNOUNCEMENTS_S = (0.05, 0.2, 0.75)
-"""The same delays after neighbours become reachable again.
+"""Delays before the second and third announcement of an address to its neighbours.
 
-A switch may need a moment after its port is up.
+The first announcement is sent when the address is added.
+"""
+NEXT_ANNOUNCEMENTS_S = (0.05, 0.2, 0.75)
+"""Delays before repeated announcements of an address after a network interruption.
+
+A switch may need a moment to forward traffic after its port is up.
 """
 MIN_INTERVAL_S = 0.05
 """Minimum interval between announcements, however often a link goes up and down."""
 
 SUBNET_TIMEOUT_S = 5.0
-"""Time to wait for the subnet: a server has no addresses for a moment while its network restarts.
+"""Seconds to wait until an interface has the address's subnet.
+
+A server has no addresses for a moment while its network restarts.
 """
 
 
@@ -52,8 +57,9 @@ class FloatingIp(ResourceType):
     network is restarted, the address is missing, and comes back with the network. If that takes
     longer than five seconds and the stall tolerance, the group moves to another server.
 
-    The group also moves, without a monitor, if the address's link is down or its server is cut off
-    on that network for longer than the stall tolerance, and another server is not.
+    The group also moves if, for longer than the stall tolerance, the address's link is down or its
+    server is cut off on that network. This needs no monitor, and happens only if another server is
+    still connected.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -211,7 +217,10 @@ class FloatingIp(ResourceType):
             tasks.create_task(self._announce_again_and_again(place, permit, back))
 
     async def _watch_neighbours(self, place: Place, back: asyncio.Event) -> None:
-        """Set `back` whenever neighbours may have missed an announcement and can hear one now."""
+        """Set the event `back` whenever the network recovers from an interruption.
+
+        Neighbours may have missed an announcement of the address during the interruption.
+        """
         network = place.host.network
         while True:
             try:
@@ -272,7 +281,7 @@ class FloatingIp(ResourceType):
         return interface, prefix
 
     def _is_right(self, held: HeldAddress) -> bool:
-        """Return whether the address matches everything that the spec sets."""
+        """Return whether the configured address `held` matches every setting in the spec."""
         if held.address != self.plain or self.interface not in (None, held.interface):
             return False
         return "/" not in self.address or self.address == f"{held.address}/{held.prefix}"
@@ -280,7 +289,8 @@ class FloatingIp(ResourceType):
     def _ours(self, held: tuple[HeldAddress, ...], place: Place) -> list[HeldAddress]:
         """Return the addresses that this resource added, even with an older spec.
 
-        This includes an address with our mark whose record was lost.
+        This includes an address that carries the resource's mark although its local record was
+        lost.
         """
         return [
             one
@@ -296,12 +306,18 @@ class FloatingIp(ResourceType):
 
 
 def _deadline(place: Place) -> float:
-    """Return the deadline for a start to wait for the network. A cut-off group moves before it."""
+    """Return the time until which a start may wait for the network.
+
+    A group whose server is cut off from the network is moved before that time.
+    """
     return place.clock.now() + max(SUBNET_TIMEOUT_S, place.circumstances().stall_tolerance + 1)
 
 
 async def _awaited(place: Place, find: Callable[[], Awaitable[_T | None]]) -> _T | None:
-    """Retry a lookup that needs the server's own address, which a network restart removes."""
+    """Call `find` until it returns a value; return None if the deadline passes first.
+
+    The lookup needs the server's own address, which is missing while the network restarts.
+    """
     if (found := await find()) is None:
         deadline = _deadline(place)
         while (found := await find()) is None and place.clock.now() < deadline:
@@ -310,7 +326,10 @@ async def _awaited(place: Place, find: Callable[[], Awaitable[_T | None]]) -> _T
 
 
 async def _despite_link_loss(place: Place, interface: str, step: Callable[[], Awaitable[_T]]) -> _T:
-    """Repeat a step that fails while the link is down, so that a short loss fails no start."""
+    """Run `step` and return its result, retrying it if it fails while the link is down.
+
+    A short loss of the link therefore does not make a start fail.
+    """
     deadline = None
     while True:
         try:

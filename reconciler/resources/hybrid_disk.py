@@ -1,6 +1,7 @@
 """A mirrored disk between two server groups, each of which shares a disk.
 
-It fails over like a shared disk within a group, and like a mirrored disk between the groups.
+It fails over like a shared disk within a server group, and like a mirrored disk between the server
+groups.
 """
 
 import asyncio
@@ -77,9 +78,10 @@ class HybridDisk(MirroredDisk):
     The servers of each group share a disk.
 
     In each server group only one server at a time, the *current* one, uses the shared disk. In the
-    owner's server group that is the owner; in the other one it is the server that runs the mirror's
-    secondary. The cluster assigns that role through an additional group, which is named like this
-    one with `-standby` added. It is placed, fenced, moved and shown like every other group.
+    owner's server group, the current server is the owner. In the other server group, it is the
+    server that runs the mirror's secondary. The cluster assigns that role through an additional
+    resource group, whose name is that of the disk's group with `-standby` added. That group is
+    placed, fenced, moved and shown like every other group.
 
     Within a server group the disk is handed over like a `shared-disk`. The mirror's metadata is on
     the disk itself, so replication continues. Between server groups the secondary takes over as
@@ -173,11 +175,14 @@ class HybridDisk(MirroredDisk):
     # -- what belongs to this server ---------------------------------------------------------------
 
     def _mirror(self, place: Place) -> str:
-        """Return the mirror's name. Both roles have the same engine, and one name on the disk."""
+        """Return the mirror's name, which is the same for the primary and the secondary role.
+
+        Both roles use the same mirror engine, and the disk stores only one name.
+        """
         return self.standby_of or place.name
 
     def _sides(self, place: Place) -> tuple[SharedSide, SharedSide]:
-        """Return this server's side, then the other one."""
+        """Return this server's side of the mirror and the opposite side, in that order."""
         servers = place.server_groups()
         mine = [s for s in self.sides if place.server in servers.get(s.server_group, ())]
         if len(mine) != 1:
@@ -213,7 +218,10 @@ class HybridDisk(MirroredDisk):
         return place.host.disks.claims().get(place.name)
 
     def _other_claim(self, place: Place) -> Claim | None:
-        """Return the claim of the other role on this server."""
+        """Return the local record (claim) of this mirror's opposite role on this server, or None.
+
+        The two roles are primary and secondary.
+        """
         name = self.standby_of or place.name + STANDBY_SUFFIX
         return place.host.disks.claims().get(name)
 
@@ -254,9 +262,9 @@ class HybridDisk(MirroredDisk):
         return claim.reserved and not await self._access(place).lost(place, claim)
 
     async def prepare(self, place: Place) -> None:
-        """Inspect the disk without opening it for the engine.
+        """Inspect the shared disk without letting the mirror engine open it.
 
-        The engine must not open it before this server is the current one.
+        The engine may open the disk only after this server has been assigned its use.
         """
         held = self._claim(place) or self._other_claim(place)
         await self._access(place).look(place, ours=held is not None)
@@ -305,9 +313,10 @@ class HybridDisk(MirroredDisk):
             await self._leave(place, claim)
 
     async def _leave(self, place: Place, claim: Claim) -> None:
-        """End the engine, then release the disk for the next server of the server group.
+        """Stop the mirror engine, then release the disk for another server of the server group.
 
-        While this server is primary, the engine and the disk belong to that role and are kept.
+        If this server is the primary, both steps are skipped, because the primary still needs the
+        engine and the disk.
         """
         disks = place.host.disks
         if not self._is_served_here(place):

@@ -1,9 +1,9 @@
 """A command that runs on a schedule, where its group runs.
 
-A runner with the job's name holds either its last run or an idle placeholder program. A run is
-therefore frozen, killed and adopted like every other program of the group. While its scheduler
-runs, the job is active even without a runner, because a run that cannot start must not fail the
-group.
+Each job has a supervisor process (a runner), which runs either the job's latest command or an idle
+placeholder program. A run is therefore frozen, killed and adopted like every other program of the
+group. While its scheduler runs, the job is active even without a runner, because a run that cannot
+start must not fail the group.
 """
 
 import asyncio
@@ -32,7 +32,10 @@ from specs.schedule import Schedule
 
 POLL_INTERVAL_S = 1.0
 MAX_SLEEP_S = 30.0
-"""The wall clock may be adjusted while a job waits for its next scheduled time."""
+"""The longest sleep before the scheduler reads the clock again.
+
+The wall clock may be adjusted while a job waits for its next scheduled time.
+"""
 
 GRACE_SHARE = 0.6
 OUTPUT_LIMIT = 2000
@@ -207,7 +210,10 @@ class _Scheduler:
             self._pid = (await self._runners.observe(name)).pid
 
     async def _follow(self, record: JobRecord, run: JobRun) -> bool:
-        """Wait briefly for a run to end, or store its result. Return False if the store refused."""
+        """Wait briefly for a running job to finish, or store the result of a finished run.
+
+        Return False if the store refused the write.
+        """
         name, limit = self._place.name, self._job.timeout
         view = await self._runners.observe(name)
         pid = run.pid or self._pid

@@ -28,7 +28,7 @@ from specs.scalars import Name
 
 POLL_INTERVAL_S = 2.0
 RETRY_S = 60.0
-"""Delay before a side whose disk failed is retried."""
+"""Seconds to wait before a mirror side is started again after its disk has failed."""
 
 _DRBD = (
     Need(LackCode.KERNEL_MODULE, "drbd"),
@@ -50,7 +50,8 @@ class MirrorDisk(MirroredDisk):
     """A file system on a disk that is mirrored to the group's other server.
 
     Each of the two servers has a file or device of exactly `size` bytes. The server that runs the
-    group is the primary and mounts the disk. The other one is the secondary and cannot access it.
+    group is the primary and mounts the disk. The other server is the secondary and cannot access
+    the disk.
 
     With `mode: sync` a write is acknowledged when both sides have it, and a flush when both sides
     have flushed. With `mode: async` only the local disk must acknowledge it. The secondary applies
@@ -61,8 +62,8 @@ class MirrorDisk(MirroredDisk):
     back, only the changed blocks are copied, while the disk is in use. After a split brain (which
     only an operator's override can cause) an operator must discard one side.
 
-    If one disk already holds a file system, it is copied to the blank one. If both hold data, an
-    operator must discard one side.
+    If one disk already holds a file system, it is copied to the other, blank disk. If both hold
+    data, an operator must discard one side.
 
     The file system is created only if `formatConsent` is given, once, and only on a blank disk.
     With `volumes` the disk is divided into several file systems. After a failover they are
@@ -200,7 +201,7 @@ class MirrorDisk(MirroredDisk):
     async def _failure(self, place: Place) -> str:
         """Return why the secondary's disk failed, or "".
 
-        After such a failure the engine refuses all requests.
+        After such a failure the mirror engine refuses all requests.
         """
         view = await place.host.mirrors.view(place.name)
         return view.over if view is not None and not view.serves else ""
@@ -229,7 +230,10 @@ class MirrorDisk(MirroredDisk):
         return await serving_side(self, self._plan).observe(place)
 
     async def find_stray(self, place: Place) -> Stray | None:
-        """Report DRBD that was promoted by hand. It is not demoted: it may hold the newest data."""
+        """Report a DRBD device that somebody promoted to primary by hand on this server.
+
+        The device is not demoted, because it may hold the newest data.
+        """
         view = await place.host.mirrors.view(place.name) if self.engine == "drbd" else None
         if view is None or not view.serves:
             return None

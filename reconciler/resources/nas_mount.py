@@ -62,7 +62,8 @@ class NasMount(Claimed):
 
     Copies of the mount in other mount namespaces are removed too. If one remains, the stop of an
     `exclusive` share fails. A separate writable mount of such a share is reported as a possible
-    stray instance. It stays mounted, unless it cannot be distinguished from a copy.
+    stray instance. That mount is left in place, unless it cannot be distinguished from a copy of
+    the cluster's mount.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -221,7 +222,10 @@ class NasMount(Claimed):
         await host.claims.drop(place.name)
 
     async def find_stray(self, place: Place) -> Stray | None:
-        """Report a stray mount only for an `exclusive` share. Others may be mounted anywhere."""
+        """Report a mount on a standby server, but only if the share is `exclusive`.
+
+        Other shares may be mounted on any server.
+        """
         if not self.exclusive:
             return None
         source = place.host.remote_mounts.mounted(self.mount_point) or ""

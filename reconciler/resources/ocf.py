@@ -77,7 +77,10 @@ _LEVELS: dict[str, int] = {
 
 
 _ONE_PER_SERVER = ("heartbeat:nfsserver", "heartbeat:nginx", "heartbeat:apache")
-"""Agents whose monitor may find the server's single daemon, whichever resource started it."""
+"""OCF agents for daemons that exist only once on a server.
+
+Their monitor action may report the daemon as running even if another resource started it.
+"""
 
 _USERS = {"heartbeat:pgsql": "pgdba", "heartbeat:mysql": "user"}
 """For each agent, the parameter naming the data's owner, who needs the same UID on every server."""
@@ -86,11 +89,15 @@ _MAY_BE_SHARED = re.compile(
     r"(?!heartbeat:)|heartbeat:(Dummy|dummypy|symlink|dnsupdate|sfex|scsi2reservation|vmware"
     r"|SAP|aws|azure|aliyun|gcp|oci|openstack)"
 )
-"""Agents whose state may be on shared storage or in a remote service, and unknown agents."""
+"""Matches the OCF agents that may write shared data.
+
+These are agents whose state may be on shared storage or in a remote service, and all unknown
+agents.
+"""
 
 _ADVISED = "by the agent's metadata"
 _RELOADS = ("reload-agent", "reload")
-"""The action that applies changed parameters, under its newer and its older name."""
+"""The names of the OCF action that applies changed parameters, newer name first."""
 
 
 _ADDRESSES = {
@@ -141,30 +148,31 @@ class Ocf(ResourceType):
     The resource has failed when its monitor action reports a failure, or times out twice in a row.
     Processes that the agent leaves running belong to the resource, and are ended when it stops. So
     are the processes of its PID file, container or libvirt domain. Only the agent itself can remove
-    mounts, addresses and in-kernel servers, and `apply` warns of the last two. A server that has
-    lost contact with the cluster must therefore be fenced before another one takes over: see
-    `writesSharedData`.
+    mounts, addresses and in-kernel servers, and `apply` warns of addresses and in-kernel servers. A
+    server that has lost contact with the cluster must therefore be fenced before another one takes
+    over: see `writesSharedData`.
 
-    The agent's exit code determines the recovery. After 1 the start is retried as configured for
-    the group. After 2, 3, 4 or 5 it can succeed only on another server. After 6 (wrong parameters)
-    it can succeed on no server: the rest of the group runs, and the resource is retried
-    periodically.
+    The agent's exit code determines the recovery. After exit code 1 the start is retried as
+    configured for the group. After 2, 3, 4 or 5 it can succeed only on another server. After 6
+    (wrong parameters) it can succeed on no server: the rest of the group runs, and the resource is
+    retried periodically.
 
     Every server runs the agent's `validate-all`, and is not ready if that fails. An error about an
     address of the group, or about a path on a disk that the cluster mounts, is ignored.
 
-    A changed parameter restarts the resource, unless the agent can reload it: `explain` says which.
+    A changed parameter restarts the resource, unless the agent can reload it: `clusterctl explain`
+    shows which parameters can be reloaded.
 
     Before the cluster starts a resource for the first time, every server checks whether it is
     already running there, started manually or by another cluster manager. If so, only that server
-    may start it, which keeps it running. The address of `IPaddr`, `IPaddr2` or `IPv6addr` is
-    refused while another machine answers for it.
+    may start the resource, so that the running instance is kept. The address of `IPaddr`, `IPaddr2`
+    or `IPv6addr` is refused while another machine answers for it.
 
     If the agent is uninstalled while its resource runs, the cluster uses a saved copy to monitor
     and stop the resource.
 
     Secrets are written as `{file: PATH}` or `{env: NAME}`, and read on the server that runs the
-    agent. They reach it in its environment only.
+    agent. They are passed to the agent only in its environment.
 
     Agents start in this order: addresses, disks, file systems, shares, everything else. In a group
     with `exportfs` or `iSCSILogicalUnit`, addresses start after those and stop before them, unless
@@ -248,12 +256,15 @@ class Ocf(ResourceType):
 
     @property
     def level(self) -> int:  # type: ignore[override]
-        """Return the start level, which depends on the kind of agent."""
+        """Return the resource's rank in the group's start order, based on the kind of OCF agent."""
         return _LEVELS.get(self.agent.partition(":")[2], StartLevel.WORKLOAD)
 
     @property
     def precedes_addresses(self) -> bool:
-        """Whether it starts before addresses: clients fail if a server lacks their export."""
+        """Whether this resource starts before the group's addresses.
+
+        This applies to exports: clients get errors if they reach a server that lacks their export.
+        """
         return self.agent.endswith((":exportfs", ":iSCSILogicalUnit"))
 
     @property
@@ -276,9 +287,11 @@ class Ocf(ResourceType):
             return ()  # the agent itself refuses it
 
     async def readiness(self, place: Place) -> StartCheck:
-        """Check that the agent exists, whether the resource runs, and if not, its parameters.
+        """Check whether this server can start the resource.
 
-        The parameters cannot be validated on a server that lacks the disk with the files they name.
+        The OCF agent must be installed. If the resource is not running here, its parameters are
+        validated too. Parameters that name files on a disk cannot be validated on a server that
+        lacks that disk.
         """
         found = await place.host.agents.find(self.agent)
         if not found.lacks:
@@ -329,7 +342,7 @@ class Ocf(ResourceType):
         return is_running(said) and is_absent
 
     async def _custom_text(self, place: Place) -> str:
-        """Return the script of a custom agent.
+        """Return the source text of the OCF agent if it is a custom agent.
 
         The packaged agents are known and need no analysis.
         """
@@ -373,9 +386,9 @@ class Ocf(ResourceType):
         return self.stop_timeout or await self._advised(place, "stop") / OWN_SHARE
 
     async def _advised(self, place: Place, action: str, depth: int = 0) -> float:
-        """Return the timeout that the metadata advises.
+        """Return the timeout that the OCF agent's metadata recommends for an action.
 
-        It is unknown if the agent was uninstalled.
+        The recommendation is unknown if the agent was uninstalled.
         """
         try:
             found = (await place.host.agents.metadata(self.agent)).action(action, depth)
@@ -490,9 +503,9 @@ class Ocf(ResourceType):
         return heard_of(said, epoch, place.host.agents.heard(place.name))
 
     async def _ask(self, place: Place, interval_s: float = 0.0) -> Sample:
-        """Run one monitor action.
+        """Run the OCF monitor action once, and return its result.
 
-        Without an interval it is a probe: the resource may be stopped.
+        Without an interval the action is an OCF probe, for which the resource may be stopped.
         """
         limit, depth = self.monitor_timeout, self.monitor_depth if interval_s else 0
         if limit is None:
@@ -539,7 +552,7 @@ class Ocf(ResourceType):
     async def _require_address_unused(self, place: Place) -> None:
         """Raise `ResourceError` if another machine uses the address.
 
-        OCF agents would take it anyway.
+        The OCF address agents would configure the address despite the conflict.
         """
         network = place.host.network
         for address in self.used_addresses():
@@ -677,7 +690,7 @@ def _seen(heard: Heard) -> Observation:
 
 
 def _judge(view: RunnerView) -> tuple[ResourceState, str]:
-    """Derive the resource's state from its start record."""
+    """Return the resource's state and its reason, derived from the record of its start."""
     match view.state:
         case RunnerState.ABSENT:
             return ResourceState.INACTIVE, ""

@@ -35,7 +35,10 @@ SystemGroup root
 SyncOnClose Yes
 FileDevice Yes
 """
-"""The cache is discarded after each run: after a crash its job list may be older than the spool.
+"""Template of the CUPS configuration for file locations.
+
+The cache is discarded after each run, because after a crash its job list may be older than the
+spool.
 """
 
 _SERVER = """\
@@ -93,7 +96,11 @@ _COPYING_PPD = """\
 *NickName: "File"
 *cupsFilter: "*/* 0 gziptoany"
 """
-"""A file has no backend that writes to it. Without a filter, CUPS would discard its jobs."""
+"""A printer description (PPD) whose filter copies a job unchanged.
+
+It is for printers that are files. CUPS has no backend for files, and would discard their jobs
+without a filter.
+"""
 
 _FOR_ALL = (
     "Create-Job Print-Job Validate-Job Get-Jobs Get-Job-Attributes Get-Printer-Attributes "
@@ -151,13 +158,13 @@ class Printer(Model):
         return self
 
     def driver(self, run: str) -> list[str]:
-        """Return the arguments of lpadmin that choose its driver."""
+        """Return the lpadmin arguments that select this printer's driver."""
         if self.ppd or (self.model is None and self.device.startswith("file:")):
             return ["-P", self.ppd or f"{run}/file.ppd"]
         return ["-m", self.model or "raw"]
 
     def arguments(self, run: str, before: "Printer | None") -> list[str]:
-        """Return the lpadmin arguments that turn the printer `before` into this one."""
+        """Return the lpadmin arguments that change the printer from `before` to these settings."""
         words = ["-p", self.name, "-v", self.device, "-D", self.description, "-L", self.location]
         if before is None or before.driver(run) != self.driver(run):
             words += self.driver(run)
@@ -173,8 +180,8 @@ class PrintSpool(Daemon):
 
     A job is saved in `stateDirectory` before its client gets the job number, so queued jobs survive
     a failover. A job that was being printed starts again. Printers can be changed without a
-    restart; removing one cancels its jobs. A paused printer stays paused, and a manually added one
-    is kept.
+    restart; removing one cancels its jobs. A paused printer stays paused, and a manually added
+    printer is kept.
 
     The tools of CUPS take `-h /run/clusterctl-daemons/NAME/cups.sock`. Only root on the group's
     server may administer it.

@@ -44,14 +44,17 @@ The rest is for killing it and leftover processes.
 """
 
 GRACE_SHARE = 0.6
-"""Fraction of the remaining time in which processes may exit by themselves."""
+"""Fraction of the time left after the stop script in which processes may exit by themselves."""
 
 RESIDENT_STOP_SHARE = 0.5
-"""Fraction of `stopTimeout` for the stop script, before a resident start script is signalled."""
+"""Fraction of `stopTimeout` for the stop script with `mode: resident`.
+
+After that time, the running start script gets a signal.
+"""
 
 
 class Script(Program):
-    """Your own scripts: one that starts, one that stops, and one that reports whether it runs.
+    """Custom scripts that start a workload, stop it, and report whether it is running.
 
     The scripts are part of the specs: `apply` reads them beside the YAML file and stores them with
     the revision, and each server runs exactly that text. Everybody who may read the specs can read
@@ -60,16 +63,16 @@ class Script(Program):
 
     With `mode: sync` (the default) the start script does its work and exits. If its exit code is in
     `successExitCodes`, the resource is active. Processes that it leaves running belong to the
-    resource, and are ended when it stops. So do units, containers and libvirt domains that the
-    start script starts and the stop script stops by name; `apply` warns of the limits. With `mode:
-    resident` the start script keeps running as the service. If it exits, the resource fails
-    immediately.
+    resource, and are terminated when it stops. The same applies to units, containers and libvirt
+    domains that the start script starts and the stop script stops by name. `apply` warns of
+    workloads that cannot be tracked. With `mode: resident` the start script keeps running as the
+    service. If it exits, the resource fails immediately.
 
     The stop script runs before any process is signalled. For a `sync` script it is a failed stop if
     the stop script fails or needs more than 90 % of `stopTimeout`. A server that cannot stop a
-    resource resets itself, once an hour for one group. It is not a failure if the `status` script
-    reports that the resource does not run, or if the start script calls only programs that are not
-    installed.
+    resource resets itself, at most once an hour for each group. A failed stop script is ignored if
+    the `status` script reports that the resource does not run, or if the start script calls only
+    programs that are not installed.
 
     Without a `status` script a `sync` resource counts as active from its start to its stop. A
     `status` script is called every 10 seconds. Exit code 0 means that the resource runs, a code in
@@ -177,7 +180,7 @@ class Script(Program):
 
     @property
     def observe_timeout(self) -> float:
-        """The timeout of the status script, plus time to kill it."""
+        """The timeout for one state check: the status script's timeout, plus time to kill it."""
         return self.status_timeout + 3.0 if self.status else super().observe_timeout
 
     @property
@@ -205,7 +208,7 @@ class Script(Program):
         return Observation(state, reason, view.epoch)
 
     def _judge(self, view: RunnerView) -> tuple[ResourceState, str]:
-        """Derive the resource's state from the record of the start script."""
+        """Return the resource's state and reason, derived from the record of the start script."""
         sync = self.mode == "sync"
         match view.state:
             case RunnerState.ABSENT:
@@ -229,7 +232,10 @@ class Script(Program):
                 return ResourceState.FAILED, "its runner died before the start script ended"
 
     async def _ask(self, place: Place, epoch: int) -> tuple[bool | None, str]:
-        """Return what the status script reports; None means unknown."""
+        """Run the status script, and return whether the workload runs, with an explanation.
+
+        The first value is None if the state is unknown.
+        """
         if self.status is None:
             return None, "it has no status script"
         said = await self._run(place, self.status, "status", epoch, self.status_timeout)
@@ -240,7 +246,10 @@ class Script(Program):
         return None, f"its status script: {said.reason}{last_line(said.output)}"
 
     async def find_stray(self, place: Place) -> Stray | None:
-        """Run the status script on a standby, unless `standbyStart` runs something here."""
+        """Run the status script on a standby server, to detect an instance started by hand.
+
+        The check is skipped if the resource has a `standbyStart` script.
+        """
         if self.standby_start is not None:
             return None
         if self.status is None:
@@ -286,7 +295,10 @@ class Script(Program):
     # -- start ---------------------------------------------------------------------------------
 
     async def prepare(self, place: Place) -> None:
-        """Save all scripts now, so that nothing is started whose stop script cannot be written."""
+        """Write all scripts to disk before the start.
+
+        This ensures that no workload is started whose stop script cannot be written.
+        """
         await place.host.runners.prepare()
         await self._place_all(place)
 
@@ -333,7 +345,10 @@ class Script(Program):
         return f"; its script and all that it started were killed{last_words(place)}"
 
     async def _is_started(self, place: Place, view: RunnerView) -> bool:
-        """Return whether a start at this epoch is done or in progress, even by an earlier agent."""
+        """Return whether a start at this epoch is complete or in progress.
+
+        A start that began before the agent was restarted counts too.
+        """
         if self.mode == "sync" and view.state is RunnerState.RUNNING:
             return True
         if self._judge(view)[0] is not ResourceState.ACTIVE:
@@ -436,8 +451,8 @@ class Script(Program):
     async def _is_surely_stopped(self, place: Place, epoch: int, view: RunnerView) -> bool:
         """Return whether the failed stop script had nothing to stop.
 
-        That is so if the status script says so, or if the start script calls only programs that are
-        missing.
+        That is the case if the status script reports the workload as stopped, or if the start
+        script calls only programs that are missing.
         """
         if self.status is not None:
             return (await self._ask(place, view.epoch or epoch))[0] is False
@@ -467,7 +482,7 @@ class Script(Program):
     async def _run(
         self, place: Place, script: ScriptText, action: str, epoch: int, limit_s: float
     ) -> Sample:
-        """Run a script that ends, as a process tree of its own, and return its result."""
+        """Run a script to completion in its own process tree, and return its result."""
         log = place.run_directory / "scripts" / f"{place.name}.log"
         settings = {
             "command": await _command(place, script),
@@ -482,12 +497,15 @@ class Script(Program):
 
 
 async def _command(place: Place, script: ScriptText) -> tuple[str, ...]:
-    """Return the command with its interpreter, so that an error names a missing interpreter."""
+    """Return the command line that runs a script, beginning with the script's interpreter.
+
+    If the interpreter is missing, the error then names the interpreter instead of the script.
+    """
     return (*script.interpreter, await place.host.scripts.place(script.text))
 
 
 def _with_answer(state: ResourceState, runs: bool | None, reason: str) -> tuple[ResourceState, str]:
-    """Combine the recorded state with the answer of the status script."""
+    """Return the resource's state and reason, corrected by the status script's answer `runs`."""
     if runs is None:
         return ResourceState.UNKNOWN, reason
     if state is ResourceState.ACTIVE:

@@ -54,19 +54,25 @@ UNIT_DIRECTORIES = (
     "/etc/systemd/system/multi-user.target.wants",
     "/usr/lib/systemd/system",
 )
-"""These change when a unit is installed, masked, enabled or disabled."""
+"""The directories whose content changes when a unit is installed, masked, enabled or disabled."""
 
 ABSENT_S = 2.0
-"""Time that a stop waits for systemd if the service is not running.
+"""Seconds for which a stop waits for systemd to respond if the service is not running.
 
-A failed stop resets the server.
+The stop should not fail in that case, because a failed stop resets the server.
 """
 
 ANSWER_S = 30.0
-"""The timeout of a start or stop until systemd has answered. From then on the unit's applies."""
+"""The timeout of a start or stop while systemd has not yet responded.
+
+Once systemd responds, the unit's own timeout applies.
+"""
 
 STRAY_GRACE_S = 20.0
-"""A second instance may be writing, so it does not get the unit's own stop timeout."""
+"""Seconds that a stray instance of the service gets to stop before it is killed.
+
+The unit's own stop timeout is not used, because the stray instance may be writing data.
+"""
 
 _UPGRADE_RULES = {
     Upgrade.RUNNING: DriftRule(UPGRADE_S, "unless the upgrade ends earlier", is_work=True),
@@ -145,10 +151,11 @@ class Service(ResourceType):
     def _as_in_older_agents(
         self, dump: SerializerFunctionWrapHandler, info: SerializationInfo
     ) -> Any:
-        """Leave out a null timeout, which agents of 0.2.0 cannot read.
+        """Omit an unset timeout from the serialised spec, because 0.2.0 agents cannot read null.
 
-        Their default stays out of the resource's digest, too, so that both versions agree on it.
-        `to_json` shows that default as a placeholder, because scripts expect both fields.
+        The default timeout of those agents is also left out of the resource's digest, so that both
+        versions compute the same digest. `to_json` shows that default as a placeholder, because
+        scripts expect both timeout fields.
         """
         if info.exclude_none and info.by_alias and info.context != "exact":
             shown = dump(self)
@@ -253,7 +260,10 @@ class Service(ResourceType):
             await keep_tracking(place, footprint)
 
     async def _footprint(self, place: Place, unit: str) -> Footprint | None:
-        """Return what the units run outside their cgroups, or None if systemd does not respond."""
+        """Return the workloads, such as containers, that the units run outside their cgroups.
+
+        Return None if systemd does not respond.
+        """
         patience.extend(2 * ABSENT_S)
         try:
             async with asyncio.timeout(ABSENT_S):
@@ -263,7 +273,10 @@ class Service(ResourceType):
         return await footprint_of(place, review)
 
     async def _keep_members(self, place: Place) -> None:
-        """Track new member units and changed timeouts, including those of an adopted service."""
+        """Keep the service's list of member units and its timeouts up to date.
+
+        This also applies to a service that was already running when the agent started.
+        """
         while True:
             with suppress(HostError):  # `observe` reports a systemd that does not answer
                 await place.host.units.track(place.name, self._timeouts)
@@ -296,8 +309,8 @@ class Service(ResourceType):
         """Return whether to stop a service that the cluster did not start.
 
         Normally it is stopped, because the group's next owner is about to start its own instance.
-        But a service that the cluster refuses to start must keep running: all servers may refuse
-        it, and this may be the only instance.
+        But a service that the cluster refuses to start must keep running: every server may refuse
+        to start it, and this may be its only instance.
         """
         units = place.host.units
         # systemd may have a start in its queue, so it is asked even if nothing runs.
@@ -379,7 +392,10 @@ class Service(ResourceType):
         return found + users + await coverage(place, review)
 
     async def _conflict(self, place: Place) -> str:
-        """Describe a member that would run twice, because another group may run it elsewhere."""
+        """Describe a unit of this service that also belongs to another group, or return "".
+
+        Such a unit could run twice, because the other group may run on another server.
+        """
         others = place.other_groups_units()
         for unit in (await place.host.units.review(self.unit)).starts if others else ():
             if unit in others:
@@ -401,8 +417,9 @@ class Service(ResourceType):
 
 
 def _blocks(obstacle: UnitObstacle, place: Place) -> bool:
-    """Return whether the obstacle prevents a start. An enabled unit never prevents a failover.
+    """Return whether the obstacle must prevent this start of the service.
 
-    A changed spec may name an unrelated service by mistake, so it counts as a first start.
+    A unit that is enabled at boot prevents a first start, but never a failover. A start with a
+    changed spec counts as a first start, because the spec may name an unrelated service by mistake.
     """
     return obstacle.code is not Obstacle.AT_BOOT or not place.elsewhere().is_proven

@@ -44,16 +44,17 @@ class SharedDisk(MountedDisk):
     namespace. With `reservation: none` only fencing prevents a second writer. The resource's state
     shows this, and the group may not list the proofs `expired` and `none`.
 
-    A disk that this server uses in any other way is refused: mounted by another program, in
-    /etc/fstab, swap, the root file system, part of LVM, a RAID or a multipath device, or with
-    partitions. A file system is created only with `formatConsent`, once, on a blank disk.
+    A disk that this server uses in any other way is refused. That includes a disk that is mounted
+    by another program, is listed in /etc/fstab, holds swap or the root file system, is part of LVM,
+    a RAID or a multipath device, or has partitions. A file system is created only with
+    `formatConsent`, once, on a blank disk.
 
-    A stop ends every mount of the disk on this server, even those made by hand or copied into other
-    namespaces. Programs that use it get SIGTERM and, after `unmountGrace`, SIGKILL. If that fails,
-    the server cannot release the disk and resets itself. A disk is never detached lazily.
+    A stop removes every mount of the disk on this server, even those made by hand or copied into
+    other namespaces. Programs that use it get SIGTERM and, after `unmountGrace`, SIGKILL. If that
+    fails, the server cannot release the disk and resets itself. A disk is never detached lazily.
 
     Without a file system (`fileSystem: none`) programs of the group use the device under its name.
-    They must be resources of the group, because nothing else would end them.
+    They must be resources of the group, because nothing else would stop them.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -209,7 +210,7 @@ class SharedDisk(MountedDisk):
         return Observation(ResourceState.ACTIVE, "; ".join(reasons), claim.epoch)
 
     def _paths(self, place: Place) -> str:
-        """Return how many of several paths worked when the disk was last used, or ""."""
+        """Describe how many paths of a multipath disk worked at its last use, or return ""."""
         running, known = place.host.disks.paths(self.disk)
         return f"{running} of {known} paths" if known > 1 else ""
 
@@ -292,9 +293,9 @@ class SharedDisk(MountedDisk):
         await place.host.volumes.mount(node, self.mount_point or "", system, permit)
 
     async def _refuse_data(self, place: Place, node: str) -> None:
-        """Refuse a disk with data.
+        """Raise `ResourceError` if the disk holds data, and so must not be formatted.
 
-        A file is scanned directly, since a loop device hides its holes.
+        A file is scanned directly, because a loop device would hide its sparse holes.
         """
         found = await scan(place, place.name, self.file or node, self.start_timeout)
         if found.data_at is None:
@@ -324,7 +325,7 @@ class SharedDisk(MountedDisk):
             await self._end(place, claim)
 
     async def _end(self, place: Place, claim: Claim | None) -> None:
-        """Remove every mount of the disk, then release the reservation, then the claim."""
+        """Remove every mount of the disk, release its reservation, then delete its local record."""
         volumes, disks = place.host.volumes, place.host.disks
         times, unmounted = (self.unmount_grace, self.stop_timeout), list[str]()
         for name in dict.fromkeys((self.disk, claim.node if claim is not None else "")):
@@ -347,9 +348,9 @@ class SharedDisk(MountedDisk):
         disks.disclaim(place.name)
 
     async def find_stray(self, place: Place) -> Stray | None:
-        """Check for a stray mount.
+        """Check whether the disk is mounted on this server although the cluster did not mount it.
 
-        One on another directory may be a local disk of the same name.
+        A mount on another directory is not conclusive, because a local disk may have the same name.
         """
         mounts = await place.host.volumes.mounts_of(self.disk)
         certain = any(mount.directory == self.mount_point for mount in mounts)

@@ -34,8 +34,8 @@ class VirtualIp(ResourceType):
     an isolated server removes its addresses.
 
     The start is complete when the daemon passes the route to a neighbour, and the stop when it has
-    withdrawn it. A daemon that is gone or hangs does not fail the stop. A crashed server withdraws
-    nothing: let the routers use BFD.
+    withdrawn it. A daemon that is gone or hangs does not fail the stop. A crashed server cannot
+    withdraw its route, so configure BFD on the routers.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -235,7 +235,10 @@ class VirtualIp(ResourceType):
         return bool(ours)
 
     async def _ours(self, host: Host, name: str) -> list[HeldAddress]:
-        """Return the addresses that this resource added, even with an old spec or lost record."""
+        """Return the addresses that this resource added.
+
+        This includes addresses added under an older spec, and addresses whose record was lost.
+        """
         held = await host.network.addresses()
         return [
             one for one in held if one.owner == name or (one.owner == "" and self._is_right(one))

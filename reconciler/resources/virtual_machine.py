@@ -38,11 +38,12 @@ class VirtualMachine(Hardware):
     pauses or stops manually, are reported, and restored unless `driftPolicy` is `report`.
 
     Only one server may write to an image, so the group needs a proven stop. QEMU locks its images
-    too: a machine that somebody started by hand keeps this one from starting.
+    too: a machine that somebody started by hand prevents the cluster from starting a machine with
+    the same image.
 
-    The first serial line of a plain QEMU goes to `output.log`. The second one is for its heartbeat,
-    and the virtio port `org.qemu.guest_agent.0` for the QEMU guest agent; see the monitor
-    `virtual-machine`.
+    The first serial line of a plain QEMU goes to `output.log`. The second serial line carries the
+    guest's heartbeat. The virtio port `org.qemu.guest_agent.0` is for the QEMU guest agent; see the
+    monitor `virtual-machine`.
 
     ```yaml
     apiVersion: clusterctl/v1
@@ -141,9 +142,9 @@ class VirtualMachine(Hardware):
         await self._at(place).deactivate(epoch)
 
     async def find_stray(self, place: Place) -> Stray | None:
-        """Check for a stray libvirt domain.
+        """Check whether the libvirt domain runs here although the cluster did not start it.
 
-        A plain QEMU has no definition that others could start.
+        A plain QEMU is not checked, because it has no definition that somebody else could start.
         """
         machine = self._at(place)
         return await machine.find_stray() if isinstance(machine, LibvirtMachine) else None

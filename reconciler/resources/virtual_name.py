@@ -186,7 +186,11 @@ class VirtualName(Claimed):
         self._report(place, problem)
 
     async def adapt(self, place: Place, new: ResourceSpec, permit: Permit) -> bool:
-        """Remove the old records, which a restart would leave. The new spec publishes its own."""
+        """Remove the DNS records of the old spec when the spec changes.
+
+        A plain restart would leave them behind. The records of the new spec are published
+        separately.
+        """
         claim = claim_of(place)
         if claim is None or new.group != self.group:
             return False
@@ -239,7 +243,10 @@ class VirtualName(Claimed):
         return Sample(True, reason, warning=bool(problem), changed=changed)
 
     async def _correct_records(self, place: Place, permit: Permit, *, is_owed: bool) -> str:
-        """Publish again if the records differ. Return any difference that must only be reported."""
+        """Update the DNS records if they differ from the spec.
+
+        Return a description of any difference that is only reported and not corrected.
+        """
         names, wanted = place.host.names, self._wanted(place)
         difference = await names.difference(self._servers, wanted)
         if not is_owed and (not difference or self.drift_policy == "report"):
@@ -265,7 +272,10 @@ class VirtualName(Claimed):
             place.events.emit("name_not_updated", resource=place.name, reason=problem)
 
     async def _keep_mdns(self, place: Place, permit: Permit) -> None:
-        """Start the publisher if it does not run. `_mdns_problem` reports when that fails."""
+        """Start the mDNS publisher if it is not running.
+
+        A failure to start it is reported by `_mdns_problem`.
+        """
         with suppress(HostError, PermitExpired):
             if await self._mdns_problem(place.host, place.name) and permit.is_valid():
                 await self._end_mdns(place, permit.epoch)

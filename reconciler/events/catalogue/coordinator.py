@@ -1,4 +1,4 @@
-"""Events: coordinator and operations."""
+"""Defines the events about the coordinator and about operations."""
 
 from reconciler.events.entry import EventType, error, info, warning
 

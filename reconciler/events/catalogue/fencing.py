@@ -1,4 +1,4 @@
-"""Events: fencing."""
+"""Defines the events about fencing."""
 
 from reconciler.events.entry import EventType, error, info, warning
 

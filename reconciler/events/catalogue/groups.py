@@ -1,4 +1,4 @@
-"""Events: groups."""
+"""Defines the events about resource groups."""
 
 from reconciler.events.entry import EventType, error, info, warning
 

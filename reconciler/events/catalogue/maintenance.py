@@ -1,4 +1,4 @@
-"""Events: maintenance and jobs."""
+"""Defines the events about maintenance and scheduled jobs."""
 
 from reconciler.events.entry import EventType, error, info, warning
 

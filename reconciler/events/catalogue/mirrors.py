@@ -1,4 +1,4 @@
-"""Events: mirrored disks."""
+"""Defines the events about mirrored disks."""
 
 from reconciler.events.entry import EventType, error, info, warning
 

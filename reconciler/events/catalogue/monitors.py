@@ -1,4 +1,4 @@
-"""Events: monitors."""
+"""Defines the events about monitors."""
 
 from reconciler.events.entry import EventType, error, info, warning
 

@@ -1,4 +1,4 @@
-"""Events: routes, names, remote mounts, spools and synchronised files."""
+"""Defines the events about routes, DNS names, remote mounts, spools and synchronised files."""
 
 from reconciler.events.entry import EventType, info, warning
 

@@ -1,4 +1,4 @@
-"""Events: heartbeats and challenges."""
+"""Defines the events about heartbeats and liveness checks between servers."""
 
 from reconciler.events.entry import EventType, error, info, warning
 

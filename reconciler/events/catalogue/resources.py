@@ -1,4 +1,4 @@
-"""Events: resources."""
+"""Defines the events about resources."""
 
 from reconciler.events.entry import EventType, error, info, warning
 

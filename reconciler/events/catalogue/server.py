@@ -1,4 +1,4 @@
-"""Events: this server."""
+"""Defines the events about the local server and its agent."""
 
 from reconciler.events.entry import EventType, error, info, warning
 

@@ -1,4 +1,4 @@
-"""Events: store and sessions."""
+"""Defines the events about the store (etcd) and the agents' sessions in it."""
 
 from reconciler.events.entry import EventType, error, info, warning
 

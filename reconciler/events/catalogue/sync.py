@@ -1,4 +1,4 @@
-"""Events: synchronisation with a folder or a git branch."""
+"""Defines the events about synchronising the specs with a folder or a git branch."""
 
 from reconciler.events.entry import EventType, info, warning
 
