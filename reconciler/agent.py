@@ -103,7 +103,7 @@ REPLACED_AFTER_S = 3.0
 
 
 class StoreReplaced(Exception):
-    """The store behind the endpoints is not the one that this agent began with."""
+    """The configured endpoints now lead to a different etcd cluster than when the agent started."""
 
 
 class Agent:
@@ -256,7 +256,7 @@ class Agent:
     async def _end_when_replaced(self) -> None:
         """Exit when the endpoints lead to a different store, such as one restored from a backup.
 
-        The next agent starts with that store. The exit is not immediate, because a single wrong
+        The restarted agent then uses the new store. The exit is delayed, because a single wrong
         endpoint does not justify it.
         """
         seen = 0

@@ -96,7 +96,7 @@ def _is_set(element: ET.Element, attribute: str) -> bool:
 
 
 def _text(element: ET.Element, name: str) -> str:
-    """Return the text of a part, without the line breaks of its layout but with paragraphs."""
+    """Return the text of the named XML child, with lines joined and paragraphs kept."""
     found = element.find(name)
     text = "" if found is None else "".join(found.itertext())
     paragraphs = re.split(r"\n[ \t]*\n", text.strip())

@@ -134,7 +134,10 @@ class BoundDriver:
             raise ResourceError(f"stop took longer than {limit:g} s") from None
 
     async def kill(self, epoch: int) -> None:
-        """Kill the same processes as the dead-man would; see `ports.driver.Kills`."""
+        """Kill the resource's processes immediately; see `ports.driver.Kills`.
+
+        These are the same processes that the dead-man switch would kill.
+        """
         host, name = self.place.host, self.place.name
         domains = host.virtual_machines.domains
         try:
@@ -164,9 +167,9 @@ class BoundDriver:
             return False
 
     async def changed(self) -> None:
-        """Wait until the state differs from the last `observe`; return at once if there was none.
+        """Wait until the resource's state differs from the last result of `observe`.
 
-        That way no change between the two calls is missed.
+        Return at once if `observe` was never called. No change between the two calls is missed.
         """
         while True:
             waiter = asyncio.ensure_future(self.spec.changed(self.place))
@@ -302,9 +305,10 @@ def bind(resource: Resource, place: Place) -> BoundDriver:
 
 
 async def leftovers(host: Host) -> dict[str, int]:
-    """Map each resource that holds something on this server to its start epoch (0: unknown).
+    """Return the resources that still use something on this server, with their start epochs.
 
-    The disk of a mirror on two servers is not included: engines can only be found by name.
+    An unknown epoch is 0. The disk of a mirror on two servers is not included, because mirror
+    engines can only be found by name.
     """
     found = {held.owner: held.epoch or 0 for held in await host.network.addresses() if held.owner}
     found.update((name, claim.epoch) for name, claim in host.disks.claims().items())
@@ -358,7 +362,7 @@ async def clear(host: Host, name: str, epoch: int) -> None:
 async def _end_claim(host: Host, name: str, epoch: int) -> None:
     """Unmount a remote file system while its FUSE program can still write back.
 
-    A name stays in the DNS until the next owner replaces it.
+    A resource's DNS name is not removed; the next owner replaces it.
     """
     claim = host.claims.all().get(name)
     if claim is None or claim.epoch > epoch:
@@ -400,8 +404,9 @@ async def _require_free(host: Host, claim: Claim) -> None:
 async def _end_engine(host: Host, name: str) -> bool:
     """Stop a mirror's engine, so that nothing writes to a shared disk once it counts as free.
 
-    Both roles of a hybrid disk use the same engine. If `name` is the secondary's and the primary
-    role holds the disk, the engine keeps running and the result is False.
+    Return False if the engine must keep running. That is the case when `name` is the secondary role
+    of a hybrid disk whose primary role is still using the disk, because both roles share one
+    engine.
     """
     mirror = name.removesuffix(STANDBY_SUFFIX)
     if mirror != name and mirror in host.disks.claims():

@@ -1,6 +1,7 @@
-"""The agent's own configuration, /etc/clusterctl/agent.yaml: closed schema, errors with file:line.
+"""Reads and writes the agent's configuration file, /etc/clusterctl/agent.yaml.
 
-Written by `clusterctl cluster init` and `join`; read by `reconciler` (agent.py) at its start.
+Unknown fields are refused, and errors name the file and line. `clusterctl cluster init` and `join`
+write the file, and the agent reads it at its start.
 """
 
 from pathlib import Path

@@ -46,11 +46,17 @@ _FALLBACKS: dict[str, Callable[[Any], object]] = {
     "start_limit": lambda spec: spec.start_timeout,
     "stop_limit": lambda spec: spec.stop_timeout,
 }
-"""Results for methods that cannot report a failure. A failed stop would reset a healthy server."""
+"""Fallback results for extension methods that raise but have no way to report a failure.
+
+Letting the exception fail a stop would reset a healthy server.
+"""
 
 
 def guard_resource_type(model: type[Any]) -> None:
-    """Guard the methods of a resource type. Raises `TypeError` if one is not a coroutine."""
+    """Wrap a resource type's methods, so that unexpected exceptions become normal failures.
+
+    Raises `TypeError` if one of those methods is not a coroutine.
+    """
     for name in _EXPECTED:
         if not getattr(method := getattr(model, name), "is_guarded", False):
             setattr(model, name, _guarded(name, method))
@@ -100,7 +106,10 @@ def guard_fence_type(model: type[Any]) -> None:
 
 @contextmanager
 def as_fence_error(fence_type: object) -> Iterator[None]:
-    """Turn any other exception into `FenceError`, without its text, which may hold a password."""
+    """Convert unexpected exceptions in the block to `FenceError`.
+
+    The original message is dropped, because it may contain a password.
+    """
     try:
         yield
     except FenceError:
@@ -113,7 +122,7 @@ def as_fence_error(fence_type: object) -> Iterator[None]:
 
 
 class _GuardedDevice:
-    """The `ports.power.FenceDevice` of an extension."""
+    """Wraps an extension's fence device, so that its methods raise only `FenceError`."""
 
     def __init__(self, fence_type: str, device: Any) -> None:
         self._type, self._device = fence_type, device

@@ -21,7 +21,10 @@ DIRECTORY = Path("/usr/local/lib/clusterctl")
 
 @dataclass(frozen=True, slots=True)
 class Extension:
-    """One declared type. It has either a `model`, or a `problem` that says why it has none."""
+    """One type that an extension package declares.
+
+    It has either a `model`, or a `problem` that says why the model could not be loaded.
+    """
 
     kind: str
     name: str

@@ -16,12 +16,12 @@ if TYPE_CHECKING:
 
 
 def encode(message: Mapping[str, Any]) -> bytes:
-    """Return the message as a line."""
+    """Encode a message as one line of JSON."""
     return json.dumps(message).encode() + b"\n"
 
 
 def decode(line: bytes) -> dict[str, Any]:
-    """Return the message of a line. Raises `ValueError` for anything but an object."""
+    """Decode one line of JSON. Raises `ValueError` unless it is a JSON object."""
     message = json.loads(line)
     if not isinstance(message, dict):
         raise ValueError("not a JSON object")
@@ -60,7 +60,7 @@ class LineBuffer:
 
 
 def try_send(connection: "socket", message: Mapping[str, Any]) -> None:
-    """Send a message once. A client that has gone, or does not read, misses it."""
+    """Try once to send a message. It is dropped if the client is gone or is not reading."""
     with suppress(OSError):
         connection.send(encode(message))
 
@@ -78,7 +78,10 @@ async def receive(reader: "StreamReader") -> dict[str, Any]:
 
 
 class Stream:
-    """An asyncio connection. Any failure to send or receive raises what `gone` returns."""
+    """An asyncio connection for JSON messages.
+
+    If sending or receiving fails, the exception that the `gone` callback returns is raised.
+    """
 
     def __init__(
         self, reader: "StreamReader", writer: "StreamWriter", gone: Callable[[], Exception]

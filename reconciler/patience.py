@@ -13,7 +13,10 @@ _POLL_S = 0.5
 _LATE_S = 0.25
 _BEFORE_END_S = 0.001
 _MAX_STALLED_S = 120.0
-"""The maximum `stallTolerance`. Even a server that stalls constantly must time out."""
+"""The most stall time that a timeout excludes; equal to the maximum `stallTolerance`.
+
+The limit ensures that timeouts expire even on a server that stalls constantly.
+"""
 
 _timer: ContextVar[asyncio.Timeout | None] = ContextVar("timer", default=None)
 _tell: ContextVar[Callable[[str], None] | None] = ContextVar("tell", default=None)
@@ -23,7 +26,8 @@ _tell: ContextVar[Callable[[str], None] | None] = ContextVar("tell", default=Non
 async def awake_timeout(seconds: float | None) -> AsyncIterator[asyncio.Timeout]:
     """Time out like `asyncio.timeout`, but exclude the time for which this process was stalled.
 
-    The work was stalled too, and a stop that failed for that reason would reset a healthy server.
+    The timed work could not progress during the stall. Otherwise a stop could time out because of a
+    stall, and reset a healthy server.
     """
     loop, credit_s = asyncio.get_running_loop(), _MAX_STALLED_S
     handle: asyncio.TimerHandle | None = None
@@ -65,7 +69,7 @@ async def limited(seconds: float) -> AsyncIterator[None]:
 
 
 def extend(seconds: float) -> None:
-    """Give the enclosing `limited` block, if there is one, at least `seconds` from now."""
+    """Extend the enclosing `limited` timeout, if any, to at least `seconds` from now."""
     timer = _timer.get()
     if timer is not None and (until := timer.when()) is not None:
         with suppress(RuntimeError):  # it has expired, or this task has outlived the block

@@ -111,7 +111,10 @@ class TypeDefinitionError(Exception):
 
 
 class StartLevel(IntEnum):
-    """Without `dependsOn` a resource starts after everything of a lower level."""
+    """A resource type's position in the default start order.
+
+    A resource without `dependsOn` starts after all resources of a lower level.
+    """
 
     ADDRESS = 10
     NAME = 20
@@ -124,12 +127,14 @@ class StartLevel(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class ResourceContext:
-    """The context of one resource: its names, and its access to this server. `probes` runs short
-    commands; `circumstances` says why the group is being started or stopped now. `servers` are
-    those that may run the group, each with its addresses by network, `server_groups` those of each
-    server group; `mount_points` are the directories on which the cluster mounts disks; `records`
-    say which of them have all data of a mirrored disk; `archive` opens the stored versions of a
-    resource's files."""
+    """The context of one resource: its names, and its access to this server.
+
+    `probes` runs short commands. `circumstances` says why the group is being started or stopped.
+    `servers` maps each server that may run the group to its addresses by network. `server_groups`
+    lists the servers of each server group. `mount_points` are the directories on which the cluster
+    mounts disks. `records` says which servers have all data of a mirrored disk. `archive` opens the
+    stored versions of a resource's files.
+    """
 
     name: str
     group: str
@@ -149,9 +154,9 @@ class ResourceContext:
     archive: Callable[[str], ConfigArchive] | None = None
     jobs: JobRecords | None = None
     other_groups_units: Callable[[], Mapping[str, str]] = dict
-    """The units of systemd that resources of other groups name, each with its group."""
+    """Returns the systemd units that other groups' resources use, each with its group."""
     group_addresses: tuple[str, ...] = ()
-    """For `readiness`: the addresses that the group brings with it."""
+    """The floating addresses of the resource's group, for use in `readiness`."""
     stall_tolerance: Callable[[], float] = float
 
     async def look_for(self, *needs: Need) -> StartCheck:
@@ -166,7 +171,7 @@ Place = ResourceContext
 
 @dataclass(frozen=True, slots=True)
 class StandbyScript:
-    """What a standby server runs for a resource of another server's group."""
+    """A script that a standby server runs for a resource whose group runs on another server."""
 
     script: Script
     timeout_s: float
@@ -181,8 +186,11 @@ _TYPE_WORDS = {"resource": "resource", "monitor": "monitor", "none": "fence devi
 def type_field(
     name: T, aliases: tuple[str, ...] = (), *, impact: Literal["resource", "monitor", "none"]
 ) -> T:
-    """Declare the field `type` of a type, whose only value is its name. `impact` is "resource" or
-    "monitor" for those kinds, and "none" for a fence type."""
+    """Declare a model's `type` field, whose only allowed value is `name`.
+
+    `impact` is "resource" for a resource type, "monitor" for a monitor type, and "none" for a fence
+    type.
+    """
     label = "alias" if len(aliases) == 1 else "aliases"
     also = f" ({label}: {', '.join(aliases)})" if aliases else ""
     text = f"Type of the {_TYPE_WORDS[impact]}{also}."
@@ -190,7 +198,7 @@ def type_field(
 
 
 class _Typed(Model):
-    """What all types share: the literal tag, and other names for it that files may use."""
+    """The base of all types. It holds the type's name and the aliases that spec files may use."""
 
     aliases: ClassVar[tuple[str, ...]] = ()
 
@@ -217,26 +225,37 @@ class ResourceType(_Typed, ResourceSpec):
 
     level: ClassVar[StartLevel]
     readiness_only_looks: ClassVar[bool] = False
-    """Whether `readiness` runs no program, so that many such resources are checked at once."""
+    """True if `readiness` runs no program, so that many resources can be checked at once."""
     follows: ClassVar[bool] = False
-    """Whether `follow` is to run on every server that may run the group."""
+    """Whether the type has a background task (`follow`) for every server of the group."""
 
     async def follow(self, place: ResourceContext) -> None:
-        """Run the resource's background task on any server of the group, until cancelled. Needs no
-        permit, because it changes nothing by itself: it obeys the owner, whose epoch it checks.
-        Report failures and continue."""
+        """Run the resource's background task on any server of the group, until cancelled.
+
+        The task needs no permit, because it only carries out requests of the group's owner, after
+        checking the owner's epoch. It must report failures and keep running.
+        """
 
     async def unfollow(self, place: ResourceContext) -> None:
-        """Stop what `follow` started, because the resource was deleted or this server may no longer
-        run its group. Raises `HostError`; then it is called again."""
+        """Stop whatever the resource's background task (`follow`) started on this server.
+
+        This is called when the resource was deleted, or this server may no longer run its group. If
+        it raises `HostError`, it is called again.
+        """
 
     async def find_stray(self, place: ResourceContext) -> Stray | None:  # noqa: ARG002 - not all can have one
-        """Look for an instance on a server where the cluster has not started the group. Changes
-        nothing. Raises `HostError` if that is unknown."""
+        """Return an instance of the resource that the cluster did not start, or None.
+
+        This is called on servers where the cluster has not started the group. It changes nothing.
+        Raises `HostError` if the check is not possible.
+        """
         return None
 
     async def stop_stray(self, place: ResourceContext, permit: Permit) -> None:
-        """Stop what `find_stray` is certain of, and nothing else. Check the permit right before."""
+        """Stop the stray instance that `find_stray` identified with certainty.
+
+        Stop nothing else, and check the permit right before stopping it.
+        """
 
     async def stray_check_is_costly(self, place: ResourceContext) -> bool:  # noqa: ARG002 - most only read
         """Whether `find_stray` runs a program, so that a large cluster must call it less often."""
@@ -244,8 +263,10 @@ class ResourceType(_Typed, ResourceSpec):
 
     @property
     def stray_check_id(self) -> str:
-        """Identifies a user's check that might also see another server's instance; "" for a check
-        that surely describes only this server."""
+        """Return an id for a user-supplied check that might see another server's instance.
+
+        Return "" if the resource's stray check can only see this server.
+        """
         return ""
 
     def shares_instance_with(self, other: ResourceSpec) -> bool:  # noqa: ARG002 - most do not
@@ -254,11 +275,14 @@ class ResourceType(_Typed, ResourceSpec):
 
     @property
     def has_standby(self) -> bool:
-        """Whether it has any script for standby servers."""
+        """Return whether the resource has any script for standby servers."""
         return False
 
     def standby(self, action: str) -> StandbyScript | None:  # noqa: ARG002 - most have none
-        """The script for an action of `decide.local.standby_scripts`; None without one."""
+        """Return the resource's standby script for `action`, or None if it has none.
+
+        The actions are defined in `decide.local.standby_scripts`.
+        """
         return None
 
     @property
@@ -267,11 +291,17 @@ class ResourceType(_Typed, ResourceSpec):
         return OBSERVE_TIMEOUT_S
 
     async def start_limit(self, place: ResourceContext) -> float:  # noqa: ARG002 - most need not ask
-        """Seconds that one start may take. Bounded; raises nothing."""
+        """Return the timeout for starting the resource, in seconds.
+
+        This method must return in bounded time, and must not raise.
+        """
         return self.start_timeout
 
     async def stop_limit(self, place: ResourceContext) -> float:  # noqa: ARG002 - most need not ask
-        """Seconds that one stop may take. Bounded; raises nothing."""
+        """Return the timeout for stopping the resource, in seconds.
+
+        This method must return in bounded time, and must not raise.
+        """
         return self.stop_timeout
 
     @abstractmethod
@@ -279,34 +309,47 @@ class ResourceType(_Typed, ResourceSpec):
         """Return the resource's current state. Changes nothing."""
 
     async def prepare(self, place: ResourceContext) -> None:
-        """Run checks and preparations before the permit exists, in parallel with the grant. Starts
-        nothing. Raises `ResourceError` when `activate` could not succeed."""
+        """Run checks and preparations while the group is being granted to this server.
+
+        There is no permit yet, so nothing may be started. Raises `ResourceError` if `activate`
+        could not succeed.
+        """
 
     async def warm_up(self, place: ResourceContext) -> None:
         """Do optional work that speeds up a start. No start waits for it, and it never fails."""
 
     async def readiness(self, place: ResourceContext) -> StartCheck:  # noqa: ARG002 - some need nothing
-        """Return the prerequisites that are missing on this server, and facts that should be equal
-        on all servers; see `look_for`. Starts and changes nothing. Called on every server that may
-        run the group, every few minutes and when a path that was `looked` at changes. Raises
-        `HostError` if the check was not possible."""
+        """Check the resource's prerequisites on this server, without changing anything.
+
+        Return the missing prerequisites, and facts that should be equal on all servers; see
+        `look_for`. This is called on every server that may run the group, every few minutes and
+        whenever a path in the result's `looked` changes. Raises `HostError` if the check was not
+        possible.
+        """
         return StartCheck()
 
     @abstractmethod
     async def activate(self, place: ResourceContext, permit: Permit) -> None:
-        """Start; returns when the resource serves. `permit.check()` right before each irreversible
-        step. Idempotent; `prepare` ran before it, unless the resource was active already."""
+        """Start the resource, and return once it is ready for use.
+
+        Call `permit.check()` right before each irreversible step. The method must be idempotent.
+        `prepare` has run before it, unless the resource was already active.
+        """
 
     async def refresh_observation(self, place: ResourceContext, permit: Permit) -> bool:  # noqa: ARG002
         """Repeat the periodic check whose result `observe` returns, if the type has one.
 
-        Called before a later resource of the group starts. Return False if this one is down.
+        This is called before a later resource of the group starts. Return False if this resource is
+        down.
         """
         return True
 
     async def give_up(self, place: ResourceContext, epoch: int) -> str:  # noqa: ARG002 - most need not
-        """Abort a start whose `activate` has timed out. The returned text is added to the failure's
-        reason. Bounded; raises `HostError`."""
+        """Abort a start whose `activate` has timed out.
+
+        The returned text is added to the failure's reason. The method must return in bounded time,
+        and may raise `HostError`.
+        """
         return ""
 
     async def migrate(
@@ -316,14 +359,20 @@ class ResourceType(_Typed, ResourceSpec):
         to: str,  # noqa: ARG002
         tell: Callable[[str], None],  # noqa: ARG002
     ) -> bool:
-        """See `ports.driver.Driver.migrate`. Types whose `migrates` can be true override this. It
-        ends by itself; raises `HostError`, which means the same as False. When it is cancelled,
-        nothing may go on to be copied."""
+        """Live-migrate the resource to the server `to`; return whether that succeeded.
+
+        Types that support migration override this; see `ports.driver.Driver.migrate`. The method
+        must return in bounded time. Raising `HostError` has the same effect as returning False. If
+        the call is cancelled, all copying must stop.
+        """
         return False
 
     @abstractmethod
     async def deactivate(self, place: ResourceContext, epoch: int) -> None:
-        """Stop what was started at an epoch <= `epoch`; returns when it is gone. Idempotent."""
+        """Stop the instance started at `epoch` or earlier, and wait until it has stopped.
+
+        The method must be idempotent.
+        """
 
     async def adapt(
         self,
@@ -331,14 +380,16 @@ class ResourceType(_Typed, ResourceSpec):
         new: ResourceSpec,  # noqa: ARG002
         permit: Permit,  # noqa: ARG002
     ) -> bool:
-        """Make the running resource follow its new spec, of the same type, without stopping it.
-        Check the permit right before that. Returns False when only a restart does it. Raises
-        `HostError`, which means the same."""
+        """Apply a new spec of the same type to the running resource, without stopping it.
+
+        Check the permit right before the change. Return False if a restart is needed instead.
+        Raising `HostError` has the same effect as returning False.
+        """
         return False
 
     @abstractmethod
     async def changed(self, place: ResourceContext) -> None:
-        """Returns when the kernel reports something that may have changed the state."""
+        """Wait until the kernel reports an event that may have changed the resource's state."""
 
     async def health(self, site: "MonitorContext", name: str, timeout_s: float) -> Sample:  # noqa: ARG002
         """Check the resource `name` more deeply than `observe`, for the monitor of its type.
@@ -346,8 +397,11 @@ class ResourceType(_Typed, ResourceSpec):
         return Sample(None, f"a {self.type} has no check of its own")
 
     async def keep(self, place: ResourceContext, permit: Permit) -> None:
-        """Periodic work while active (such as announcing an address), run after `activate` until
-        `deactivate`. Does nothing while the permit is not valid."""
+        """Do periodic work while the resource is active, such as announcing an address.
+
+        This runs from `activate` until `deactivate`. It must do nothing while the permit is
+        invalid.
+        """
 
 
 class FenceType(_Typed):
@@ -360,8 +414,11 @@ class FenceType(_Typed):
 
     @property
     def tells_whose(self) -> bool:
-        """Whether the device can identify the server that it controls, or does not need to.
-        Otherwise, reading *off* before the command is no proof."""
+        """Whether the device is known to control the right server, or can prove that it does.
+
+        If not, a reading of *off* before the power-off command does not prove that the server is
+        off.
+        """
         return True
 
     @property
@@ -391,14 +448,17 @@ class FenceType(_Typed):
         return self
 
     def mistake(self, server: str) -> tuple[str, str] | None:  # noqa: ARG002 - most name no server
-        """Return (field, message) if these settings cannot belong to that server."""
+        """Return (field, message) if these fence settings are wrong for `server`, else None."""
         return None
 
 
 @dataclass(frozen=True, slots=True)
 class MonitorContext:
-    """The context of one monitor: its name, this server with its server groups, and the resources
-    of the specs. `monitors` returns the status of each monitor on this server."""
+    """The context of one monitor.
+
+    It holds the monitor's name, this server's name and server groups, and the resources of the
+    specs. `monitors` returns the status of each monitor on this server.
+    """
 
     name: str
     server: str
@@ -494,8 +554,11 @@ class _Family(Generic[_Base]):
 
 
 class Registry:
-    """All types that are installed; implements `specs.loading.load.TypeCatalogue`. Whatever returns
-    a type may import it, and raises `TypeDefinitionError` if its file breaks a rule."""
+    """The registry of all installed types; implements `specs.loading.load.TypeCatalogue`.
+
+    A method that returns a type may have to import its module. It raises `TypeDefinitionError` if
+    that module defines the type incorrectly.
+    """
 
     def __init__(
         self,
@@ -550,8 +613,10 @@ class Registry:
         return str(found) if found and found.problem else ""
 
     def fence_settings(self, level: Mapping[str, Any]) -> FenceType:
-        """One `fencing.levels` entry. Raises `KeyError` for an unknown type and pydantic's
-        `ValidationError` for wrong fields."""
+        """Parse one `fencing.levels` entry, and return the model of its fence type.
+
+        Raises `KeyError` for an unknown type, and pydantic's `ValidationError` for invalid fields.
+        """
         if (model := self._fences.get(str(level.get("type")))) is None:
             raise KeyError(level.get("type"))
         return model.model_validate(dict(level))
@@ -571,7 +636,7 @@ def _quotes(module: str, word: str) -> bool:
 
 
 def _type_of(module: ModuleType, base: type[_Base]) -> type[_Base]:
-    """The module's one type."""
+    """Return the single subclass of `base` that the module defines."""
     stem = module.__name__.rpartition(".")[2]
     types = [
         value

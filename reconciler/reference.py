@@ -76,7 +76,7 @@ def page(topic: str, types: Registry) -> str:
 
 
 def _link_to_common(table: str, types: Registry) -> str:
-    """Replace the rows that the Monitor page has too with a link to that page."""
+    """Replace the table rows for fields common to all monitors with a link to their page."""
     title, _, rows = table.partition(_HEADER)
     common = page("Monitor", types)
     different = "".join(row for row in rows.splitlines(keepends=True) if row not in common)

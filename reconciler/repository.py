@@ -1,8 +1,9 @@
-"""Spec revisions on a store: apply, read, history, rollback (docs/concepts/objects.md).
+"""Stores, reads and rolls back spec revisions (docs/concepts/objects.md).
 
-Objects and manifest chunks are stored under their SHA-256 and never change. A revision names its
-chunks; `spec/head` names the revision. What an apply writes stays invisible until the one
-transaction that moves the head, so an apply of any size and a rollback are both one atomic flip.
+Objects and manifest chunks are stored under their SHA-256 and never change. A revision lists its
+chunks, and the key `spec/head` names the current revision. The data of an apply stays invisible
+until one transaction updates `spec/head`. So every apply and every rollback is atomic, whatever its
+size.
 """
 
 import asyncio
@@ -283,7 +284,10 @@ class SpecRepository:
         raise AssertionError("unreachable")
 
     async def _write(self, pieces: Mapping[str, bytes], state: _State) -> bool:
-        """Store the new, still unreferenced data in batches. Return False if the head has moved."""
+        """Store a new revision's data in batches, before the revision becomes current.
+
+        Return False if another revision was applied in the meantime.
+        """
         batch: list[Put] = []
         size = 0
         for key, data in pieces.items():
@@ -310,7 +314,7 @@ class SpecRepository:
         raise AssertionError("unreachable")
 
     async def _move_head(self, new: Revision, state: _State, along: Transaction) -> bool:
-        """Switch the head to the new revision. Return False if it has moved meanwhile."""
+        """Make the new revision current. Return False if another was applied meanwhile."""
         key = self._keys.revision(new.revision)
         operations: list[Put | Delete] = [
             Put(key, new.to_bytes()),

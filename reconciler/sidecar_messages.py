@@ -17,9 +17,10 @@ LINE_LIMIT = 64 * 2**20
 
 
 class Setup(BaseModel, frozen=True):
-    """What sidecars need of the specs. `groups` maps each resource to its group.
+    """The parts of the specs that the agent's HTTP and notification processes need.
 
-    `api_socket` is the inherited descriptor of the Unix socket on which the agent listens.
+    `groups` maps each resource to its group. `api_socket` is the inherited descriptor of the Unix
+    socket on which the agent listens.
     """
 
     config: AgentConfig
@@ -32,10 +33,11 @@ class Setup(BaseModel, frozen=True):
 
 
 class Outlook(BaseModel, frozen=True):
-    """How the agent sees the cluster.
+    """The agent's view of the cluster, as sent to its HTTP and notification processes.
 
-    `online` servers can send notifications. `troubled` ones are dead or unhealthy. `fencing` is
-    being fenced now. `unstored` are this server's events that the store does not take.
+    `online` lists the servers that can send notifications. `troubled` lists the servers that are
+    dead or unhealthy. `fencing` is the server being fenced now. `unstored` holds this server's
+    events that could not be written to the store.
     """
 
     online: tuple[str, ...] = ()

@@ -22,7 +22,11 @@ class RepositoryError(Exception):
 
 
 class Conflict(RepositoryError):
-    """Nothing was applied: the head has moved, or other sources own the objects in `owned`."""
+    """Nothing was applied, because of a conflict.
+
+    Either another revision was applied in the meantime, or the objects in `owned` belong to other
+    sources.
+    """
 
     def __init__(self, message: str, owned: Mapping[str, str] | None = None) -> None:
         super().__init__(message)
@@ -77,7 +81,10 @@ class RevisionInfo:
 
 @dataclass(frozen=True, slots=True)
 class StoredSet:
-    """All objects of one revision by "Kind/name". Before the first apply: revision 0, no info."""
+    """All objects of one spec revision, keyed by "Kind/name".
+
+    Before the first apply, the revision is 0 and `info` is None.
+    """
 
     revision: int
     objects: Mapping[str, StoredObject] = field(default_factory=dict)
@@ -85,13 +92,16 @@ class StoredSet:
 
 
 class Head(Record):
-    """spec/head: names the current revision."""
+    """The record at the key `spec/head`, which names the current revision."""
 
     revision: int
 
 
 class Revision(Record):
-    """spec/revisions/<n>. `chunks` are the digests of its manifest."""
+    """The record of one revision, at `spec/revisions/<n>`.
+
+    `chunks` holds the digests of the chunks of its manifest.
+    """
 
     revision: int
     parent: int
@@ -121,7 +131,10 @@ class Revision(Record):
 
 
 class Entry(NamedTuple):
-    """One object in a manifest; `files` are digests by the name that the object's text uses."""
+    """One object in a revision's manifest.
+
+    `files` maps the name of each file that the object refers to, to that file's digest.
+    """
 
     sha256: str
     source: str

@@ -9,10 +9,11 @@ def client_context(ca_file: str | None = None, *, ca_text: str | None = None) ->
 
 
 def with_fixed_flags(context: ssl.SSLContext) -> ssl.SSLContext:
-    """Set the two verification flags whose defaults changed in Python 3.13.
+    """Set the two TLS verification flags whose defaults changed in Python 3.13.
 
-    The strict one refuses a CA made by plain `openssl req -x509`, which other clients accept. The
-    other lets an intermediate CA be the trusted one.
+    Strict checking is turned off, because it refuses a CA made by plain `openssl req -x509`, which
+    other clients accept. Partial chains are allowed, so that an intermediate CA can be the trusted
+    CA.
     """
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN

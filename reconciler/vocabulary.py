@@ -17,7 +17,10 @@ from specs.vocabulary import terms_of_type, vocabulary_of
 
 @cache
 def vocabulary_id() -> str:
-    """Return a digest of the installed models. Installations with one digest read equal specs."""
+    """Return a digest of the installed spec models.
+
+    Installations with the same digest accept the same specs.
+    """
     files = [Path(__file__).with_name(name) for name in ("__init__.py", "plugin.py")]
     for package in ("specs", *PACKAGES.values()):
         found = importlib.util.find_spec(package)

@@ -1,4 +1,4 @@
-"""Carries out decisions: this server's local groups, the writes to the store, and effects.
+"""Carries out the agent's decisions: runs local groups, writes to the store, starts actions.
 
 Two tasks do this. `LocalLoop` decides about local groups, which must never wait for the store.
 `CoordinationLoop` decides what is written.
@@ -56,7 +56,7 @@ RESET_AGAIN_S = 5.0
 COMMIT_TIMEOUT_S = 2.0
 
 GROUPS_AT_ONCE = 50
-"""More groups than this are planned in slices, between which the other loops run."""
+"""Groups are planned in batches of this size, so that other loops can run in between."""
 SLICE_S = 0.005
 BETWEEN_SLICES_S = 0.001
 MAX_REST_S = 0.05
@@ -67,7 +67,7 @@ async def _at_once(limit_s: float) -> None:
 
 
 class Quiet:
-    """Caches a loop's last decision until an input changes or the lease confirmation gets old."""
+    """Caches a loop's last decision until an input changes or the last lease renewal is too old."""
 
     def __init__(self, state: AgentState) -> None:
         self._state = state
@@ -75,7 +75,10 @@ class Quiet:
         self._until = float("-inf")
 
     def lasts(self) -> bool:
-        """Return whether the last decision is still valid. If not, decide again right now."""
+        """Return True if the cached decision is still valid.
+
+        After False, the caller must make a new decision immediately.
+        """
         before, self._inputs = self._inputs, self._state.calm_inputs()
         if before is None or before != self._inputs:
             self._until = float("-inf")
@@ -133,9 +136,9 @@ class LocalLoop:
             await until_next_look(self._state, self._wake, POLL_INTERVAL_S / 4)
 
     def _begin(self, effect: ActOnMachine | ForgetMachineActions) -> None:
-        """Start a final action on this machine, at most one at a time.
+        """Start a final action, such as a reboot, on this machine; at most one runs at once.
 
-        It runs beside this loop, because moving the groups away needs this loop.
+        The action runs as a separate task, because it needs this loop to evacuate the groups.
         """
         if self._acting is None or self._acting.done():
             self._acting = asyncio.create_task(self._obeyed(effect))
@@ -150,7 +153,8 @@ class LocalLoop:
     async def _reset(self, effect: ResetSelf) -> None:
         """Reset the machine.
 
-        If that is refused, it is tried again later, because other groups need this loop.
+        A refused reset is retried later instead of blocking here, because this loop also serves
+        other groups.
         """
         state, reason = self._state, effect.reason
         if state.clock.now() - self._refused_at < RESET_AGAIN_S:
@@ -203,10 +207,11 @@ class CoordinationLoop:
             await wait_for(self._state, self._wake, until)
 
     async def _decide_in_slices(self, snapshot: Snapshot) -> Decision:
-        """Finish a decision in slices, so that lease renewals and challenge answers can run.
+        """Compute a decision in small steps, and return it.
 
-        Fences are started and challenges written before the first slice ends, while the snapshot is
-        current. The other writes are conditional on their inputs, so a delay does no harm.
+        Lease renewals and answers to liveness challenges can run between the steps. Fences are
+        started and challenges written during the first step, while the snapshot is current. The
+        other writes are conditional on their inputs, so a delay does no harm.
         """
         clock, steps = self._state.clock, decide_in_steps(snapshot, self._settled)
         done, pause_at = Decision(), clock.now() + SLICE_S
@@ -268,8 +273,8 @@ class CoordinationLoop:
     def _shared(self, snapshot: Snapshot, decision: Decision) -> Transaction:
         """Return one transaction with all writes of the coordinator.
 
-        It compares the coordinator key and the fence slot with what this server knows. So a server
-        that is being fenced, or that was replaced as the coordinator, decides nothing.
+        The transaction requires the coordinator key and the fence slot to be unchanged. It
+        therefore fails on a server that is being fenced or is no longer the coordinator.
         """
         keys, slot, holder = self._state.keys, snapshot.fence_slot, snapshot.coordinator
         life = snapshot.store_life
@@ -310,7 +315,10 @@ class CoordinationLoop:
     async def _commit(
         self, transaction: Transaction, reasons: Sequence[Reason]
     ) -> CommitResult | None:
-        """Return the result, or None if the write surely failed. Raises `Indeterminate`."""
+        """Commit a transaction and return its result, or None if it definitely failed.
+
+        Raises `Indeterminate` if the outcome is unknown.
+        """
         state = self._state
         try:
             result = await state.store.commit(transaction, timeout_s=COMMIT_TIMEOUT_S)
@@ -336,14 +344,14 @@ class CoordinationLoop:
 async def rest_after(state: AgentState, took_s: float) -> None:
     """Sleep after a round of work in a large cluster, so that changes are batched.
 
-    Otherwise each of many groups that start would cause a round over all, at real-time priority.
+    Otherwise every group start would trigger a new pass over all groups, at real-time priority.
     """
     if took_s and state.specs and len(state.specs.groups) > GROUPS_AT_ONCE:
         await state.clock.sleep(min(4 * took_s, MAX_REST_S))
 
 
 async def wait_for(state: AgentState, event: asyncio.Event, seconds: float) -> None:
-    """Wait until the event is set, or set it after `seconds` on the port's clock."""
+    """Wait until `event` is set, for at most `seconds`. The timeout sets the event."""
     if event.is_set():
         return
     forget = state.clock.after(seconds, event.set)

@@ -38,10 +38,10 @@ from specs.resource import Resource, ResourceSpec
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AgentPorts:
-    """The ports that single loops need. Ports that all loops share are in `AgentState`.
+    """The ports that only some of the agent's loops need. Shared ports are in `AgentState`.
 
-    No field has a default. An agent that was built without one of them would run, but leave a part
-    of its work undone.
+    No field has a default, because an agent with a missing port would run but silently skip part of
+    its work.
     """
 
     version: str
@@ -101,7 +101,10 @@ class AgentLoops:
         )
 
     async def run(self) -> None:
-        """Run forever. If one loop fails, all end, and the supervisor starts the agent again."""
+        """Run all loops forever.
+
+        If one loop fails, all are stopped, and the service manager restarts the agent.
+        """
         try:
             async with asyncio.TaskGroup() as tasks:
                 self._runner_tasks = tasks
@@ -135,7 +138,7 @@ class AgentLoops:
                 await runner.close()
 
     def _adopt(self) -> None:
-        """Adopt the groups that an earlier agent of this boot started, since they may still run."""
+        """Adopt groups that may still be running from before this agent was restarted."""
         for group, started in sorted(self.state.local_state.started_groups().items()):
             resources = {}
             self.state.store_loss[group] = str(started.get("on_store_loss", "stop"))

@@ -1,6 +1,7 @@
 """Answers requests of `clusterctl` for the metadata of this server's resource agents.
 
-The agents run only on an inquiry. The answer has the lease of the inquiry, so both expire together.
+A resource agent is run only when its metadata is requested. The answer uses the request's lease, so
+both expire together.
 """
 
 import asyncio

@@ -14,10 +14,10 @@ async def ask(
     why: str,
     boot_id: str | None = None,
 ) -> None:
-    """Store the operation, so that everybody sees it and `clusterctl` can cancel it.
+    """Store an operation that the agent itself requests.
 
-    `requester` is the kind of the requester and its name. If the store is unreachable, this only
-    emits an event.
+    The operation is then visible to operators, and `clusterctl` can cancel it. `requester` is the
+    kind of the requester and its name. If the store is unreachable, this only emits an event.
     """
     number = ulid(state.clock.wall(), state.rng.randbytes(RANDOM_BYTES))
     key = state.keys.operation(number)

@@ -1,6 +1,7 @@
 """Confirms to the heartbeat daemon which groups this server still owns; see `pulse.contact`.
 
-Nothing is written: the store only compares this server's records with its own.
+Nothing is written. The store only verifies that this server's cached ownership records are still
+current.
 """
 
 import asyncio
@@ -23,10 +24,10 @@ class ConfirmLoop:
         self._wake = state.new_wake()
 
     async def run(self) -> None:
-        """Run forever.
+        """Confirm this server's ownerships whenever the heartbeat daemon asks. Never returns.
 
-        The check is repeated while the daemon asks, because a server that no other one hears may
-        lose its groups at any moment.
+        The check is repeated for as long as the daemon asks, because a server whose heartbeats
+        reach no other server may lose its groups at any moment.
         """
         state = self._state
         while True:

@@ -63,7 +63,7 @@ class StoreConsents:
     async def _unused(
         self, resource: str, group: str, epoch: int, consent: str, disk: str
     ) -> "_Found":
-        """Read the record. Raises `ConsentRefused` if the consent was used before."""
+        """Return the disk's consent record. Raises `ConsentRefused` if `consent` was used."""
         found = await self._read(resource, group, epoch)
         if consent in found.used:
             server = found.record.server if found.record is not None else ""

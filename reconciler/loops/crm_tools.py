@@ -1,6 +1,6 @@
-"""Serves the small tools that resource agents call, with attributes in the store.
+"""Serves the Pacemaker-compatible tools, such as crm_attribute, that resource agents call.
 
-`reconciler.crm_tools.commands` decides what a call means.
+Their attributes are kept in the store. `reconciler.crm_tools.commands` interprets each call.
 """
 
 import asyncio
@@ -66,7 +66,7 @@ class CrmTools:
         return found
 
     async def _store(self, snapshot: Snapshot, change: Change) -> str:
-        """Store a change. Return "" or what prevented it."""
+        """Store an attribute change. Return "" on success, or the reason for the failure."""
         if change.where != CLUSTER and change.where not in snapshot.specs.servers:
             return f"there is no server {change.where}"
         state, key = self._state, self._state.keys.attributes(change.where)

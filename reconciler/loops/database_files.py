@@ -1,4 +1,4 @@
-"""Warns while a database keeps files outside the disks of its group. It never acts on that."""
+"""Warns when a database keeps files outside the disks of its group. It changes nothing."""
 
 import asyncio
 from collections import Counter
@@ -12,17 +12,23 @@ from reconciler.ports.host import HostError
 from specs.resource import Resource
 
 FilesOutside = Callable[[Sequence[str], Sequence[str]], Awaitable[Sequence[str] | None]]
-"""Maps a group's resources and mount points to database files outside them; None: no database."""
+"""Finds database files outside a group's disks, given its resources and mount points.
+
+It returns None if the group has no database.
+"""
 
 NAMED_PATHS = 3
 
 
 async def no_database(_resources: Sequence[str], _disks: Sequence[str]) -> None:
-    """Find no database: the default `FilesOutside`."""
+    """Report that the group has no database. This is the default `FilesOutside` callback."""
 
 
 class DatabaseFiles:
-    """The last findings for each group whose disks are mounted here, keyed by its first disk."""
+    """Tracks which database files lie outside the disks of each group mounted on this server.
+
+    The findings are keyed by the group's first disk.
+    """
 
     def __init__(self, state: AgentState, files_outside: FilesOutside) -> None:
         self._state, self._files_outside = state, files_outside

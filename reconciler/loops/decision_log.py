@@ -34,7 +34,10 @@ class DecisionLog:
         self._wake = asyncio.Event()
 
     def note(self, snapshot: Snapshot, decision: Decision) -> Callable[[Sequence[Reason]], None]:
-        """Return a callback to call with the reasons of each transaction that was committed."""
+        """Remember a decision with its snapshot, and return a callback that logs it.
+
+        Call the callback with the reasons of each transaction that was committed.
+        """
         inputs = detached(snapshot) if reasons_of(decision) else snapshot
         stored: list[Reason] = []
 

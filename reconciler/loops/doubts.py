@@ -1,4 +1,7 @@
-"""Remembers since when other servers are suspected or hear no majority. `AgentState` feeds it."""
+"""Tracks since when each other server has been suspected, or cut off from the majority.
+
+`AgentState` passes it each new heartbeat view.
+"""
 
 from collections.abc import Collection
 
@@ -15,10 +18,10 @@ class Doubts:
         self._view: PeersView | None = None
 
     def follow(self, view: PeersView, servers: Collection[str], now: float) -> None:
-        """Update the times from a new heartbeat view.
+        """Update the start times of suspicions from a new heartbeat view.
 
-        A short stall of the heartbeat daemon does not reset them: on a busy server stalls are
-        frequent, and no tolerance would ever expire.
+        A short stall of the heartbeat daemon does not reset these times. Stalls are frequent on a
+        busy server, so otherwise a silent peer would be tolerated forever.
         """
         if view is self._view or view.paused or not view.pulse_alive:
             return
@@ -31,6 +34,6 @@ class Doubts:
         }
 
     def begin_anew(self, now: float) -> None:
-        """Restart all times, because this server stalled and may have missed heartbeats."""
+        """Restart all suspicion timers, because this server stalled and may have missed data."""
         self.suspected_at = dict.fromkeys(self.suspected_at, now)
         self.deaf_at = dict.fromkeys(self.deaf_at, now)

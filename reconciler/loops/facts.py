@@ -19,8 +19,8 @@ EXPIRY_WARNING_DAYS = 30
 class FactsLoop:
     """Measures this server and publishes the results at intervals.
 
-    The second round follows soon, because the clocks of the other servers are compared only by
-    then, and because this server may be missing in the first specs.
+    The second measurement follows soon after the first. At the first, the other servers' clocks
+    have not been compared yet, and this server may still be missing from the specs.
     """
 
     def __init__(self, state: AgentState, gauges: Gauges) -> None:

@@ -1,7 +1,7 @@
-"""Limits the stop of a workload whose storage has failed.
+"""Shortens the stop of a workload whose storage has failed.
 
-A long stop timeout lets a database write its buffers. Without storage it cannot, and some then hang
-until that timeout, which is an hour for Debian's PostgreSQL.
+A long stop timeout lets a database flush its buffers. Without storage the flush is impossible, and
+some databases hang until the timeout expires. For Debian's PostgreSQL, that takes an hour.
 """
 
 from collections.abc import Mapping
@@ -20,8 +20,8 @@ async def kill_without_storage(
 ) -> None:
     """Kill the stopping resource once all its storage has been failed for `GRACE_S`.
 
-    Runs beside the stop until it is cancelled. With any healthy storage left, the workload may
-    still be saving data there, and keeps its own timeout.
+    This task runs during the stop, until it is cancelled. If any of the storage is healthy, the
+    workload may still be saving data there, so its normal stop timeout applies.
     """
     await clock.sleep(POLL_INTERVAL_S)  # most stops end before this
     slot = slots[name]

@@ -58,10 +58,10 @@ def reports_off_wrongly(server: str) -> str:
 
 
 class Prober(Protocol):
-    """Looks for machines that answer for an address."""
+    """Checks whether another machine on the network is using an IP address."""
 
     async def probe(self, addresses: Sequence[str]) -> Mapping[str, str]:
-        """Return the MAC of another machine for each address that one answers for now."""
+        """Probe the addresses, and map each that another machine uses to that machine's MAC."""
         ...
 
 
@@ -77,7 +77,7 @@ class FenceLoop:
         self._may_move_leader = True  # newer etcd refuses this to agents: there enrolment does it
 
     def start(self, effects: Sequence[Effect]) -> None:
-        """Start the effects that are not under way yet."""
+        """Start a task for each of these fencing actions that is not already running."""
         for effect in effects:
             name = self._name(effect)
             if name is None or name in self._tasks:
@@ -142,9 +142,9 @@ class FenceLoop:
         return levels_in_force(specs, server) if specs else ()
 
     def _device(self, server: str, level: int, guid: str | None = None) -> FenceDevice:
-        """Return a fence device.
+        """Return the fence device of a server's fencing level.
 
-        With a GUID, it refuses to act on any other machine, if it can tell.
+        With `guid`, a device that can read the machine's GUID refuses to act on any other machine.
         """
         levels, key = self._levels(server), (server, level, guid)
         if level >= len(levels):
@@ -154,10 +154,11 @@ class FenceLoop:
         return self._devices[key]
 
     def _guid(self, server: str, level: int, known: Known) -> str | None:
-        """Return the GUID that the device must have to be used, or None if any will do.
+        """Return the GUID that the fence device must report, or None if none is required.
 
-        A fence agent never reports the GUID that another level found at the same BMC. Raises
-        `FenceError` if that was another server's, because the agent would switch it off unchecked.
+        A fence agent cannot report a GUID, even if another fencing level read one from the same
+        BMC. If that GUID belongs to another server, this raises `FenceError`, because the fence
+        agent would power off the wrong machine.
         """
         levels = self._levels(server)
         if level >= len(levels):
@@ -236,7 +237,7 @@ class FenceLoop:
         return outcome, detail, report.guid
 
     async def _check_device_first(self, device: FenceDevice, effect: ExecuteFence) -> None:
-        """Check the device before a drill, so that no command reaches another server's machine.
+        """Verify before a fence drill that the device controls the intended server.
 
         A device with a known GUID compares the GUID itself. Raises `FenceError`.
         """
@@ -255,10 +256,10 @@ class FenceLoop:
         return session.record.boot_id if session else None
 
     def _boots(self, intent: FenceIntent) -> tuple[str, ...]:
-        """Return the boots of the victim that this intent is meant to end.
+        """Return the boot ids of the fenced server that this fence applies to.
 
-        The server may have started again since. A device that ends certain boots must not end the
-        new one.
+        The server may have rebooted since the fence was decided. A device that stops a particular
+        boot must not stop the new boot.
         """
         newest = self._newest_boot(intent.victim)
         return tuple(boot for boot in intent.covers if ends_all(boot, intent.covers, newest))
@@ -270,7 +271,10 @@ class FenceLoop:
             return LocalProbe(error=str(error))
 
     async def _member_answers(self, effect: ExecuteFence, report: PowerOffReport) -> bool:
-        """Return whether the victim's etcd answers, which it does even if its agent hangs."""
+        """Return whether the etcd member on the server being fenced still answers.
+
+        A running server's etcd member answers even if its agent hangs.
+        """
         state, intent = self._state, effect.intent
         if state.specs is None or report.boot_id is not None:  # a new boot may answer by now
             return False
@@ -282,10 +286,10 @@ class FenceLoop:
         return member_runs_on(intent.victim, members)
 
     async def _listen(self, victim: str, since: float, until: float) -> None:
-        """Wait, with a timeout, until the victim is silent or is heard again.
+        """Wait, with a timeout, until it is clear whether the fenced server sends heartbeats.
 
-        For a suspect that is silent already this takes no time. A server that was heard until now
-        (an operator's fence) could send its next heartbeat at any moment.
+        For a server that is already silent, this returns at once. A server that an operator fences
+        may have been healthy until now, so its next heartbeat could arrive at any moment.
         """
         state = self._state
         if state.specs is None:
@@ -305,9 +309,10 @@ class FenceLoop:
             self._state.events.emit("fence_prepare_failed", server=server, error=str(error))
 
     async def _look(self, effect: PrepareFence) -> None:
-        """Poll the power state of a silent server, and record it if its own device reads off.
+        """Poll the power state of a silent server, and record it if its device reports off.
 
-        This proves nothing. It only lets the fence begin, which reads again and judges the result.
+        This reading does not prove that the server is off. It only allows fencing to begin; fencing
+        reads the state again and evaluates it.
         """
         state, server, known = self._state, effect.server, effect.known
         began, outlets = state.clock.now(), self._outlets(server, 0)
@@ -327,9 +332,9 @@ class FenceLoop:
         await state.clock.sleep(pause_s)
 
     async def _power_on(self, effect: PowerOn) -> None:
-        """Switch a server on. Try each fence level, since any may have switched it off.
+        """Power a server on, trying each fencing level, since any may have powered it off.
 
-        The stored records decide when this is tried again.
+        Retries are scheduled from the records in the store, not here.
         """
         server = effect.server
         for level in range(max(1, len(self._levels(server)))):
@@ -388,6 +393,6 @@ class FenceLoop:
         await self._ask_members()
 
     def forget_devices(self) -> None:
-        """Rebuild the devices at their next use, because the specs have changed."""
+        """Discard the cached fence devices after a spec change; they are rebuilt when needed."""
         self._devices.clear()
         self._prepared.clear()

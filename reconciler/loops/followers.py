@@ -1,6 +1,7 @@
-"""Runs the hook `follow` of resources on every server that may run their group.
+"""Runs the background tasks that resources need on every server that may run their group.
 
-This is the part of a type that does not need ownership, such as the standby side of a mirror.
+A resource type defines such a task in its `follow` method. The task does not need ownership of the
+group. An example is the secondary side of a mirror.
 """
 
 import asyncio
@@ -19,16 +20,16 @@ UNFOLLOW_TIMEOUT_S = 10.0
 
 @dataclass(frozen=True, slots=True)
 class Follow:
-    """The callbacks of the `follow` hook, bound to this server by the agent."""
+    """The callbacks that start and stop a resource's background task on this server."""
 
     begin: Callable[[Resource], Awaitable[None]]
     end: Callable[[Resource], Awaitable[None]]
 
 
 class FollowLoop:
-    """Runs one task for each resource whose type has a `follow` hook.
+    """Runs the background task (`follow`) of each resource whose type defines one.
 
-    If the spec changes, the task is restarted.
+    A task is restarted when its resource's spec changes.
     """
 
     def __init__(self, state: AgentState, follow: Follow) -> None:

@@ -32,9 +32,9 @@ class GroupFreeze:
             await self._state.clock.sleep(POLL_S)
 
     async def look_at(self, slot: ResourceSlot) -> Observation:
-        """Observe a resource, waiting until the group is not frozen.
+        """Wait until the group is not frozen, then return the resource's observed state.
 
-        A frozen program is neither healthy nor faulty: it is observed once it was thawed.
+        The health of a frozen program cannot be judged.
         """
         while True:
             await self.until_thawed()

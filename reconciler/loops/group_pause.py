@@ -20,8 +20,9 @@ class GroupPause:
     async def look(self, epoch: int) -> bool:
         """Observe every resource, and return whether all are active.
 
-        An active resource needs no start after the pause, whoever started it. It does need its
-        background tasks, which an agent that was restarted meanwhile has not begun.
+        An active resource is not started again after the pause, even if it was started by hand. Its
+        background tasks are started here if needed, because the agent may have restarted during the
+        pause.
         """
         slots = list(self._here.slots.values())
         for slot in slots:

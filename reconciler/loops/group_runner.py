@@ -37,7 +37,10 @@ FROZEN = "the group is frozen until the store confirms that this server still ow
 
 
 class GroupRunner:
-    """Starts, watches and stops one group on this server. For `slots` see `GroupSlots`."""
+    """Starts, watches and stops one group on this server.
+
+    `slots` tracks the group's resources; see `GroupSlots`.
+    """
 
     def __init__(
         self,
@@ -106,7 +109,7 @@ class GroupRunner:
     def is_settled(self) -> bool:
         """Whether all desired resources were started and none has failed since `settled_at`.
 
-        It is False while one of them is being worked on.
+        It is False while an operator or a package upgrade seems to be working on a resource.
         """
         settled = self._settled and self.phase is Phase.ONLINE and not self.failure
         worked_on = any(slot.is_worked_on for slot in self.slots.values())
@@ -114,14 +117,14 @@ class GroupRunner:
 
     @property
     def settled_at(self) -> float:
-        """The time since which all resources have been up. A freeze resets it."""
+        """The time since which all resources have been running without a failure or a freeze."""
         return max(self._settled_at, self._freeze.thawed_at)
 
     def restart(self, resource: str | None, reason: str) -> bool:
-        """Restart a resource with its dependents, or the whole group (None).
+        """Restart a resource and its dependents, or the whole group if `resource` is None.
 
-        Monitors call this to recover. It counts against the group's `restarts`. Return False if
-        none are left, or if the group or the resource is not settled here.
+        Monitors call this to recover. It counts against the group's `restarts`. Return False if no
+        restarts are left, or if the group or the resource is not fully started on this server.
         """
         if not self.is_settled or (resource is not None and not self.runs(resource)):
             return False
@@ -136,9 +139,9 @@ class GroupRunner:
         return resource in self.slots and resource not in self._start.retries
 
     def fail(self, reason: str) -> bool:
-        """Let the group fail at this epoch, for a monitor's recovery.
+        """Mark the group as failed at this epoch, as a step of a monitor's recovery.
 
-        Return False if it is not settled.
+        Return False, and do nothing, if the group is not fully started.
         """
         if not self.is_settled or self._is_paused():
             return False
@@ -146,7 +149,7 @@ class GroupRunner:
         return True
 
     async def run(self) -> None:
-        """Run forever.
+        """Keep the group in its desired state. Never returns.
 
         A stop request interrupts a start or a migration; nothing interrupts a stop.
         """
@@ -249,8 +252,8 @@ class GroupRunner:
     async def _only_watch(self) -> None:
         """Observe a paused group, and report manual changes to it.
 
-        The last check comes after the pause, so that nothing is done about what an operator has
-        already fixed.
+        The group is checked once more after the pause ends, so that the agent does not repair what
+        an operator has already fixed.
         """
         self._pause.is_on = True
         try:
@@ -274,8 +277,8 @@ class GroupRunner:
     async def _begin_epoch(self, want: LocalWant) -> None:
         """Stop everything that an older epoch left here, before the new epoch starts anything.
 
-        If that fails, the failure is reported for the new epoch, because nothing waits for the
-        result of the old one.
+        If this stop fails, the failure is reported for the new epoch, because the old epoch's
+        status is no longer evaluated.
         """
         if self.slots:
             try:
@@ -356,9 +359,9 @@ class GroupRunner:
         self._remembered = dict(self._start.came_up)
 
     async def _watch_and_start(self, want: LocalWant, revision: int) -> None:
-        """Watch the running resources, while new ones start beside them.
+        """Watch the running resources while new resources start in the background.
 
-        Their start ends with this call.
+        The background start is cancelled when this call returns.
         """
         if self._later:
             resources = wanted(self._specified(), want.stopped_resources)
@@ -380,7 +383,7 @@ class GroupRunner:
     def _is_alarmed(self) -> bool:
         """Return whether the background start of new resources has ended, or a retry is due.
 
-        Raises the error of that start.
+        If the background start failed, its exception is raised.
         """
         if self._beside is not None and self._beside.done():
             ended, self._beside = self._beside, None
@@ -414,13 +417,16 @@ class GroupRunner:
                 return
 
     async def _recheck(self) -> None:
-        """Recheck the resources that were up before a wait, so that none starts on a failed one."""
+        """Check the running resources again after a wait.
+
+        This prevents starting a resource whose prerequisite failed during the wait.
+        """
         for name in [name for name, slot in self.slots.items() if slot.is_up]:
             if self._why_not(self._epoch) is not None or await self._deviates(name):
                 return
 
     async def _deviates(self, name: str) -> bool:
-        """Check a resource. Return whether it must be started again, or the group has failed."""
+        """Check a resource, and return True if it needs a restart or has failed the group."""
         slot = self.slots[name]
         observation = await self._freeze.look_at(slot)
         disks = await self._disk_problems(slot.resource, observation.state)
@@ -522,7 +528,11 @@ class GroupRunner:
     # -- stopping ----------------------------------------------------------------------------
 
     async def _stop(self, want: LocalWant) -> None:
-        """Stop everything up to the requested epoch. With RELEASE the epoch is given up first."""
+        """Stop the group's resources that were started at the requested epoch or earlier.
+
+        For a RELEASE request, the epoch is first recorded as abandoned, so that it cannot be
+        started again.
+        """
         if want.want is Want.RELEASE and not self._drop_epoch(want.epoch):
             return
         if self.phase is Phase.OFFLINE and self._epoch == want.epoch and not self.slots:
@@ -573,10 +583,10 @@ class GroupRunner:
         self._migrated_to = want.migrate_to if all(arrived) else ""
 
     async def _deactivate_all(self, want: LocalWant, names: set[str]) -> None:
-        """Stop these resources. Raises `ResourceError` if one does not stop.
+        """Stop these resources. Raises `ResourceError` if a resource does not stop.
 
-        A resource that never ran may be left behind: it must not block the stop of the ones that
-        did, and no other server starts it.
+        A failed stop may be ignored for a resource that never ran. Such a resource must not block
+        the stop of the others, and no other server starts it.
         """
         proven = self._start.proven(self._specified(), want)
         while left := names & set(self.slots):
@@ -595,9 +605,10 @@ class GroupRunner:
         return bool(known) and not self._start.proven(known, want)
 
     def _drop_epoch(self, epoch: int) -> bool:
-        """Record durably that the epoch is given up. Return False if that fails, as on a full disk.
+        """Record on disk that this server has abandoned the epoch, and return True if saved.
 
-        Then it is tried again, and nothing of this epoch is released meanwhile.
+        If saving fails, as on a full disk, it is retried later. The group is not released until
+        then.
         """
         try:
             self._state.drop_epoch(self.group, epoch)

@@ -1,7 +1,7 @@
 """The resources of one group that run, or may run, on this server.
 
-This module knows which resources there are, and stops them in order. The group's runner decides
-when.
+This module tracks those resources and stops them in order. The group's runner decides when to stop
+them.
 """
 
 import asyncio
@@ -21,8 +21,8 @@ MakeDriver = Callable[[Resource], Driver]
 class GroupSlots:
     """Tracks the resources of one group on this server, with one `ResourceSlot` for each.
 
-    `slots` are the resources that run or may run, `rested` those that were seen stopped here.
-    `unstopped` names the ones that could not be stopped at the last attempt.
+    `slots` holds the resources that are or may be running. `rested` holds the resources that were
+    observed to be stopped. `unstopped` names the resources whose last stop failed.
     """
 
     def __init__(
@@ -71,7 +71,7 @@ class GroupSlots:
     ) -> list[str]:
         """Apply new specs to running resources without a restart, where their types support it.
 
-        Return those that must be stopped. Raises `PermitExpired`.
+        Return the names of the resources that need a restart instead. Raises `PermitExpired`.
         """
         left = []
         for name in names:
@@ -84,9 +84,9 @@ class GroupSlots:
         return left
 
     async def take_over(self, resources: Mapping[str, Resource], gone: list[str]) -> None:
-        """Switch to the new specs for the resources that the change does not restart.
+        """Switch to the new specs for the resources that need no restart.
 
-        They are adopted as after a restart of the agent.
+        These resources keep running, and are adopted in the same way as after an agent restart.
         """
         for name, slot in list(self.slots.items()):
             if name not in gone and slot.resource.spec != resources[name].spec:
@@ -131,7 +131,7 @@ class GroupSlots:
             await asyncio.gather(limit, return_exceptions=True)
 
     def leave(self, names: Iterable[str]) -> None:
-        """Treat these resources as stopped although that was not observed."""
+        """Treat these resources as stopped, without having confirmed that they are."""
         for name in names:
             self.rested[name] = self.slots.pop(name)
 
@@ -155,9 +155,10 @@ class GroupSlots:
             raise ResourceError(f"cannot save the list of started resources: {error}") from error
 
     def shown(self, known: Mapping[str, Resource]) -> list[ResourceSlot]:
-        """Return the slots to report, sorted by name.
+        """Return the resources to list in the group's status, sorted by name.
 
-        These are the ones that may be running, and the stopped ones that the specs still name.
+        The list has all resources that may be running, and the stopped resources that are still in
+        the specs.
         """
         rested = {name: slot for name, slot in self.rested.items() if name in known}
         return [slot for _, slot in sorted({**rested, **self.slots}.items())]

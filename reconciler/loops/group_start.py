@@ -1,7 +1,8 @@
 """Starts the resources of one group in order, and decides what happens if one of them cannot start.
 
-A resource that never came up is tried again while the others run (see `partial_runs`). If one that
-ran before cannot start any more, the whole epoch fails, so that another server takes over.
+A resource that has never started successfully is retried while the others run (see `partial_runs`).
+If a resource that ran before can no longer start, the group fails on this server, so that another
+server takes over.
 """
 
 import asyncio
@@ -61,9 +62,9 @@ class GroupStart:
         self.retries.forget(names)
 
     def has_run(self, name: str) -> bool:
-        """Return whether the resource came up at this epoch.
+        """Return whether the resource started successfully at this epoch.
 
-        An agent of an older version did not record that.
+        Agents of older versions did not record which resources started.
         """
         return name in self.came_up or not self.came_up
 
@@ -75,9 +76,10 @@ class GroupStart:
         return frozenset(n for n, r in resources.items() if resource_digest(r) in digests)
 
     async def find_survivors(self, resources: Mapping[str, Resource], want: LocalWant) -> None:
-        """Find resources left running by an earlier agent that new storage could block.
+        """Find resources that kept running across an agent restart, if new storage was added.
 
-        The slots keep their state, so that these resources are still adopted by a start.
+        The new storage could otherwise block them. Their recorded state is not changed, so that a
+        start still adopts them.
         """
         self._survivors = set()
         slots = self._here.slots
@@ -93,7 +95,7 @@ class GroupStart:
     ) -> frozenset[str]:
         """Return the missing resources that can start in the background while the others run.
 
-        These are the new ones, and those that depend on them.
+        These are the newly added resources and their dependents.
         """
         if not self.was_online:
             return frozenset()
@@ -105,7 +107,7 @@ class GroupStart:
         return rest.waits if self._may_go_on(new, rest, proven, want) else frozenset()
 
     def held_back(self, resources: Mapping[str, Resource], want: LocalWant) -> frozenset[str]:
-        """Return the resources whose next attempt is not due yet, and those that depend on them."""
+        """Return the resources that are waiting for a retry, together with their dependents."""
         resting = self.retries.resting()
         if not resting:
             return frozenset()
@@ -149,11 +151,12 @@ class GroupStart:
         resources: Mapping[str, Resource],
         want: LocalWant,
     ) -> set[str]:
-        """Schedule a retry for each chosen resource with an unverified dependency; return them.
+        """Postpone each resource in `chosen` that has an unverified dependency.
 
-        Otherwise a program could start on the empty mount point of its file system. Raises
-        `PermitExpired` if a prerequisite must be repaired first, and `ResourceError` if its state
-        has been unknown for so long that another server should take over.
+        Return the names of the postponed resources. Without this, a program could start on the
+        empty mount point of its file system. Raises `PermitExpired` if a prerequisite must be
+        repaired first, and `ResourceError` if its state has been unknown for so long that another
+        server should take over.
         """
         held: set[str] = set()
         proven = self.proven(resources, want)
@@ -174,7 +177,10 @@ class GroupStart:
         return held
 
     async def _is_usable(self, slot: ResourceSlot, epoch: int) -> bool:
-        """Check a prerequisite again. Raises `PermitExpired` if it has gone down unnoticed."""
+        """Check a prerequisite resource again, and return whether dependents may start on it.
+
+        Raises `PermitExpired` if it has gone down unnoticed.
+        """
         if slot.is_left:
             return not is_storage(slot.resource)
         if not slot.is_up:
@@ -205,8 +211,8 @@ class GroupStart:
     ) -> bool:
         """Return whether the group may run without the missing resources.
 
-        A new resource must not end the ones that ran without it. Others may be missing only after
-        every server has failed to start the whole group.
+        A newly added resource that fails must not stop the resources that ran without it. Any other
+        resource may be missing only after every server has failed to start the whole group.
         """
         if want.partial and rest.serves:
             return True

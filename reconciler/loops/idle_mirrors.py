@@ -1,7 +1,7 @@
 """Reads this server's sides of hybrid disks after the store was restored from a backup.
 
-`decide.mirrors.after_restore` needs this to find out who has all data. While no server of a group
-has the shared disk in use, no engine reports what is on it, so the disk itself is read.
+`decide.mirrors.after_restore` needs this to find out which side has all data. While no server uses
+the shared disk, no mirror engine reports its state, so the metadata is read directly from the disk.
 """
 
 from collections.abc import Awaitable, Callable
@@ -49,9 +49,10 @@ class IdleMirrors:
         self._failed: dict[str, tuple[float, str]] = {}
 
     async def look(self, snapshot: Snapshot, name: str, *, engine: bool) -> Seen:
-        """Return what is known about a side, or NOTHING if no restore has to be resolved.
+        """Return what is known about this server's side of a hybrid disk.
 
-        `engine` says whether an engine runs here. `snapshot` must be older than the engine's
+        Return NOTHING unless the mirror's state must be recovered after a restore of the store.
+        `engine` says whether a mirror engine runs here. `snapshot` must be older than the engine's
         report.
         """
         resource = snapshot.specs.resources.get(name)

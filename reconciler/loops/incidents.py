@@ -9,13 +9,13 @@ from reconciler.loops.state import AgentState
 
 POLL_INTERVAL_S = 5.0
 PATH_LOST_S = 10.0
-"""A shorter loss is not worth a notification, such as a link that renegotiates."""
+"""A heartbeat path is reported as lost after this time; a link renegotiation is shorter."""
 
 
 class IncidentLoop:
     """Reports failovers and lost heartbeat paths.
 
-    Epochs that an earlier agent started count as already reported.
+    A failover that completed before this agent process started is not reported again.
     """
 
     def __init__(self, state: AgentState) -> None:
@@ -73,7 +73,10 @@ class IncidentLoop:
         self._state.wake()
 
     def _check_paths(self, view: PeersView, now: float) -> None:
-        """Report lost heartbeat paths. A server that is silent on all has its own events."""
+        """Report lost heartbeat paths.
+
+        A server that is silent on all paths is skipped, because other events report it.
+        """
         for name, peer in view.peers.items():
             for path, seen in peer.paths.items():
                 key = (name, path)

@@ -1,6 +1,7 @@
-"""Reports the links of floating addresses, and who is heard on their networks (`LinkReport`).
+"""Reports the health of the network links that floating addresses use (`LinkReport`).
 
-Durations are measured here, on one monotonic clock, so that no decision compares two clocks.
+The report includes which servers' heartbeats arrive on each network. Durations are measured on this
+server's monotonic clock, so that no decision compares two clocks.
 """
 
 import asyncio
@@ -22,7 +23,7 @@ IDLE_S = 5.0
 TROUBLED_S = 1.0
 SHORTEST_S = 0.02
 GATHER_S = 0.1
-"""The delay before links are queried, so that a start, which uses the same thread, goes first."""
+"""The delay before links are queried, so that a group start on the same thread runs first."""
 LATE_AFTER_MISSES = 2
 STEADY_AFTER_S = 60.0
 FORGET_AFTER_S = 3600.0
@@ -31,7 +32,10 @@ MAX_DOUBLINGS = 5
 
 @dataclass(slots=True)
 class History:
-    """The history of a link or heartbeat path. Each loss doubles the time until it is trusted."""
+    """The recent failures of a link or heartbeat path.
+
+    Each failure doubles the time for which the link must work before it is trusted again.
+    """
 
     contact: Contact = Contact.STEADY
     out_since: float | None = None
@@ -48,7 +52,10 @@ class History:
             self.contact, self.due, self.losses = Contact.LOST, float("inf"), self.losses + 1
 
     def is_unknown(self) -> None:
-        """Stop counting: a peer that is silent on all paths says nothing about this one."""
+        """Stop timing this heartbeat path, because its state is unknown.
+
+        A peer that is silent on all paths gives no information about any single path.
+        """
         if self.contact is not Contact.LOST:
             self.contact, self.out_since, self.due = Contact.MISSING, None, float("inf")
 
@@ -70,7 +77,10 @@ class History:
 
 
 class LinkLoop:
-    """Keeps `AgentState.links` current. Without a floating address it only waits for new specs."""
+    """Keeps the link report in `AgentState.links` up to date.
+
+    If there is no floating address, the loop is idle until the specs change.
+    """
 
     def __init__(self, state: AgentState, network: Links) -> None:
         self._state, self._network = state, network

@@ -1,4 +1,4 @@
-"""Answers inquiries for logs, usage and stored decisions, for as long as each inquiry lasts."""
+"""Answers requests from `clusterctl` for logs, resource usage and recorded decisions."""
 
 import asyncio
 from collections.abc import AsyncGenerator, Callable, Mapping
@@ -16,7 +16,7 @@ Answers = Callable[[LogQuery, Mapping[str, Resource]], AsyncGenerator[bytes, Non
 
 
 class LogsLoop:
-    """Runs one task for each inquiry that names this server."""
+    """Runs one task for each log, usage or decision request that is addressed to this server."""
 
     def __init__(self, state: AgentState, answers: Answers) -> None:
         self._state, self._answers = state, answers
@@ -40,8 +40,8 @@ class LogsLoop:
     def _is_ready(self, query: LogQuery) -> bool:
         """Return whether the query can be answered now.
 
-        That needs the specs, which name the units. A query for the agent's own log does not wait,
-        because that log may say why no specs arrive.
+        Most queries must wait for the specs, which name the systemd units. A query for the agent's
+        own log does not wait, because that log may say why no specs arrive.
         """
         return self._state.specs is not None or query.agent
 
@@ -60,7 +60,10 @@ class LogsLoop:
         await self._send(name, LogBatch(note=note).to_bytes(), lease)
 
     async def _send(self, name: str, batch: bytes, lease: int) -> None:
-        """Store a batch. Its number lets the command detect lost or duplicate batches."""
+        """Write one batch of an answer to the store.
+
+        Batches are numbered, so that `clusterctl` can detect lost or duplicate batches.
+        """
         state = self._state
         put = Put(state.keys.log_batch(state.me, name), batch, lease)
         for _ in range(TRIES):

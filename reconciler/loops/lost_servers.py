@@ -36,7 +36,10 @@ async def losses(
 
 
 async def report_losses(state: AgentState) -> None:
-    """Emit an event for each lost server, forever. A tolerated stall raises no alarm."""
+    """Emit an event for each server that is lost. Never returns.
+
+    A server that is silent for less than its stall tolerance causes no event.
+    """
     async for snapshot, _, new in losses(state):
         for server in sorted(new) if snapshot.specs.timing.stall_tolerance else ():
             state.events.emit("server_silent", server=server)

@@ -1,9 +1,9 @@
-"""Carries out final actions on this server.
+"""Carries out the last step of a recovery (a final action), such as rebooting this server.
 
-Each is counted before it is taken, and limited in time.
+Each action is counted before it is taken, and has a timeout.
 
-Monitors call this through `AgentState.act_on_machine`, the local loop calls it for groups.
-Self-fencing does not use it, because it must neither count nor wait.
+Monitors request actions through `AgentState.act_on_machine`, and the local loop requests them for
+groups. Self-fencing does not use this module, because it must not be limited or delayed.
 """
 
 from reconciler.decide.actions import ActOnMachine, ForgetMachineActions
@@ -26,7 +26,7 @@ _REMEMBERED = 50
 
 
 class MachineActions:
-    """Takes final actions, one at a time."""
+    """Takes final recovery actions, such as rebooting this server, one at a time."""
 
     def __init__(self, state: AgentState, power: Power) -> None:
         self._state, self._power = state, power
@@ -35,7 +35,7 @@ class MachineActions:
         state.act_on_machine = self.take
 
     async def obey(self, effect: ActOnMachine | ForgetMachineActions) -> None:
-        """Take the final action that the rules decided on, or report once what prevents it."""
+        """Take the final action that was decided, or report once why it is not allowed."""
         if isinstance(effect, ForgetMachineActions):
             left = tuple(a for a in self._state.machine_actions if a.wall > effect.through_wall)
             self._remember(left)
@@ -49,7 +49,10 @@ class MachineActions:
             await self.take(effect.action, effect.reason, effect.key)
 
     async def take(self, action: str, reason: str, key: str = "") -> None:
-        """Take an action. Return at once if it is refused, or if another one is under way."""
+        """Take a final action, such as a reboot, on this server.
+
+        Return at once if the action is refused, or if another action is in progress.
+        """
         state = self._state
         if self._busy:
             return
@@ -81,9 +84,9 @@ class MachineActions:
         return True
 
     async def _evacuate(self, reason: str) -> None:
-        """Drain this server for the current boot, as a graceful shutdown does.
+        """Drain this server until its next reboot, as a graceful shutdown does.
 
-        It accepts no new groups, and evacuates its own.
+        The server accepts no new groups, and its groups move to other servers.
         """
         state = self._state
         name = (Requester.FINAL_ACTION, state.me)
@@ -96,9 +99,9 @@ class MachineActions:
         return any(group.phase is not Phase.OFFLINE for group in self._state.local_groups.values())
 
     async def _end(self, action: MachineAction, reason: str) -> None:
-        """Stop the machine or the agent.
+        """Stop the machine or the agent, as `action` requires.
 
-        If that fails, reset the machine: it must not simply continue.
+        If that fails, the machine is reset, because it must not keep running.
         """
         state, machine = self._state, self._state.machine
         if action is MachineAction.STOP_AGENT:

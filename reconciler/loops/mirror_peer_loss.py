@@ -1,7 +1,7 @@
-"""Tells the engines of mirrors when the other side's server is lost.
+"""Tells the mirror engines when the server of a mirror's other side is lost.
 
-So a write that waits for a dead server need not wait until the network notifications. A stall
-within the tolerance is waited for, so that the mirror keeps both copies.
+A write that is waiting for the lost server then need not wait for a network timeout. A stall within
+the tolerance is not reported, so that the mirror keeps both copies.
 
 This is only a hint. No write is acknowledged by one side alone before the store's record allows it,
 and a side that is alive connects again and gets what it missed.
@@ -39,7 +39,10 @@ class MirrorPeerLoss:
 
 
 def mirrors_without(snapshot: Snapshot, silent: frozenset[str], new: frozenset[str]) -> list[str]:
-    """Return this server's mirrors whose other side has just become silent as a whole."""
+    """Return this server's mirrors for which all servers of the other side are now silent.
+
+    Only mirrors with a server in `new`, the servers that have just become silent, are returned.
+    """
     found = []
     for name, resource in sorted(snapshot.specs.resources.items()):
         mine = side_of(snapshot, resource, snapshot.me)

@@ -1,7 +1,7 @@
-"""Stores who has all acknowledged data of a mirror (`ports.mirrors.MirrorRecords`).
+"""Records which sides of a mirror have all acknowledged writes (`ports.mirrors.MirrorRecords`).
 
-The record is `run/mirrors/<resource>`. Each commit compares this server's ownership in the same
-transaction.
+The record is `run/mirrors/<resource>`. Each commit verifies in the same transaction that this
+server owns the group.
 """
 
 import asyncio
@@ -35,8 +35,8 @@ class _Seen:
 class StoreMirrorRecords:
     """Reads and commits mirror records.
 
-    The agent's cache may be stale, so it alone is never enough to refuse a change or to consider it
-    done.
+    The agent's cache may be stale. So the store itself is read before a change is refused or
+    considered already done.
     """
 
     def __init__(self, state: AgentState) -> None:
@@ -51,7 +51,10 @@ class StoreMirrorRecords:
         return _current(found[1])
 
     async def _until_decided(self, name: str) -> None:
-        """Wait for the source of a mirror that was added to a running group, or renamed in it."""
+        """Wait until the source side is chosen for a mirror that is new in a running group.
+
+        A renamed mirror counts as new.
+        """
         clock = self._state.clock
         deadline = clock.now() + SOURCE_TIMEOUT_S
         while self._state.specs is not None and (snapshot := self._state.snapshot()) is not None:
@@ -64,7 +67,10 @@ class StoreMirrorRecords:
             await clock.sleep(SOURCE_POLL_S)
 
     def _described(self, name: str, record: MirrorRecord | None) -> dict[str, Any]:
-        """Return the record's fields that identify the disks. An engine may outlive its spec."""
+        """Return the fields that identify a mirror's disks, for its record in the store.
+
+        The mirror's spec may already be deleted while its engine still runs.
+        """
         specs, side = self._state.specs, self._state.mirror_sides.get(name)
         if specs is not None and (resource := specs.resources.get(name)) is not None:
             fields = described(resource, specs.servers_of(resource.spec.group))
@@ -101,7 +107,10 @@ class StoreMirrorRecords:
     def _wanted(
         self, seen: "_Seen", epoch: int, change: Callable[[Current | None], Current | None]
     ) -> Current:
-        """Return the new content. Raises `RecordLost` if this server may not write it."""
+        """Return the mirror's record after `change`.
+
+        Raises `RecordLost` if this server may not write the record.
+        """
         state, ownership, release = self._state, seen.ownership, seen.release
         if not owns(state, ownership, release, epoch):
             owner = ownership.owner if ownership is not None else None
@@ -180,7 +189,10 @@ def _current(record: MirrorRecord | None) -> Current | None:
 
 
 def _forced(record: MirrorRecord | None, new: Current) -> dict[str, Any]:
-    """Keep the mark that an operator discarded data, until both sides are current again."""
+    """Return the record fields that note an operator's decision to discard data.
+
+    The note is kept until both sides of the mirror are up to date again.
+    """
     if record is None or len(new.servers) > 1:
         return {}
     names = ("forced_by", "forced_why", "forced_wall", "given_up")

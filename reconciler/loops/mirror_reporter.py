@@ -25,16 +25,16 @@ from specs.scalars import format_size
 POLL_INTERVAL_S = 1.0
 WITHOUT_ANY_S = 5.0
 AS_OF_STEP_S = 5.0
-"""Precision of the reported age of an asynchronous copy. Each step costs a write to the store."""
+"""Precision of the reported lag of an asynchronous mirror. Each change is a write to the store."""
 
 KIND = OperationKind
 
 
 class MirrorReporter:
-    """Watches the engines of this server.
+    """Watches this server's mirror engines, and reports their state.
 
-    `mirrors` are the engines, `read` reads a disk without one. `publish` makes the status loop
-    write soon.
+    `mirrors` controls the engines. `read` reads the metadata of a disk that has no running engine.
+    `publish` requests an early status update.
     """
 
     def __init__(
@@ -70,7 +70,7 @@ class MirrorReporter:
                 await wait_for(self._state, self._new_specs, WITHOUT_ANY_S)
 
     async def _retire_unbound(self, snapshot: Snapshot, names: tuple[str, ...]) -> None:
-        """Retire, once, the metadata that older versions left of mirrors no longer in the specs."""
+        """Retire metadata that older versions left behind for deleted mirrors. Runs once."""
         if self._has_retired or not isinstance(self._mirrors, DiskBindings):
             return
         mirrors = (snapshot.specs.resources[name].spec.mirror() for name in names)
@@ -282,9 +282,9 @@ def side(view: EngineView) -> dict[str, Any]:
 
 
 def _check(said: Mapping[str, Any]) -> MirrorCheck:
-    """Return the comparison's result.
+    """Return the result of comparing the two sides of a mirror, from its engine's report.
 
-    Our own engine lists the parts that differ, DRBD only counts them.
+    The built-in engine lists the parts that differ, whereas DRBD only counts them.
     """
     different = said["different"]
     found = MirrorCheck(
@@ -300,9 +300,10 @@ def _check(said: Mapping[str, Any]) -> MirrorCheck:
 
 
 def unfit(view: EngineView) -> str:
-    """Return why this side could not become primary even if the record names it, or "".
+    """Return why this side of a mirror cannot become primary, or "" if it can.
 
-    The record's own verdict is not repeated here, because this status may be older.
+    Only the engine's report is considered. The mirror's record in the store is not, because the
+    record may be newer than this status.
     """
     header = view.header
     if view.serves:
@@ -317,7 +318,10 @@ def unfit(view: EngineView) -> str:
 
 
 def as_of(view: EngineView) -> float | None:
-    """Return the secondary's recovery point. None means that it is current, or unknown."""
+    """Return the time up to which the secondary has all writes.
+
+    Return None if the secondary is up to date, or if the time is unknown.
+    """
     found = view.details.get("data_as_of")
     if view.serves or found is None:
         return None
@@ -329,7 +333,10 @@ def as_of(view: EngineView) -> float | None:
 
 
 def request(operation: Operation, name: str) -> Mapping[str, Any]:
-    """Return the request for the engine (`reconciler.mirror.commands`)."""
+    """Translate an operator's operation into a request for the mirror engine.
+
+    See `reconciler.mirror.commands`.
+    """
     kind, confirmed = operation.kind, {"confirm": name, "who": operation.who}
     requests: dict[OperationKind, dict[str, Any]] = {
         KIND.MIRROR_RESYNC: {"do": "resync", "how": operation.how or "difference"},
@@ -344,7 +351,7 @@ def request(operation: Operation, name: str) -> Mapping[str, Any]:
 
 
 def result_text(operation: Operation, name: str, me: str) -> str:
-    """Return a message that says what was done."""
+    """Return a message that describes the result of an operator's mirror operation."""
     how = {
         "full": "everything is copied again",
         "checksum": "the differing blocks are copied again",

@@ -44,8 +44,9 @@ WOKEN_GAP_S = 0.25
 class MonitorRun:
     """Runs one monitor.
 
-    `earlier` is the last known status of the monitor on this server. With the same spec, its
-    counters continue. `others` are all monitors that run here. `offset_s` adds to the start delay.
+    `earlier` is the monitor's last known status on this server; its counters are kept if the spec
+    is unchanged. `others` are all monitors that run on this server. `offset_s` is added to the
+    start delay.
     """
 
     def __init__(
@@ -118,9 +119,10 @@ class MonitorRun:
     # -- when --------------------------------------------------------------------------------
 
     async def _until_due(self) -> float:
-        """Wait for the start delay, and for an active monitor's companion to be online here.
+        """Wait until the monitor may start probing.
 
-        Return the time at which it came online.
+        That is after the start delay and, for an active monitor, once the group or resource that it
+        is tied to is online here. Return the time at which that group or resource came online.
         """
         clock = self._state.clock
         while True:
@@ -136,9 +138,9 @@ class MonitorRun:
             await clock.sleep(min(due - clock.now(), POLL_INTERVAL_S))
 
     async def _pause(self, sample: Sample, began: float, until: float, since: float) -> bool:
-        """Wait until the next probe, or until the companion has stopped or restarted.
+        """Wait until the next probe is due, or the monitor's group or resource stops or restarts.
 
-        Return True if an event ended the pause early.
+        Return True if an event ended the wait early.
         """
         clock = self._state.clock
         watch = asyncio.create_task(self._watch(sample.changed)) if sample.changed else None
@@ -161,7 +163,7 @@ class MonitorRun:
             self.wake()
 
     def _online_since(self) -> float | None:
-        """Return since when this monitor may probe (own clock), or None while it may not."""
+        """Return the monotonic time since which this monitor may probe, or None if it may not."""
         companion = self._spec.companion
         if companion is None:
             return float("-inf")
@@ -241,7 +243,10 @@ class MonitorRun:
         return replace(sample, healthy=None, reason=reason)
 
     def _is_stale(self, sample: Sample) -> bool:
-        """Return whether a failure relies on members not probed since the last recovery step."""
+        """Return whether a combined monitor's failure is based on outdated results.
+
+        A member monitor's result is outdated if it has not probed since the last recovery step.
+        """
         members = (self._others[name] for name in self.members if name in self._others)
         return sample.healthy is False and any(
             member.status.state in _FAULTS and member.probed_at < self._stepped_at
@@ -322,7 +327,8 @@ class MonitorRun:
     async def _take(self, step: Step, groups: tuple[str, ...]) -> None:
         """Take a step of the recovery.
 
-        The step is first counted in the store, so that no crash can repeat it without end.
+        The step is first counted in the store, so that agent crashes cannot cause it to be repeated
+        forever.
         """
         if step in _LOCKING:
             held = {"recovering": step.value, "recovering_groups": groups}
@@ -386,7 +392,10 @@ class MonitorRun:
             runner.fail(why)
 
     async def _stop_group(self, group: str, why: str) -> None:
-        """Request a stop as an operator would: everybody sees it, and `start` undoes it."""
+        """Request a stop of the group in the same way as an operator.
+
+        The stop is visible in the status, and `clusterctl start` undoes it.
+        """
         name = (Requester.MONITOR, f"{self.name} on {self._state.me}")
         await ask(self._state, OperationKind.STOP, f"group/{group}", name, why)
 
@@ -406,7 +415,7 @@ class MonitorRun:
         return stored.record.step in (ProcedureStep.CHECK, ProcedureStep.DRAIN)
 
     def _publish(self, new: MonitorStatus) -> None:
-        """Publish the status. If only its times differ, it is stored less often."""
+        """Publish the monitor's status. A change of timestamps alone is stored less often."""
         self.status = new
         shown = self._state.monitors.get(self.name)
         times = {"probed_wall": new.probed_wall, "took_ms": new.took_ms, "output": new.output}
@@ -431,7 +440,7 @@ _IDLE: dict[str, object] = {"recovering": "", "recovering_groups": ()}
 
 
 def _digest(monitor: Monitor) -> str:
-    """Return a digest of the whole spec: after any change the counters start again."""
+    """Return a digest of the monitor's spec. The counters are reset when it changes."""
     unused = set(monitor.spec.added_fields - monitor.spec.model_fields_set)
     text = monitor.spec.model_dump_json(by_alias=True, exclude=unused)
     return hashlib.sha256(text.encode()).hexdigest()[:16]

@@ -1,8 +1,8 @@
-"""Announces this server's own addresses while the silence of another one is tolerated.
+"""Announces this server's addresses while it waits for a silent server to come back.
 
-A server whose link was down has lost its ARP and neighbour entries, and its kernel asks for them
-only once a second. Its heartbeats would wait that long after the link is back, and so outlast the
-tolerance. An announcement fills its entry at once.
+A server whose link was down has lost its ARP and neighbour entries, and its kernel requests them
+only once a second. Its heartbeats could then be delayed beyond the stall tolerance, even though the
+link is back. An announcement restores its entry for this server at once.
 """
 
 import ipaddress
@@ -13,9 +13,9 @@ from reconciler.loops.state import AgentState
 from reconciler.ports.host import HostError, Network
 
 FIRST_S = 0.5
-"""The silence after which announcements begin.
+"""How long another server must be silent before this server announces its addresses.
 
-A shorter one is healthy within any tolerance, and a fast failover needs the processor.
+A shorter silence is within every stall tolerance, and a fast failover needs the processor.
 """
 EVERY_S = 0.1
 
@@ -38,7 +38,10 @@ def _missed(state: AgentState) -> set[str]:
 
 
 async def _announce(state: AgentState, network: Network, specs: Specs, servers: set[str]) -> None:
-    """Announce until these servers are heard, or their tolerance is over."""
+    """Announce this server's addresses until the silent `servers` send heartbeats again.
+
+    Stop earlier if their stall tolerance expires.
+    """
     end = state.clock.now() + specs.timing.stall_tolerance
     await state.clock.sleep(FIRST_S)
     if state.me not in specs.servers or not servers & _missed(state):

@@ -1,4 +1,7 @@
-"""Tests ports of other servers when `doctor` asks. The answer ends with the inquiry's lease."""
+"""Tests ports of other servers at the request of `clusterctl doctor`.
+
+Each answer is deleted when the request's lease expires.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -26,7 +29,7 @@ def address_to_test(snapshot: Snapshot, test: PortTest) -> str | None:
 
 
 class PortTestLoop:
-    """Answers each inquiry about ports once."""
+    """Answers each request from `clusterctl doctor` to test other servers' ports, once."""
 
     def __init__(self, state: AgentState, connect: Connect) -> None:
         self._state, self._connect = state, connect

@@ -16,7 +16,10 @@ class Posts:
         self._wakes = defaultdict[str, asyncio.Event](state.new_wake)
 
     def sample(self, monitor: str) -> Sample:
-        """Return the posted state as a sample, which wakes its monitor when the state changes."""
+        """Return the state that was posted for an `external` monitor, as a probe result.
+
+        The result wakes the monitor when the posted state changes.
+        """
         failure, wake = posted_failure(self._state.snapshot(), monitor), self._wakes[monitor]
 
         async def changed() -> None:

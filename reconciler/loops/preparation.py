@@ -1,8 +1,8 @@
-"""Prepares the resources of groups that will probably come to this server.
+"""Prepares the resources of groups that will probably move to this server.
 
-It runs their checks, and forks a supervisor for each program. Nothing is activated: this module
-never gets a permit. When the grant comes, the group runners take over the prepared drivers. Their
-activation checks again what could not be prepared.
+It runs their checks, and forks a supervisor for each program. Nothing is started, because this
+module never gets a permit. When a group is granted to this server, its runner takes over the
+prepared drivers. Checks that failed during preparation are repeated at the start.
 """
 
 import asyncio
@@ -48,7 +48,10 @@ class Preparation:
         return found[1] if found and found[0] == resource else self._make(resource)
 
     def begin(self, groups: Mapping[str, str]) -> None:
-        """Prepare these groups, given with their stages. Called at each decision."""
+        """Start preparing the resources of these groups. Called at each decision.
+
+        `groups` gives each group together with its stage.
+        """
         now = self._state.clock.now()
         for group, stage in groups.items():
             prepared = self._groups.get(group)
@@ -66,7 +69,7 @@ class Preparation:
         self._report()
 
     def close(self) -> None:
-        """Cancel everything that is under way."""
+        """Cancel all preparations that are in progress."""
         for prepared in self._groups.values():
             self._cancel(prepared)
         self._groups.clear()

@@ -1,7 +1,7 @@
 """Takes this server's steps of an update, a reboot or a shutdown (`decide.local.procedure`).
 
-Each step is stored as begun before it is taken, so that none is taken twice. The command of an
-update runs under a runner: it outlives the agent, which it may well replace.
+Each step is recorded as begun before it is taken, so that no step is taken twice. An update's
+command runs under a runner, so that it continues even if it replaces or restarts the agent.
 """
 
 from collections.abc import Awaitable, Callable
@@ -27,17 +27,17 @@ from specs.program import DEFAULT_PATH
 
 POLL_S = 0.5
 LAST_WRITES_S = 2.0
-"""Time for the last records to reach everybody, before the store may lose its quorum."""
+"""The time allowed for the last writes to reach all servers before a shutdown may cost quorum."""
 
 ShutDown = Callable[[bool], Awaitable[None]]
 """Shuts this server down gracefully; with True it reboots. Raises `HostError`."""
 
 
 class ProcedureLoop:
-    """Takes this server's steps of the current procedure.
+    """Takes this server's steps of the current update, reboot or shutdown.
 
-    Its `runners` are separate from those of resources: the dead-man must not kill a package
-    manager.
+    Its commands use separate `runners` from the resources, because the dead-man switch must not
+    kill a package manager.
     """
 
     def __init__(self, state: AgentState, runners: Runners, shut_down: ShutDown) -> None:

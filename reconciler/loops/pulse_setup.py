@@ -1,7 +1,7 @@
 """Configures this server's heartbeat daemon: settings, keys, watchdog and kill list.
 
-The daemon outlives the agent, and may also be replaced, so a new daemon is sent everything again. A
-deadline is extended only once the other servers know of it.
+The daemon runs independently of the agent. If the daemon is replaced, the whole configuration is
+sent again. A timeout is increased only after the new value has been published to the other servers.
 """
 
 import asyncio
@@ -147,8 +147,8 @@ class PulseSetup:
     def _dead_man(self, wanted: float) -> float:
         """Return the dead-man timeout that may be applied now.
 
-        A longer one must wait until it is published, and until it is recorded in the grants that
-        were made under the old one.
+        An increase takes effect only after it has been published, and has been recorded in the
+        ownership records of the groups that were granted with the old timeout.
         """
         promise, bound = self._promise(), self._bound()
         promised = promise.dead_man_s if promise and promise.dead_man_s else wanted
@@ -157,7 +157,7 @@ class PulseSetup:
     def _bound(self) -> tuple[float, float] | None:
         """Return the maximum dead-man and watchdog timeouts that the groups' grants allow.
 
-        Until the store has been read, these are the times that the heartbeat daemon holds.
+        Until the store has been read, return the timeouts that the heartbeat daemon currently uses.
         """
         snapshot, pulse = self._state.snapshot(), self._peers.view()
         if snapshot is not None:
@@ -211,8 +211,8 @@ class PulseSetup:
     def _timeout(self, wanted: WatchdogSpec | None, timing: Timing) -> float:
         """Return the timeout that the watchdog may have now, or 0 for no watchdog.
 
-        A longer one must wait, as in `_dead_man`. An open watchdog must be fed until the next boot,
-        even if the spec does not want it any more.
+        An increase takes effect only after the other servers know of it; see `_dead_man`. An open
+        watchdog must be fed until the next boot, even if it was removed from the spec.
         """
         promise = self._promise()
         promised = promise.watchdog_s if promise else 0.0
@@ -256,7 +256,10 @@ class PulseSetup:
             self._state.events.emit("announcement_failed", resource="", reason=str(error))
 
     async def keep_kill_list(self) -> None:
-        """Keep the heartbeat daemon's list of what to kill if this agent does not come back."""
+        """Keep the heartbeat daemon's kill list up to date.
+
+        The list names what the daemon must kill if this agent stops and is not restarted in time.
+        """
         await self._adopted.wait()
         wake = self._state.new_wake()
         registered: list[KillEntry] | None = None  # unknown: maybe a previous agent's

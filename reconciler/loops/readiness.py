@@ -32,7 +32,10 @@ POLL_INTERVAL_S = 20.0
 """The interval for polling the paths that the last results depend on."""
 
 COMPARE_EVERY_S = 2.0
-"""The polling interval until a start has shown which server's user IDs fit the files."""
+"""The polling interval while it is unknown which server's user IDs match the files' owners.
+
+A successful start settles that.
+"""
 
 RECHECK_ALL_S = 300.0
 """Everything is checked again after about this time, whether a path has changed or not."""
@@ -45,9 +48,10 @@ TIMEOUT_S = 15.0
 
 @dataclass(frozen=True, slots=True)
 class StartChecks:
-    """The hook `readiness` of a resource, and `Inventory.stamps`, bound to this server.
+    """The callbacks that check resources' prerequisites on this server.
 
-    `check` also gets the directories on which resources mount disks.
+    `check` calls a resource's `readiness` method, and also receives the directories on which
+    resources mount disks. `stamps` is `Inventory.stamps`.
     """
 
     check: Callable[[Resource, tuple[str, ...]], Awaitable[StartCheck]]
@@ -68,16 +72,16 @@ class _Known:
 
 @dataclass(frozen=True, slots=True)
 class _Answer:
-    """The answer to one inquiry, by resource."""
+    """The prerequisite check results for one request from `clusterctl`, by resource."""
 
     checks: Mapping[str, StartCheck]
     existing: Mapping[str, ExistingData]
 
 
 class ReadinessLoop:
-    """Checks all resources that may run here.
+    """Checks the prerequisites of all resources that may run on this server.
 
-    `read` turns JSON back into a resource. `publish` makes the status loop write soon.
+    `read` parses a resource from JSON. `publish` requests an early status update.
     """
 
     def __init__(
@@ -181,7 +185,10 @@ class ReadinessLoop:
     # -- what is asked for ---------------------------------------------------------------------
 
     async def _answer(self, specs: Specs | None) -> None:
-        """Answer each inquiry once. The answer is dropped when the inquiry ends."""
+        """Answer each request from `clusterctl` to check prerequisites, once.
+
+        An answer is dropped when its request expires.
+        """
         found = self._state.cache.maps["inquiries"].items()
         asked = {name: stored for name, stored in found if stored.record.resources}
         self._answers = {name: said for name, said in self._answers.items() if name in asked}
@@ -224,7 +231,7 @@ class ReadinessLoop:
     async def _ask(
         self, resource: Resource, mounted: tuple[str, ...], applied: bool
     ) -> StartCheck | None:
-        """Check one resource. Return None if the check could not run."""
+        """Check one resource's prerequisites; return the result, or None if it could not run."""
         name = resource.metadata.name
         only_looks = isinstance(resource.spec, ResourceType) and resource.spec.readiness_only_looks
         async with self._free_to_look if only_looks else self._free:
@@ -273,9 +280,10 @@ class ReadinessLoop:
         self._publish()
 
     def _other_user_ids(self) -> dict[str, tuple[Lack, ...]]:
-        """Return, by resource, the users whose IDs differ from the server where it last worked.
+        """Return, by resource, the users whose numeric IDs are different on this server.
 
-        The current owner is no reference: it may be failing to start for this very reason.
+        The IDs are compared with those on the server where the resource last ran successfully. The
+        current owner is not used, because wrong IDs may be the reason why its start fails.
         """
         compared = {name: one for name, one in self._known.items() if user_ids(one.found.facts)}
         self._worked_on = {name: on for name, on in self._worked_on.items() if name in compared}
@@ -296,7 +304,7 @@ class ReadinessLoop:
         return found
 
     def _tell(self, before: Mapping[str, tuple[Lack, ...]], new: ServerReadiness) -> None:
-        """Emit an event for each resource that this server became ready for, or no longer is."""
+        """Emit an event for each resource whose prerequisites became met or unmet here."""
         for name, group in new.checked.items():
             lacks = new.lacks.get(name, ())
             if lacks and lacks != before.get(name):
@@ -309,7 +317,7 @@ class ReadinessLoop:
 
 
 def mount_points(resources: Iterable[Resource]) -> tuple[str, ...]:
-    """Return the directories on which these resources mount disks, and what they restore."""
+    """Return the paths at which these resources mount disks or restore files."""
     return tuple(
         use.name for r in resources for use in r.spec.uses() if use.is_mount_point or use.restored
     )

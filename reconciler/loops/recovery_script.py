@@ -20,7 +20,7 @@ from specs.script import Script
 
 POLL_INTERVAL_S = 0.2
 RESTART_LIMIT_S = 900.0
-"""After this time, a restart no longer keeps other operations waiting."""
+"""The longest time for which a monitor's restart may delay other operations."""
 
 RunScript = Callable[[str, Script, Mapping[str, str], float, str], Awaitable[Sample]]
 """Runs a script as a process tree of its own, outside the agent.
@@ -33,7 +33,7 @@ ended at its timeout, and when the call is cancelled. Raises `ProbeUnavailable` 
 async def run_script(
     state: AgentState, run: RunScript, status: MonitorStatus, spec: MonitorSpec
 ) -> Sample:
-    """Run the script of this step. Return a result in any case."""
+    """Run a monitor's recovery script, and return its result, even if it could not run."""
     recovery = spec.recovery
     if recovery.script is None:
         return Sample(None, "it has no script")
@@ -57,7 +57,7 @@ async def run_script(
 
 
 def must_end(state: AgentState, status: MonitorStatus, spec: MonitorSpec) -> str:
-    """Return why a step must end now, or "" while it may continue."""
+    """Return why a monitor's recovery step must be aborted now, or "" if it may continue."""
     snapshot = state.snapshot()
     if snapshot is None:
         return ""

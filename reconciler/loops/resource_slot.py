@@ -1,4 +1,4 @@
-"""One resource of a group on this server: its driver, its last state, its step durations."""
+"""Tracks one resource of a group on this server: its driver, last state and step durations."""
 
 import asyncio
 import math
@@ -24,10 +24,10 @@ from specs.resource import DriftRule, Resource
 RETRY_PAUSE_S = 0.2
 OBSERVE_EVERY_S = 10.0
 CHECKS_PER_WAIT = 6
-"""While healthy, change listeners are kept for this many checks; they cost more than a check."""
+"""The number of checks for which change listeners are reused, since creating them is costly."""
 UNKNOWN_PAUSE_S = 0.5
 HOLDS_S = 1.0
-"""A repair that lasts this long counts as successful, and a later deviation as a new one."""
+"""A repair counts as successful after this time. A later deviation counts as a new deviation."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -175,7 +175,7 @@ class ResourceSlot:
         return self._drift.until - self._state.clock.now() if self._drift is not None else 0.0
 
     def take_counts(self, other: "ResourceSlot") -> None:
-        """Take over the counters and times of the same resource under its previous spec."""
+        """Copy the counters and timestamps from `other`, which tracked the previous spec."""
         self.restarts, self.repairs = other.restarts, other.repairs
         self.start_ms, self.since_wall = other.start_ms, other.since_wall
         self.up_at = other.up_at
@@ -191,9 +191,9 @@ class ResourceSlot:
 
     @property
     def is_up(self) -> bool:
-        """Whether the resource needs no start.
+        """Whether the resource is running and needs no start.
 
-        If it cannot be observed now, the last known state counts.
+        If it cannot be observed now, its last known state is used.
         """
         return self._last_known is ResourceState.ACTIVE or self.is_left
 
@@ -210,7 +210,10 @@ class ResourceSlot:
 
     @property
     def is_worked_on(self) -> bool:
-        """Whether somebody seems to be working on the resource, so that monitors must ignore it."""
+        """Whether an operator or an upgrade seems to be working on the resource.
+
+        Monitors must ignore the resource during that time.
+        """
         return self.is_left and self._rule.is_work
 
     @property
@@ -254,7 +257,7 @@ class ResourceSlot:
         self._emit("resource_drift_ended", epoch, found=found, repaired=repaired, duration_ms=took)
 
     def facts(self) -> tuple[object, ...]:
-        """Return the values that `status` is made of."""
+        """Return the values from which the resource's status is built, to detect changes."""
         spec, state = self.resource.spec, self.state.value
         times = (self.since_wall, self.start_ms, self.stop_ms)
         return (self.name, spec.type, state, self.reason, *times, self.restarts, self.repairs)
@@ -280,12 +283,12 @@ class ResourceSlot:
             self._last_known = state
 
     def _named(self, error: ResourceError) -> str:
-        """Return the error with a message that names this resource."""
+        """Return the error's message, with this resource's name included."""
         text = str(error)
         return text if text.startswith(f"{self.name} ") else f"{self.name}: {text}"
 
     def _new_output(self, error: ResourceError) -> str:
-        """Return everything that a program wrote, or "" if that was reported before."""
+        """Return the program output attached to the error, or "" if it was reported before."""
         new = error.output if error.output != self._output else ""
         self._output = error.output
         return new
@@ -301,10 +304,11 @@ async def first_change(
     state: AgentState,
     is_calm: Callable[[], bool] = lambda: False,
 ) -> list[str]:
-    """Wait for a change, and return the resources concerned; none after an alarm or a timeout.
+    """Wait until a resource may have changed, and return the names of those to check.
 
-    After a start all resources are returned, and each call costs a listener for every resource.
-    While `is_calm()` holds, periodic checks do not end the wait.
+    The list is empty after an alarm or a timeout. Right after a start, all resources are returned.
+    Each call creates a listener for every resource, so periodic checks do not end the wait while
+    `is_calm()` is true.
     """
     waiters = {
         asyncio.ensure_future(slot.driver.changed()): name for name, slot in sorted(slots.items())

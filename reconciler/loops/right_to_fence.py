@@ -1,6 +1,6 @@
 """Checks whether an attempt to switch a server off may continue.
 
-This is checked right before each command, and again and again while the device works.
+The check runs right before each command, and repeatedly while the fence device is working.
 """
 
 import asyncio
@@ -41,10 +41,10 @@ class RightToFence:
             self._sent = True
 
     async def while_it_lasts(self, work: Coroutine[Any, Any, _Result]) -> _Result:
-        """Return the result of `work`.
+        """Run `work` while this server may still fence, and return its result.
 
-        If the right is lost, or if the fence is no longer needed and no command was sent, `work` is
-        cancelled and this raises `FenceError`.
+        `work` is cancelled, and `FenceError` is raised, if this server loses the right to fence.
+        The same happens if the fence is no longer needed and no command has been sent.
         """
         device, watch = asyncio.ensure_future(work), asyncio.ensure_future(self._over())
         try:
@@ -71,9 +71,10 @@ class RightToFence:
                 return text
 
     def _call_off(self, why: str) -> bool:
-        """Cancel the attempt.
+        """Try to cancel the fence attempt, and return whether it was cancelled.
 
-        Return False if a command may have been sent: then only its result counts.
+        It cannot be cancelled once a command may have been sent; that command's result then
+        decides.
         """
         with self._lock:
             if not self._sent:
@@ -81,10 +82,10 @@ class RightToFence:
             return not self._sent
 
     def _lost(self) -> str:
-        """Return why the right to fence is lost, or "".
+        """Return why this server may no longer fence, or "" if it still may.
 
-        Other servers count from the last proof of this server's session. The dead-man time is well
-        below that.
+        Other servers take over the fence some time after this server's last confirmed lease
+        renewal. The dead-man timeout, which is used here, expires well before that.
         """
         state, own = self._state, self._state.own_session
         is_own = own is not None and own.incarnation == self._intent.executor_incarnation

@@ -1,4 +1,4 @@
-"""Tests every fence device from this server at intervals, and records whose device each is."""
+"""Tests every fence device periodically, and records which server each device controls."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -60,9 +60,10 @@ class SelfTests:
         return spec.spec.fencing.levels if spec and spec.spec.fencing else ()
 
     def _is_due(self, server: str, level: int) -> bool:
-        """Return whether a test is due.
+        """Return whether a fence device is due for a test.
 
-        It is due at intervals, and for each new boot or machine whose device is unknown.
+        Devices are tested periodically. A device is also tested after a server's reboot or
+        replacement, if it is not known to control that server.
         """
         tested_at, revision = self._tested.get((server, level), (float("-inf"), 0))
         if self._state.clock.now() - tested_at >= TEST_EVERY_S:
@@ -111,9 +112,9 @@ class SelfTests:
             state.events.emit(name, server=server, level=level, detail=test.detail)
 
     def _another_level_knows(self, server: str, level: Mapping[str, Any]) -> bool:
-        """Return whether another level reads the GUID of the same device, which this one cannot.
+        """Return whether another fencing level can read this device's GUID, unlike `level`.
 
-        This level's test must then not erase what that one found.
+        If so, the test of `level` must not erase the GUID that the other level found.
         """
         power, outlets = self._power, self._power.outlets(level)
         return not power.tells_whose(level) and any(
@@ -143,9 +144,10 @@ class SelfTests:
         return ""
 
     async def _ran_then(self, server: str, read_at: float) -> bool:
-        """Return whether the server's current boot was still heard after the device was read.
+        """Return whether the server sent heartbeats after its fence device was read.
 
-        Heartbeats that were sent before may arrive later, so they do not count.
+        Only the server's current boot counts. Heartbeats that may have been sent before the reading
+        and merely arrived later are ignored.
         """
         state = self._state
         session = self._session(server)
@@ -165,7 +167,7 @@ class SelfTests:
         return False
 
     async def _remember(self, server: str, level: int, finding: Finding) -> None:
-        """Store the findings about the device, unless its server has a new session by now."""
+        """Store a fence device's test result, unless its server has started a new session."""
         state, keys = self._state, self._state.keys
         for _ in range(WRITES):
             stored, session = self._identity(server), self._session(server)

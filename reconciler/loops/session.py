@@ -1,7 +1,7 @@
-"""Keeps this agent's session in the store, and answers challenges at once.
+"""Keeps this agent's session in the store, and answers liveness challenges at once.
 
-A session is created only by a transaction that finds no open fence of this server and unchanged
-ownership records. So if the server owns a group in the new session, it has owned it without
+A session is created only if this server is not being fenced and its ownership records are
+unchanged. So if the server owns a group in the new session, it has owned that group without
 interruption.
 """
 
@@ -41,7 +41,7 @@ WATCHDOG_POLL_S = 0.05
 
 
 class SessionLoop:
-    """Creates and renews the session."""
+    """Creates this agent's session in the store, and keeps renewing its lease."""
 
     def __init__(self, state: AgentState, version: str) -> None:
         self._state = state
@@ -153,8 +153,9 @@ class SessionLoop:
     def _why_no_session(self, snapshot: Snapshot) -> str | None:
         """Return why this server must not have a session now, or None.
 
-        The store may be in doubt, or it was restored and something from before still runs here. A
-        session of the new generation proves that nothing does.
+        There are two reasons: the store's identity is in doubt, or the store was restored while
+        resources from before the restore still run here. Creating a session after a restore tells
+        the other servers that no such resource runs.
         """
         if (reason := doubt(snapshot)) is not None:
             return reason
@@ -240,9 +241,9 @@ class SessionLoop:
     async def _publish_facts(
         self, snapshot: Snapshot, own: OwnSession, stored: Stored[Session]
     ) -> None:
-        """Publish this server's deadlines before they become longer.
+        """Publish this server's timeouts in its session before they are increased.
 
-        Others rely on them when this session ends.
+        Other servers use them to decide how long to wait after this session ends.
         """
         facts = _facts(snapshot)
         if all(getattr(stored.record, name) == value for name, value in facts.items()):
@@ -277,9 +278,10 @@ class SessionLoop:
 
 
 def _facts(snapshot: Snapshot) -> dict[str, float]:
-    """Return the deadlines to publish: how long this server may act after its last renewal.
+    """Return the timeouts to publish in this server's session.
 
-    They cover both the current settings and those about to take effect.
+    They say how long this server may keep acting after its last lease renewal. They cover both the
+    current settings and those about to take effect.
     """
     pulse, server = snapshot.peers, snapshot.specs.servers.get(snapshot.me)
     timing, watchdog = snapshot.specs.timing, server.spec.watchdog if server else None
@@ -293,9 +295,9 @@ def _facts(snapshot: Snapshot) -> dict[str, float]:
 def waits_for_watchdog(snapshot: Snapshot, age_s: float) -> bool:
     """Return whether to delay the session because the watchdog is about to be armed.
 
-    A session created now would promise no watchdog. A group granted at once, as at a cold start,
-    could then never be taken over on a timeout. The delay is limited by the age of this agent, so a
-    watchdog that cannot be armed does not keep the server out.
+    A session created now would say that this server has no watchdog. A group granted at once, as at
+    a cold start, could then never be taken over on a timeout. Only a recently started agent waits,
+    so a watchdog that cannot be armed does not keep the server out of the cluster.
     """
     server = snapshot.specs.servers.get(snapshot.me)
     wanted = server is not None and server.spec.watchdog is not None
@@ -305,7 +307,7 @@ def waits_for_watchdog(snapshot: Snapshot, age_s: float) -> bool:
 class RereadLoop:
     """Rereads all records after the store was unreachable. Nothing starts until that is done.
 
-    The watch may be far behind at that time, because it may follow a member that is itself behind.
+    The watch alone is not enough, because it may be connected to a store member that lags behind.
     """
 
     def __init__(self, state: AgentState) -> None:

@@ -73,7 +73,11 @@ class Sidecars:
 
     @asynccontextmanager
     async def _listening(self) -> AsyncIterator[None]:
-        """Listen on the API socket. The agent accepts no connection; it starts the HTTP process."""
+        """Listen on the API socket.
+
+        The agent does not accept connections itself. When a client connects, it starts the HTTP
+        process.
+        """
         path = self._config.run_directory / API_SOCKET
         with socket.socket(socket.AF_UNIX) as listening:
             try:
@@ -88,7 +92,7 @@ class Sidecars:
             yield
 
     async def _until_web_is_wanted(self) -> None:
-        """Wait for a Listener, or for a client on the socket."""
+        """Wait until the specs contain a Listener, or a client connects to the API socket."""
         loop, has_client = asyncio.get_running_loop(), asyncio.Event()
 
         def on_client() -> None:
@@ -104,7 +108,7 @@ class Sidecars:
                 await self._web_wanted.wait()
 
     async def _forget(self, before: Specs, specs: Specs) -> None:
-        """Delete the records of deleted objects, so that a new one of that name starts afresh."""
+        """Delete the records of deleted objects, so that a reused name inherits no state."""
         keys, me = self._state.keys, self._state.me
         gone = [keys.delivery(name) for name in before.notifiers if name not in specs.notifiers]
         gone += [keys.listener_status(me, n) for n in before.listeners if n not in specs.listeners]
@@ -230,7 +234,7 @@ class Sidecars:
         writer: asyncio.StreamWriter,
         wake: asyncio.Event,
     ) -> None:
-        """Answer the process until it says that it is done."""
+        """Answer a sidecar process's requests until it reports that it has finished."""
 
         def anew() -> str:
             self._informed.discard(module)

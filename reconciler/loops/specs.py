@@ -1,4 +1,4 @@
-"""Follows the head of the spec repository. Each revision is read and validated as a whole."""
+"""Watches the store for new spec revisions. Each revision is read and validated as a whole."""
 
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -18,9 +18,10 @@ ReadHead = Callable[[], Awaitable[tuple[int, SpecSet] | None]]
 
 
 class RepositorySpecs:
-    """The source of specs.
+    """Provides the agent with each new spec revision from the store.
 
-    `read_head` returns the head's number and its specs, or None before any `apply`.
+    `read_head` returns the current revision's number and its specs, or None before the first
+    `apply`.
     """
 
     def __init__(

@@ -56,7 +56,7 @@ class StandbyLoop:
             await asyncio.gather(*self._tasks.values(), return_exceptions=True)
 
     def _resources(self) -> dict[str, Resource]:
-        """Return the resources with standby scripts. They are searched once for each revision."""
+        """Return the resources that have standby scripts. The result is cached per revision."""
         specs = self._state.specs
         if specs is not None and specs is not self._seen:
             self._seen = specs

@@ -26,7 +26,10 @@ def ordered(resource: Resource) -> Ordered:
 
 
 def is_storage(resource: Resource) -> bool:
-    """Return whether its dependents would write to the wrong place without this resource."""
+    """Return whether the resource is storage.
+
+    Without its storage, a dependent resource would write to the wrong place.
+    """
     # Volume managers and pools have levels just below DISK.
     is_disk = StartLevel.NAME < ordered(resource).level <= StartLevel.DISK
     return is_disk or any(use.is_mount_point for use in resource.spec.uses())
@@ -35,8 +38,9 @@ def is_storage(resource: Resource) -> bool:
 def wanted(resources: Mapping[str, Resource], stopped: Iterable[str]) -> dict[str, Resource]:
     """Return the resources of a group that should run.
 
-    That is all but the stopped ones, those that name one of these in dependsOn, and those that
-    start after stopped storage. Even a disk that never came up may hold their data.
+    Three kinds are left out: the resources in `stopped`, resources that name one of them in
+    `dependsOn`, and resources that start after stopped storage. The last rule applies even to a
+    disk that never started, because it may hold their data.
     """
     rest = set(stopped)
     needs = _needs(resources)
@@ -49,7 +53,7 @@ def wanted(resources: Mapping[str, Resource], stopped: Iterable[str]) -> dict[st
 
 
 def why_unwanted(resources: Mapping[str, Resource], stopped: Collection[str]) -> list[str]:
-    """Return a message for each resource that stays stopped because another one is."""
+    """Return a message for each resource that stays stopped because a dependency is stopped."""
     causes: dict[str, str] = {}
     for cause in sorted(stopped):
         for name in resources.keys() - wanted(resources, [cause]).keys() - set(stopped):

@@ -24,7 +24,7 @@ class _Waiting:
 
 
 class StartRetries:
-    """The waiting resources of one group."""
+    """Tracks the resources of one group that failed to start and are waiting for a retry."""
 
     def __init__(self, state: AgentState) -> None:
         self._state = state
@@ -62,7 +62,7 @@ class StartRetries:
         return frozenset(name for name, w in self._waiting.items() if w.due_at > now)
 
     def next_in(self) -> float | None:
-        """Return the seconds until the next attempt, or None if nothing waits."""
+        """Return the seconds until the next start retry, or None if no retry is pending."""
         now = self._state.clock.now()
         return min((max(0.0, w.due_at - now) for w in self._waiting.values()), default=None)
 

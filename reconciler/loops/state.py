@@ -1,6 +1,6 @@
-"""Holds the complete state of an agent. `snapshot` freezes it for `decide`.
+"""Holds the complete state of an agent, and makes the snapshots that decisions are based on.
 
-The loops write their own part and call `wake`. Nothing here decides.
+Each loop updates its own part of the state and then calls `wake`. This module makes no decisions.
 """
 
 import asyncio
@@ -39,7 +39,10 @@ from reconciler.ports.peers import Peers
 from reconciler.ports.store import Store
 
 ActOnMachine = Callable[[str, str, str], Awaitable[None]]
-"""(action, reason, key of what it is for): see `loops.machine.MachineActions.take`."""
+"""A callback that takes a final action, such as a reboot; see `loops.machine.MachineActions.take`.
+
+Its arguments are the action, the reason, and a key for the group or monitor that requests it.
+"""
 
 
 async def _nobody_acts(action: str, reason: str, key: str) -> None:
@@ -127,7 +130,7 @@ class AgentState:
         self.store_members: tuple[StoreMember, ...] = ()
 
     def _init_hooks(self) -> None:
-        """Set the calls between loops to defaults, which the loops and the agent replace."""
+        """Set default callbacks between the loops. The loops and the agent replace them later."""
         self.act_on_machine: ActOnMachine = _nobody_acts
         self.finds_instance: Callable[[str], Awaitable[bool]] | None = None
         self.check_system_disk: Callable[[], Awaitable[tuple[str, ...]]] | None = None
@@ -140,7 +143,7 @@ class AgentState:
         self.next_look: Callable[[float], float] = lambda period_s: period_s
 
     def new_wake(self) -> asyncio.Event:
-        """Return a new event that is set at every change."""
+        """Return a new event that is set whenever the agent's state changes."""
         event = asyncio.Event()
         self._wakes.append(event)
         return event
@@ -168,8 +171,8 @@ class AgentState:
     def prove(self, sent_at: float, patience_s: float) -> None:
         """Record that the store confirmed this server's session as of `sent_at`.
 
-        If the gap since the last proof is longer than `patience_s`, the cached records may be from
-        before the gap, whatever the watch has reported since.
+        If more than `patience_s` has passed since the previous confirmation, the cached records are
+        treated as possibly stale, regardless of what the watch has reported.
         """
         if sent_at - self.proof_at > patience_s:
             self.away_until = sent_at
@@ -210,9 +213,9 @@ class AgentState:
         self.known_store = known
 
     def drop_epoch(self, group: str, epoch: int) -> None:
-        """Give up an epoch permanently.
+        """Abandon a group's epoch permanently, so that this server cannot start it again.
 
-        This is saved durably first. If that raises `OSError`, nothing is given up.
+        The change is saved to disk first. If saving raises `OSError`, the epoch is not abandoned.
         """
         if self.dropped.get(group, 0) < epoch:
             self.local_state.drop_epoch(group, epoch)
@@ -258,7 +261,10 @@ class AgentState:
         self._doubts.follow(view, self.specs.servers, now)
 
     def _read_only(self) -> dict[str, Any]:
-        """Return the tables of a snapshot. They are created once, because they change in place."""
+        """Return read-only views of the record tables, for use in snapshots.
+
+        The views are created only once, because the tables are updated in place.
+        """
         mirror = self.cache
         tables: dict[str, dict[Any, Any]] = {
             **{in_snapshot(area): mirror.maps[area] for area in RUN},
@@ -280,9 +286,10 @@ class AgentState:
         return {name: MappingProxyType(table) for name, table in tables.items()}
 
     def calm_inputs(self) -> object | None:
-        """Return a value that changes only when an input does; None without a recent lease renewal.
+        """Return a value that changes only when an input of the decisions changes.
 
-        It costs much less than `snapshot`, and also detects a stall of this server.
+        Return None if the lease was not renewed recently. This is much cheaper than `snapshot`, and
+        also detects a stall of this server.
         """
         now, own = self.clock.now(), self.own_session
         if self.specs is None or own is None or now >= own.valid_until:

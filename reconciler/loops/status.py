@@ -1,6 +1,7 @@
 """Publishes the status of this server, and of the groups, monitors and mirrors on it.
 
-Only changes are written. A status is never a proof.
+Only changes are written. A status is informational, and is never used as proof that something has
+stopped.
 """
 
 import json
@@ -29,7 +30,7 @@ SETTLES_OF_A_START = 5
 BUSY_SETTLE_S = 0.25
 OPERATIONS_PER_WRITE = 60
 LATE_WRITE_S = 30.0
-"""A write that timed out is assumed to be applied or dropped this long after the store is back."""
+"""How long after the store is reachable again a timed-out write may still take effect."""
 
 
 class StatusLoop:
@@ -111,7 +112,10 @@ class StatusLoop:
             self._rewrite_at = self._state.clock.now() + LATE_WRITE_S
 
     def _invalidate(self) -> None:
-        """Forget stored values that a late write or a restored store may have replaced."""
+        """Forget which statuses were already stored, so that they are written again.
+
+        A delayed write or a restore of the store may have replaced them.
+        """
         state = self._state
         if self._rewrite_at is not None and state.clock.now() >= self._rewrite_at:
             self._written.update(dict.fromkeys(sorted(self._timed_out)))
@@ -120,11 +124,11 @@ class StatusLoop:
             self._store_id, self._written = state.cache.store_id, dict.fromkeys(self._written)
 
     async def _commit(self, part: tuple[Put | Delete, ...]) -> None:
-        """Write some records, guarded by the first key.
+        """Write a batch of status records, with the first key as the transaction's guard.
 
-        The guard lets the store's client send the write to several members at once. That matters
-        right after a crash, when people look at the reports of the other servers. No other server
-        writes these keys.
+        The guard lets the store's client send the write to several members at once. This avoids a
+        delay right after a server crash, when operators need the remaining servers' reports. No
+        other server writes these keys.
         """
         guard = next((op for op in part if isinstance(op, Put)), None)
         if guard is None:
@@ -164,7 +168,7 @@ class StatusLoop:
         return found
 
     async def until_stored(self, limit_s: float) -> None:
-        """Wait until the store has the current status, or until the time is over."""
+        """Wait until the current status is stored, for at most `limit_s` seconds."""
         end = self._state.clock.now() + limit_s
         while self._state.clock.now() < end:
             if all(self._written.get(key) == value for key, value in self._wanted().items()):
@@ -177,9 +181,9 @@ class StatusLoop:
         self._wake.set()
 
     def is_stored(self, monitor: MonitorStatus) -> bool:
-        """Return whether exactly this status is in the store.
+        """Return whether exactly this status of the monitor is in the store.
 
-        A step of a recovery is counted this way before it is taken.
+        A monitor uses this to confirm that a recovery step was recorded before it takes the step.
         """
         key = self._state.keys.monitor_status(monitor.server, monitor.monitor)
         return self._written.get(key) == monitor.to_bytes()
@@ -217,9 +221,10 @@ class StatusLoop:
         return known if known is not None and known[0] is record else (record, record.to_bytes())
 
     def _reset_is_uncounted(self, group: str) -> bool:
-        """Return whether the stored status may be the only record of a reset for a failed stop.
+        """Return whether the group's stored status may record a reset not yet counted.
 
-        The coordinator counts that reset when it ends the epoch, which can be after the next boot.
+        After a failed stop resets this server, the status may be the only record of that reset. The
+        coordinator counts the reset when it ends the epoch, which can be after the next boot.
         """
         state = self._state
         owned = state.cache.maps["groups"].get(group)

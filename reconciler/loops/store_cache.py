@@ -24,7 +24,7 @@ from reconciler.ports.store import KeyValue, Store, StoreError, WatchBatch
 
 
 class StoreCache:
-    """Typed records by name.
+    """A cache of the store's records, parsed and indexed by name.
 
     `on_record` is called for each changed record, then `on_change` once after each batch with
     changes.
@@ -106,18 +106,18 @@ class StoreCache:
             self._on_change()
 
     def _take_change(self, key: str, item: KeyValue | None, revision: int) -> None:
-        """Apply one change of a batch.
+        """Apply one change from a watch batch to the cache.
 
-        A batch is in order but has only one revision. A key that it deletes may be created again in
-        the same batch, so the deletion leaves no mark. A deletion that was read directly does leave
-        one: older events that the watch still delivers must not bring the key back.
+        The changes of a batch are in order, but share one revision. A deleted key may be created
+        again in the same batch, so no tombstone is kept for it. A deletion found by a direct read
+        does get a tombstone, so that older events from the watch cannot bring the key back.
         """
         self.put(key, item, revision)
         if item is None and self._gone.get(key, 0) <= revision:
             self._gone.pop(key, None)
 
     def apply_own(self, key: str, value: bytes | None, revision: int) -> None:
-        """Apply a write of our own that surely happened, before the watch reports it."""
+        """Apply this agent's own confirmed write to the cache, before the watch reports it."""
         item = None
         if value is not None:
             item = KeyValue(key, value, create_revision=revision, mod_revision=revision)
@@ -214,7 +214,8 @@ class StoreCache:
     def _compare_clocks(self, key: str, server: str, item: KeyValue | None) -> None:
         """Record the offset of another server's clock.
 
-        This uses only records that arrive while we watch: those in a listing may be of any age.
+        Only records that arrive through the watch are used, because records in a listing may be of
+        any age.
         """
         if item is None or not self.status_synced.is_set():
             return

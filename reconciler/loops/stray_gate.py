@@ -10,18 +10,19 @@ from reconciler.loops.state import AgentState
 from reconciler.ports.driver import PermitExpired, ResourceState
 
 CHECK_TIMEOUT_S = 60.0
-"""How long a start waits for the first check of an agent that has just started."""
+"""How long a group's start waits for a newly started agent's first check for stray instances."""
 OVERRIDE_S = 60.0
-"""How long a `clear` overrides the gate, so that it also covers retries of the start."""
+"""How long `clusterctl clear` lets a blocked start proceed. This also covers its retries."""
 GRACE_S = 10.0
-"""A wait longer than this needs an operator, and is polled less often."""
+"""A start that is blocked for longer than this needs an operator, and is rechecked less often."""
 SLOW_POLL_S = 1.0
 
 
 class StrayGate:
     """Blocks one group's start on its owner while a stray instance may run elsewhere.
 
-    `reason` tells why it is closed. `hold` repeats a lasting reason that `clear` would override.
+    `reason` says why the start is blocked. `hold` repeats that reason if the block is long-lasting
+    and `clusterctl clear` would override it.
     """
 
     def __init__(self, state: AgentState, here: GroupSlots) -> None:
@@ -32,7 +33,10 @@ class StrayGate:
         self.reason = self.hold = ""
 
     def reset(self, *, paused: bool = False, cleared: bool = False) -> None:
-        """Reset the gate. A `clear` overrides only a block that the operator could have seen."""
+        """Reset the check that blocks a start because of stray instances.
+
+        `clusterctl clear` overrides only a block that the operator could have seen.
+        """
         if cleared and self.hold:
             self._overridden_until = self._state.clock.now() + OVERRIDE_S
         self._is_paused = paused
@@ -41,7 +45,7 @@ class StrayGate:
         self.reason, self.hold, self._since = "", "", None
 
     async def require_open(self, resources: Iterable[str]) -> None:
-        """Raise `PermitExpired` if one of the resources needs a start that must wait."""
+        """Raise `PermitExpired` if a possible stray instance blocks starting these resources."""
         missing = [name for name in resources if not self._here.is_up(name)]
         now = self._state.clock.now()
         self._since = now if self._since is None else self._since
@@ -82,7 +86,7 @@ class StrayGate:
         return "", False
 
     async def _doubts(self, reports: list[StrayReport], missing: list[str]) -> dict[str, str]:
-        """Map each standby that may be running the group to the reason."""
+        """Return the standby servers that may be running the group, each with the reason."""
         doubts = {
             report.server: f"{report.server} has not ruled out a stray instance since the pause"
             for report in reports
@@ -96,7 +100,7 @@ class StrayGate:
         return doubts
 
     async def _are_adopted(self, names: list[str]) -> bool:
-        """Return whether all of them are active already, as after a restart of the agent."""
+        """Return whether all named resources are already active, as after an agent restart."""
         for name in names:
             slot = self._here.slots.get(name)
             if slot is None or (await slot.driver.observe()).state is not ResourceState.ACTIVE:

@@ -16,11 +16,17 @@ A check that sees the owner's instance may say "stopped" by accident: the owner 
 this server has just booted.
 """
 MAX_STOPS = 3
-"""A stray that returns this often may be the owner's instance, which is restarted each time."""
+"""The maximum number of times that a recurring stray instance is stopped.
+
+An instance that keeps returning may really be the owner's, which the owner restarts each time.
+"""
 
 
 class CheckTrust:
-    """Tracks which checks are trusted. `trusted` and `revoked` map resources to check ids."""
+    """Tracks which stray checks are trusted to see only this server's instance of a resource.
+
+    `trusted` and `revoked` map resource names to check ids.
+    """
 
     def __init__(self) -> None:
         self.trusted: dict[str, str] = {}
@@ -65,7 +71,8 @@ class CheckTrust:
     def is_local(self, name: str, check: str, reports: Iterable[StrayReport]) -> bool:
         """Return whether a check is trusted to report only on the local server.
 
-        Another server's proof is accepted, unless this server has seen the contrary.
+        A check that another server has verified is trusted too, unless this server has seen it
+        report a remote instance.
         """
         is_proven = any(report.local_checks.get(name) == check for report in reports)
         if is_proven and self.revoked.get(name) != check:

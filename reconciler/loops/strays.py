@@ -25,7 +25,7 @@ from specs.resource import Resource
 
 INTERVAL_S = 10.0
 MAX_CHECKS_PER_S = 5.0
-"""With many checks that run a program, their interval grows. The others keep `INTERVAL_S`."""
+"""The maximum rate of stray checks that run a program. Other checks run every `INTERVAL_S`."""
 CHECK_TIMEOUT_S = 45.0
 MAX_PARALLEL = 4
 SETTLE_S = 0.1
@@ -35,7 +35,7 @@ RETRY_AFTER_PAUSE_S = 30.0
 
 @dataclass(slots=True)
 class _Group:
-    """The state of one group's checks. `cause` is what the last one was started for."""
+    """The state of one group's stray checks. `cause` is what triggered the last check."""
 
     cause: object = None
     due: float = 0.0
@@ -73,7 +73,11 @@ class StrayLoop:
         state.finds_instance = self._finds_instance
 
     def use_specs(self, specs: Specs) -> None:
-        """Load new specs. Call this before any loop acts on them: no start may precede a check."""
+        """Load new specs.
+
+        Call this before any loop acts on the specs, so that no resource starts before it was
+        checked for stray instances.
+        """
         groups = [
             resource.spec.group
             for resource in specs.resources.values()
@@ -180,9 +184,10 @@ class StrayLoop:
         self._wake.set()
 
     def _stays_unverified(self, snapshot: Snapshot, name: str, group: _Group) -> bool:
-        """Return whether, after a failed check, a manual start during a pause is still possible.
+        """Return whether a resource whose stray check failed must still be treated as suspect.
 
-        That ends once the owner runs the resource, or a broken check would delay every failover.
+        It may have been started by hand during a pause. The suspicion ends once the owner runs the
+        resource; otherwise a broken check would delay every failover.
         """
         owned = snapshot.ownerships.get(name)
         is_recent = snapshot.now < group.paused_at + RETRY_AFTER_PAUSE_S
@@ -285,7 +290,7 @@ class StrayLoop:
         return not reason
 
     def _restore(self) -> None:
-        """Load the state that the previous agent left."""
+        """Load the stray check state that was saved before this agent was restarted."""
         self._is_restored = True
         if (stored := self._state.cache.strays.get(self._state.me)) is None:
             return
@@ -332,6 +337,9 @@ async def _find(spec: ResourceType, place: Place) -> Stray | None:
 
 
 def _managed_on(place: Place) -> str:
-    """Return the owner that runs the resource. During a pause, its periodic check may be stale."""
+    """Return the owner's name if it is running the resource, and otherwise "".
+
+    During a pause the result is always "", because the owner's periodic check may be stale.
+    """
     found = place.circumstances()
     return "" if found.paused else found.active_on

@@ -1,4 +1,4 @@
-"""Publishes which spec fields this agent understands, so that no others are stored."""
+"""Publishes which spec fields this agent understands, so that `apply` can refuse other fields."""
 
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -15,7 +15,11 @@ RETRY_S = 300.0
 
 
 async def publish_vocabulary(state: AgentState, describe: Callable[[], Awaitable[bytes]]) -> None:
-    """Run forever. The record is checked in each session, because the store may be restored."""
+    """Publish which spec fields this agent understands. Never returns.
+
+    The record is checked again in each new session, because the store may have been restored from a
+    backup.
+    """
     checked = ""
     while True:
         await state.clock.sleep(state.next_look(DELAY_S) if checked else DELAY_S)

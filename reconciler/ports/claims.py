@@ -1,7 +1,7 @@
 """Local records of running resources that have neither a process nor an address of their own.
 
-A claim says that a resource was started here, and at which epoch. It outlives the agent, but not
-the boot.
+A claim records that a resource was started on this server, and at which epoch. Claims survive a
+restart of the agent, but not a reboot.
 """
 
 from collections.abc import Mapping
@@ -11,11 +11,12 @@ from typing import Protocol
 
 @dataclass(frozen=True, slots=True)
 class ResourceClaim:
-    """What one resource holds on this server. `started` is False until its start is complete.
+    """The record of what one resource uses on this server.
 
-    `mount_point` is where it has mounted a remote file system, which is never detached lazily if it
-    is `exclusive`. `held` describes anything else, in the resource type's own terms. `problem` says
-    what its background upkeep fails to do.
+    `started` is False until the resource's start is complete. `mount_point` is where it has mounted
+    a remote file system. An `exclusive` mount is never detached lazily. `held` describes anything
+    else that it uses, in a form that the resource type defines. `problem` describes a failure of
+    its background task.
     """
 
     epoch: int
@@ -27,10 +28,13 @@ class ResourceClaim:
 
 
 class Claims(Protocol):
-    """The claims of this server, by resource. Every method raises `HostError`."""
+    """The records (claims) of what each resource uses on this server.
+
+    Every method may raise `HostError`.
+    """
 
     def all(self) -> Mapping[str, ResourceClaim]:
-        """Return every claim, whichever agent made it."""
+        """Return all claims by resource name, including those made before an agent restart."""
         ...
 
     def put(self, resource: str, claim: ResourceClaim) -> None:
@@ -38,7 +42,7 @@ class Claims(Protocol):
         ...
 
     async def drop(self, resource: str) -> None:
-        """Forget a claim. It may be gone already."""
+        """Delete a resource's claim. It is not an error if there is none."""
         ...
 
     async def changed(self) -> None:

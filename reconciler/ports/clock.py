@@ -20,7 +20,7 @@ class Clock(Protocol):
         ...
 
     def after(self, seconds: float, act: Callable[[], None]) -> Callable[[], None]:
-        """Call `act` in `seconds`, and return a function that cancels this.
+        """Call `act` after `seconds`, and return a function that cancels the call.
 
         `act` must not raise.
         """

@@ -30,7 +30,11 @@ class ConfigFiles(Protocol):
         ...
 
     async def baseline(self, resource: str, selections: tuple[Selection, ...]) -> Baseline:
-        """Return the last baseline of these files under any resource name, or an empty one."""
+        """Return the recorded state of these files at their last synchronisation.
+
+        The baseline is found even if it was saved under another resource name. If there is none, an
+        empty baseline is returned.
+        """
         ...
 
     async def save_baseline(self, resource: str, baseline: Baseline) -> None:
@@ -48,7 +52,11 @@ class ConfigFiles(Protocol):
     async def restore(
         self, resource: str, plan: RestorePlan, contents: Mapping[str, bytes], permit: Permit
     ) -> RestoreResult:
-        """Write all new files beside the old ones, check the permit, and rename them."""
+        """Restore the files of `plan`, and return the outcome.
+
+        All new files are first written next to the old ones. Then the permit is checked, and the
+        new files are renamed into place.
+        """
         ...
 
     def watch(self, scan: Scan, wake: Callable[[], None]) -> Callable[[], None]:

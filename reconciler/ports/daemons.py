@@ -7,20 +7,20 @@ from typing import Protocol
 class Daemons(Protocol):
     """Manages a daemon's files and runs its tools.
 
-    Every method has a timeout; raises `HostError`.
+    Every method has a timeout, and may raise `HostError`.
     """
 
     def directory(self, resource: str) -> str:
-        """Return a daemon's runtime directory, which lasts until reboot.
+        """Return the path of a daemon's runtime directory, which exists until reboot.
 
-        Every user may enter it.
+        Every user may enter the directory.
         """
         ...
 
     async def make_directory(
         self, path: str, mode: int, user: str | None = None, group: str | None = None
     ) -> None:
-        """Create a directory and its parents. One that exists is left as it is."""
+        """Create a directory and its parents. An existing directory is left unchanged."""
         ...
 
     async def read(self, path: str) -> str | None:
@@ -32,7 +32,7 @@ class Daemons(Protocol):
         ...
 
     async def remove(self, path: str) -> None:
-        """Remove a directory with everything in it. It may be gone already."""
+        """Remove a directory with its contents. A missing directory is not an error."""
         ...
 
     async def run(

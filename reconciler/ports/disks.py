@@ -15,9 +15,9 @@ from reconciler.ports.driver import Permit
 class Claim:
     """The record of a resource's use of a disk on this server.
 
-    It is saved before the first step, and deleted once the disk is seen fully released. `directory`
-    is empty without a file system. `node` is the device that the name referred to when it was
-    taken, or "" before.
+    The record is saved before the disk is first used, and deleted once the disk is confirmed to be
+    released. `directory` is the mount point, or "" without a file system. `node` is the device node
+    that the disk's name resolved to when the resource took the disk, or "" until then.
     """
 
     epoch: int
@@ -28,7 +28,7 @@ class Claim:
 
     @property
     def is_device(self) -> bool:
-        """Whether the claim is for a device. The spec may name another disk by now."""
+        """Whether the claimed disk is a block device, regardless of the current spec."""
         return self.device.startswith("/dev/")
 
 
@@ -52,9 +52,9 @@ class DiskView:
 
 @dataclass(frozen=True, slots=True)
 class IdleMirror:
-    """The metadata of a mirror on a disk that nobody uses.
+    """The mirror metadata read from a disk that no server is using.
 
-    Its other side may lack `to_copy` bytes.
+    `to_copy` is the number of bytes that the other side of the mirror may be missing.
     """
 
     header: Header
@@ -62,14 +62,14 @@ class IdleMirror:
 
 
 class Disks(Protocol):
-    """Shared disks.
+    """Inspects shared disks and manages their reservations.
 
-    Every call ends in bounded time, even with a dead disk, and raises `HostError` or
+    Every call returns in bounded time, even with a dead disk. Calls may raise `HostError` or
     `PermitExpired`.
     """
 
     def claims(self) -> Mapping[str, Claim]:
-        """Return the claims by resource, whichever agent saved them."""
+        """Return the disk claims by resource, including those from before an agent restart."""
         ...
 
     def claim(self, resource: str, claim: Claim) -> None: ...
@@ -84,7 +84,10 @@ class Disks(Protocol):
         ...
 
     def paths(self, device: str) -> tuple[int, int]:
-        """Return (working paths, all paths) as last seen, or (0, 0) if never."""
+        """Return the last known numbers of working paths and of all paths to the device.
+
+        Return (0, 0) if the device was never inspected.
+        """
         ...
 
     async def idle_mirror(self, disk: str) -> IdleMirror:
@@ -103,25 +106,30 @@ class Disks(Protocol):
         ...
 
     async def reserved(self, device: str, resource: str, epoch: int) -> str:
-        """Return why the reservation no longer excludes other servers, or "". Changes nothing."""
+        """Check that this server's disk reservation still excludes the other servers.
+
+        Return "" if it does, and otherwise the reason. Nothing is changed.
+        """
         ...
 
     async def hold(self, device: str, resource: str, permit: Permit) -> str:
-        """Evict former owners that have registered again, and return the same as `reserved`.
+        """Evict former owners of the disk that have registered with it again.
 
-        If this server was evicted itself, it does not register again.
+        Return "" if the reservation excludes the other servers, and otherwise the reason. If this
+        server was evicted itself, it does not register again.
         """
         ...
 
     async def release(self, device: str, resource: str, epoch: int) -> None:
-        """Give up the reservation of that epoch, if it still exists."""
+        """Release the disk reservation that was made at `epoch`, if it still exists."""
         ...
 
 
 class ConsentRefused(Exception):
-    """The consent to create a file system cannot be used. The message is one sentence.
+    """The administrator's consent to format a disk cannot be used.
 
-    `retry` is False if only another consent helps.
+    The message is one sentence. `retry` is False if the disk can only be formatted with a new
+    consent.
     """
 
     def __init__(self, message: str, *, retry: bool = True) -> None:
@@ -132,8 +140,8 @@ class ConsentRefused(Exception):
 class Consents(Protocol):
     """Access to the records `run/consents/<resource>`. Each consent allows one `mkfs`.
 
-    Every call compares in its transaction that this server owns the group at `epoch`, and raises
-    `ConsentRefused`.
+    Every call verifies in its transaction that this server owns the group at `epoch`. Calls may
+    raise `ConsentRefused`.
     """
 
     async def begin(self, resource: str, group: str, epoch: int) -> None:
@@ -143,7 +151,7 @@ class Consents(Protocol):
     async def check(
         self, resource: str, group: str, epoch: int, consent: str, *, disk: str = ""
     ) -> None:
-        """Fail like `use` if the consent was used before, but record nothing."""
+        """Raise `ConsentRefused` if this format consent was used before. Record nothing."""
         ...
 
     async def use(
@@ -156,11 +164,11 @@ class Consents(Protocol):
         begun: bool = False,
         disk: str = "",
     ) -> None:
-        """Record for good that the consent was used. This fails if it was used before.
+        """Record permanently that a format consent is used. Fail if it was used before.
 
-        With `begun`, it also fails if the disk was in use before there was a record: the consent
-        may have been used then. With `disk`, it also fails if a resource of another name used it
-        for this disk.
+        With `begun`, the call also fails if the disk was in use before its record was created,
+        because the consent may have been used at that time. With `disk`, the call also fails if a
+        resource with another name used the consent for that disk.
         """
         ...
 

@@ -56,7 +56,10 @@ class Definition:
 
 @dataclass(frozen=True, slots=True)
 class DomainClaim:
-    """A resource manages this domain since `epoch`. `started` means that its QEMU has been seen."""
+    """The record that a resource has been managing a libvirt domain since `epoch`.
+
+    `started` means that the domain's QEMU process has been observed.
+    """
 
     domain: str
     epoch: int
@@ -67,8 +70,8 @@ class DomainClaim:
 class Route:
     """The migration route to `server`, whose libvirt is at `uri`.
 
-    The memory goes to `receiver` ("ADDRESS:PORT") with TLS, or without one through the connection
-    to `uri`. `bandwidth` is in bytes a second; 0 is no limit.
+    The guest's memory is sent to `receiver` ("ADDRESS:PORT") with TLS. If there is no receiver, it
+    is sent through the connection to `uri`. `bandwidth` is in bytes per second; 0 means no limit.
     """
 
     server: str
@@ -86,17 +89,20 @@ class Domains(Protocol):
     """
 
     def claims(self) -> Mapping[str, DomainClaim]:
-        """Return the claims by resource, whichever agent made them."""
+        """Return the domain claims by resource, including those of earlier agent processes."""
         ...
 
     def claim(self, resource: str, claim: DomainClaim) -> None:
-        """Record a claim. From now on the dead-man ends the domain with the resource's group."""
+        """Record that a resource manages a domain.
+
+        From now on, the dead-man switch kills the domain together with the resource's group.
+        """
         ...
 
     def disclaim(self, resource: str) -> None: ...
 
     def pid(self, domain: str) -> int | None:
-        """Return the process of the domain's QEMU, or None. Needs no daemon."""
+        """Return the pid of the domain's QEMU process, or None. Works without libvirtd."""
         ...
 
     async def look(self, domain: str) -> DomainView: ...

@@ -9,16 +9,16 @@ from specs.resource import DriftRule, Resource
 
 
 class PermitExpired(Exception):
-    """The right to start this group ended before the irreversible step."""
+    """The permission to start the group expired before an irreversible step was taken."""
 
 
 @dataclass(frozen=True, slots=True)
 class Permit:
-    """The right to activate at `epoch`.
+    """The permission to start a group's resources at `epoch`.
 
     `is_valid` is checked again right before each irreversible step, with no `await` between the
-    check and the step. A program whose permit ends while it starts is killed, unless the permit is
-    `for_start_only`.
+    check and the step. If the permit expires while a program is starting, the program is killed,
+    unless the permit is `for_start_only`.
     """
 
     epoch: int
@@ -43,10 +43,11 @@ class ResourceState(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Observation:
-    """The state of one resource on this server. `epoch` is the one it was started at, if known.
+    """The observed state of one resource on this server.
 
-    `drift_rule` overrides the spec's rule, for a deviation that is known not to be a manual change.
-    `is_writable` marks storage that is `FAILED`, but still accepts a workload's writes.
+    `epoch` is the epoch at which the resource was started, if known. `drift_rule` overrides the
+    spec's drift policy when a deviation is known not to be a manual change. `is_writable` marks
+    storage that is `FAILED`, but still accepts a workload's writes.
     """
 
     state: ResourceState
@@ -80,7 +81,7 @@ class Driver(Protocol):
     """
 
     async def observe(self) -> Observation:
-        """Return the state, without changing anything."""
+        """Return the resource's current state, without changing anything."""
         ...
 
     async def prepare(self) -> None:
@@ -91,23 +92,23 @@ class Driver(Protocol):
         ...
 
     async def activate(self, permit: Permit) -> None:
-        """Start the resource, and return when it serves.
+        """Start the resource, and return once it is ready for use.
 
         Raises `ResourceError` or `PermitExpired`.
         """
         ...
 
     async def migrate(self, epoch: int, to: str, tell: Callable[[str], None]) -> bool:
-        """Live-migrate what runs at `epoch` to the server `to`.
+        """Live-migrate the instance that was started at `epoch` to the server `to`.
 
-        Return whether the migration completed. If so, nothing runs here any more, and `activate` on
-        the target resumes it. If not, it still runs here and has to be stopped. `tell` receives the
-        progress.
+        Return True if the migration completed: the instance no longer runs here, and `activate` on
+        the target resumes it. Return False if it still runs here and has to be stopped. `tell`
+        receives the progress.
         """
         ...
 
     async def deactivate(self, epoch: int) -> None:
-        """Stop what was started at `epoch` or earlier. Return only when it is really gone."""
+        """Stop the instance started at `epoch` or earlier, and wait until it has stopped."""
         ...
 
     async def adapt(self, new: Resource, permit: Permit) -> bool:
@@ -131,7 +132,7 @@ class Refreshes(Protocol):
     """A driver whose `observe` may return the result of an earlier, periodic check."""
 
     async def refresh(self, permit: Permit) -> bool:
-        """Repeat that check now. Return False if it shows that the resource is down."""
+        """Repeat the periodic check now. Return False if it finds the resource down."""
         ...
 
 
@@ -140,9 +141,9 @@ class Kills(Protocol):
     """A driver that can cut a graceful stop short."""
 
     async def kill(self, epoch: int) -> None:
-        """Kill the processes of `epoch` or earlier, beside a `deactivate` that waits for them.
+        """Kill the resource's processes that were started at `epoch` or earlier.
 
-        Raises `ResourceError`.
+        This is called while a `deactivate` is waiting for those processes. Raises `ResourceError`.
         """
         ...
 
@@ -152,5 +153,5 @@ class KeepsUp(Protocol):
     """A driver that runs background tasks while its resource is active."""
 
     async def keep_up(self, permit: Permit) -> None:
-        """Start those background tasks for a resource found active, unless they are running."""
+        """Start the background tasks of an already active resource, unless they are running."""
         ...

@@ -22,7 +22,10 @@ class Gauges(Protocol):
         ...
 
     def watchdog_turns(self, device: str) -> int:
-        """Return how often this watchdog may count down before it resets, or 1 if unknown."""
+        """Return how many timeout periods may pass before the watchdog resets the server.
+
+        Return 1 if that is unknown.
+        """
         ...
 
     def watchdog_least_s(self, device: str) -> float:
@@ -34,7 +37,10 @@ class Gauges(Protocol):
         ...
 
     async def tested_store_member(self) -> MemberFacts | None:
-        """Return the same as `store_member`, with the result of a test of its peer port."""
+        """Return the settings of this server's etcd member, after testing its peer port.
+
+        The result includes the outcome of that test.
+        """
         ...
 
     def hypervisor(self) -> str:
@@ -50,9 +56,12 @@ class Gauges(Protocol):
         ...
 
     async def storage(self) -> StorageFacts:
-        """Return block devices, their use, and free space. Anything unreadable is missing."""
+        """Return this server's block devices, their use, and the free space.
+
+        Anything that cannot be read is omitted.
+        """
         ...
 
     async def interface_for(self, address: str) -> str | None:
-        """Return the interface that has this server's own address."""
+        """Return the name of the interface on which this non-floating address is configured."""
         ...

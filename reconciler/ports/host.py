@@ -39,7 +39,7 @@ class HostError(Exception):
 
 
 class DiskGone(HostError):
-    """There is no device with this name, so nothing here can write to it."""
+    """The named disk does not exist on this server, so this server cannot write to it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,9 +58,9 @@ class HeldAddress:
 
 
 class Network(Protocol):
-    """Addresses and neighbours.
+    """Manages this server's IP addresses, and probes and notifies its network neighbours.
 
-    An `address` is plain ("192.0.2.10") unless the method says otherwise.
+    An `address` has no prefix length ("192.0.2.10") unless the method says otherwise.
     """
 
     async def addresses(self) -> tuple[HeldAddress, ...]:
@@ -82,21 +82,22 @@ class Network(Protocol):
     async def add_address(self, address: str, interface: str, owner: str, permit: Permit) -> None:
         """Add an address such as "192.0.2.10/24".
 
-        The permit is checked right before the kernel is asked, and once more after it has answered:
-        an address that came too late is removed again (`PermitExpired`). An address that exists
-        already is marked as ours at the permit's epoch.
+        The permit is checked right before the request to the kernel, and again after the kernel has
+        answered. If the permit expired in between, the address is removed again and `PermitExpired`
+        is raised. An address that exists already is marked as the cluster's, with the permit's
+        epoch.
         """
         ...
 
     async def remove_address(self, held: HeldAddress) -> None:
-        """Remove an address, and return when it is gone. It may be gone already."""
+        """Remove an address and wait until it is gone. A missing address is not an error."""
         ...
 
     async def probe(self, address: str, interface: str, window_s: float = 0.03) -> str | None:
         """Return the MAC of another machine that uses the address now, or None without an answer.
 
-        This uses ARP probes for IPv4 and neighbour solicitations for IPv6, which never move a
-        client.
+        This uses ARP probes for IPv4 and neighbour solicitations for IPv6. Neither redirects any
+        client's traffic.
         """
         ...
 
@@ -105,9 +106,11 @@ class Network(Protocol):
         ...
 
     async def back(self, interface: str) -> None:
-        """Wait until neighbours can hear this server again and may have missed an announcement.
+        """Wait until this server's connectivity on the interface is restored.
 
-        That is when the link or a port of the bridge works again, or another server is heard again.
+        Neighbours may have missed an address announcement during the outage. Connectivity counts as
+        restored when the link or a bridge port works again, or when heartbeats of another server
+        resume.
         """
         ...
 
@@ -122,14 +125,16 @@ class Network(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Workload:
-    """One program for a runner to execute.
+    """One program for a runner (a process supervisor) to execute.
 
     `environment` may contain secrets: it is passed to the runner over a pipe, and never written or
     logged. `user` and `group` are names or numbers; None means the same as the agent. With
-    `keep_after_exit`, processes that the program left running belong to it and may stay (one-shot).
-    `log_files` is the number of older log files to keep. `secrets` are replaced in what it writes.
-    `end` is a command that undoes what the workload did outside its processes. The runner knows it,
-    so that it can be stopped by somebody who cannot read its spec.
+    `keep_after_exit`, processes that the program leaves behind may keep running as part of the
+    workload. `log_files` is the number of older log files to keep. `secrets` are masked in the
+    program's output.
+
+    `end` is a cleanup command that undoes the workload's effects outside its own processes. The
+    runner stores this command, so that the workload can be stopped even without its spec.
     """
 
     command: tuple[str, ...]
@@ -152,9 +157,12 @@ class Workload:
 class StopPlan:
     """How to stop a workload.
 
-    The command runs if there is one, else the signal is sent. After `grace_s` seconds everything
-    that is left gets SIGKILL. With `must_succeed`, the stop fails if the command fails. Without a
-    command that is the workload's own `end`, unless the caller has `settled` everything already.
+    The stop command is run if there is one; otherwise the signal is sent. After `grace_s` seconds,
+    all remaining processes get SIGKILL. With `must_succeed`, the stop fails if the command fails.
+
+    If the plan has no command, the workload's cleanup command (`Workload.end`) is run instead, and
+    must succeed. With `settled`, the caller has already cleaned up, so the cleanup command is
+    skipped.
     """
 
     command: tuple[str, ...] = ()
@@ -204,10 +212,10 @@ class Runners(Protocol):
         ...
 
     async def warm_up(self, name: str, workload: Workload) -> None:
-        """Fork a supervisor and preload the program, which will probably be started soon."""
+        """Fork a supervisor and preload a program that will probably be started soon."""
 
     async def observe(self, name: str) -> RunnerView:
-        """Return what runs under this name, whichever agent started it. Change nothing."""
+        """Return the state of the named runner, even if an earlier agent process started it."""
         ...
 
     async def start(self, name: str, workload: Workload, permit: Permit) -> None:
@@ -221,28 +229,29 @@ class Runners(Protocol):
     async def stop(self, name: str, epoch: int, plan: StopPlan) -> bool:
         """Stop the workload started at `epoch` or earlier and its children, and delete its record.
 
-        Return when nothing is left: True if that took SIGKILL. Otherwise `HostError` names the
-        processes that remain.
+        Wait until no process is left, and return True if SIGKILL was needed. If processes remain,
+        raise a `HostError` that names them.
         """
         ...
 
     async def kill(self, name: str, epoch: int) -> None:
         """Kill every process of the workload started at `epoch` or earlier.
 
-        Its record, with how it ended, stays until `stop`. Return when nothing is left, else raise
-        `HostError`.
+        The workload's record and exit status are kept until `stop` is called. Return once no
+        process is left, or raise `HostError`.
         """
         ...
 
     async def changed(self, name: str, seen: RunnerState | None = None) -> None:
-        """Wait until the workload ends, its runner dies, or this agent starts or stops one.
+        """Wait until the named workload starts, stops or exits, or its runner dies.
 
-        Return at once if the state is no longer `seen`.
+        Only starts and stops by this agent are noticed. Return at once if the state already differs
+        from `seen`.
         """
         ...
 
     def log_tail(self, name: str, limit_bytes: int = 2000) -> str:
-        """Return the end of what the workload wrote, or ""."""
+        """Return the last `limit_bytes` of the workload's output, or "" if there is none."""
         ...
 
 
@@ -275,7 +284,7 @@ class Host(Protocol):
 
     @property
     def unit_runners(self) -> Runners:
-        """Runners that keep each program in a unit of systemd."""
+        """The process supervisors (runners) that run each program in a systemd unit."""
         ...
 
     @property

@@ -16,9 +16,10 @@ from specs.program import DEFAULT_PATH
 class Need:
     """A prerequisite that a server must have before a resource can start there.
 
-    `code` is its kind and `name` its name. A program is looked for as at its start: in `path`, from
-    `directory`. The version of what is `compared` is reported, and should be the same everywhere.
-    For a user, that is the numeric ID.
+    `code` is the kind of prerequisite, and `name` is its name. A program is searched for in `path`,
+    relative to `directory`, just as when it is started. If `compared` is set, the prerequisite's
+    version is reported, and should be the same on all servers. For a user, the numeric ID is
+    reported instead.
     """
 
     code: LackCode
@@ -57,10 +58,10 @@ class Inventory(Protocol):
     """Checks prerequisites on this server. Both methods have a timeout and raise `HostError`."""
 
     async def check(self, needs: Iterable[Need], mounted_later: Sequence[str] = ()) -> StartCheck:
-        """Check all prerequisites at once.
+        """Check all prerequisites in `needs`, and return which are missing.
 
-        Paths below a directory of `mounted_later` do not count as missing: their disk is mounted
-        with the group.
+        Paths below a directory in `mounted_later` do not count as missing, because their disk is
+        mounted only when the group starts.
         """
         ...
 

@@ -12,7 +12,10 @@ class JobRecords(Protocol):
     """The epoch at which this agent is running the job's schedule; None while it is not."""
 
     def read(self, resource: str) -> JobRecord | None:
-        """Return the cached record. If it is stale, `replace` fails."""
+        """Return the job's cached record, or None if it has none.
+
+        The record may be stale, in which case a later `replace` fails.
+        """
         ...
 
     async def replace(self, old: JobRecord | None, new: JobRecord, epoch: int) -> bool:
@@ -25,5 +28,8 @@ class JobRecords(Protocol):
     def is_paused(self, group: str) -> bool: ...
 
     def restored_wall(self) -> float:
-        """Return when the store was restored from a backup, which may lack runs; 0 if never."""
+        """Return the Unix time at which the store was restored from a backup; 0 if never.
+
+        Job runs from before that time may be missing from the records.
+        """
         ...

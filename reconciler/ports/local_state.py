@@ -10,7 +10,7 @@ class LocalState(Protocol):
     """State kept in small local files. A write returns only once it is durable."""
 
     def dropped_epochs(self) -> Mapping[str, int]:
-        """Return the highest epoch of each group that this server gave up for good."""
+        """Return, for each group, the highest epoch that this server permanently abandoned."""
         ...
 
     def drop_epoch(self, group: str, epoch: int) -> None:
@@ -18,18 +18,24 @@ class LocalState(Protocol):
         ...
 
     def known_store(self) -> KnownStore | None:
-        """Return the store that this server last worked with.
+        """Return the identity of the store that this server last used, or None.
 
-        Raises `ValueError` if that is unreadable.
+        Raises `ValueError` if the saved identity is unreadable.
         """
         ...
 
     def remember_store(self, known: KnownStore) -> None:
-        """Save the store that this server works with. A full disk may lose its revision."""
+        """Save the identity of the store that this server uses.
+
+        If the disk is full, the store's revision may not be saved.
+        """
         ...
 
     def machine_actions(self) -> tuple[PastAction, ...]:
-        """Return the newest final actions that this server took on itself. They survive reboots."""
+        """Return the latest final actions, such as reboots, that this server took on itself.
+
+        This list survives reboots.
+        """
         ...
 
     def remember_machine_actions(self, actions: tuple[PastAction, ...]) -> None:
@@ -37,7 +43,7 @@ class LocalState(Protocol):
         ...
 
     def started_groups(self) -> Mapping[str, Mapping[str, Any]]:
-        """Return the groups that may run here.
+        """Return the saved records of the groups that may be running on this server.
 
         Each has {"epoch": int, "resources": {name: spec as JSON}, "on_store_loss": "keep" or
         "stop", "came_up": {name: digest of its spec}}. If the saved file is damaged, it has no

@@ -10,8 +10,8 @@ class ResetRefused(Exception):
 class Machine(Protocol):
     """Identifies, resets, powers off or crashes the local machine.
 
-    None of these stops services gracefully, and none returns on success. Inside a PID namespace
-    each ends exactly that namespace. All raise `ResetRefused`.
+    The methods that stop the machine do not stop services gracefully, and do not return on success.
+    On failure they raise `ResetRefused`. Inside a PID namespace they terminate only that namespace.
     """
 
     def boot_id(self) -> str:
@@ -27,7 +27,7 @@ class Machine(Protocol):
         ...
 
     async def power_off(self, reason: str) -> None:
-        """Switch off at once."""
+        """Power this machine off immediately, without stopping any service."""
         ...
 
     async def crash(self, reason: str) -> None:

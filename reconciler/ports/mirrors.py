@@ -1,7 +1,8 @@
-"""Mirrored disks of this server: their engines, and the record of who has all acknowledged data.
+"""Interfaces to this server's mirrored disks: their engines and their records in the store.
 
-There is one engine process for each mirror. `adapters.linux.mirrors` and `loops.mirror_records`
-implement these ports; tests have their own implementations.
+Each mirror has one engine process. Its record says which side has all acknowledged writes.
+`adapters.linux.mirrors` and `loops.mirror_records` implement these ports; tests have their own
+implementations.
 """
 
 from collections.abc import Awaitable, Callable, Mapping
@@ -72,7 +73,11 @@ class EngineView:
 
 @dataclass(frozen=True, slots=True)
 class Question:
-    """An engine's request to acknowledge writes `alone`, or to record `both` sides as current."""
+    """A mirror engine's request to change which sides are recorded as up to date.
+
+    `alone` asks for permission to acknowledge writes without the other side. `both` asks to record
+    that both sides are up to date.
+    """
 
     kind: str
     generation: str
@@ -81,10 +86,11 @@ class Question:
 
 @dataclass(frozen=True, slots=True)
 class Stopped:
-    """How a primary stopped.
+    """The result of stopping the primary side of a mirror.
 
-    `clean` means gracefully, so that this side knows the complete difference. `handed_over` means
-    that the other side has flushed all writes, and that the record names it.
+    `clean` means that the stop was graceful, so this side knows every block in which the sides
+    differ. `handed_over` means that the other side has flushed all writes, and that the mirror's
+    record lists it as up to date.
     """
 
     clean: bool
@@ -92,9 +98,10 @@ class Stopped:
 
 
 Decide = Callable[[Question], Awaitable[str | None]]
-"""Answers an engine's request: None grants it, a message refuses it permanently.
+"""A callback that decides a mirror engine's request.
 
-The call waits until the answer is known.
+It returns None to grant the request, or a message to refuse it permanently. It waits until the
+answer is known.
 """
 
 
@@ -117,7 +124,10 @@ class Mirrors(Protocol):
         ...
 
     async def prepare(self, name: str, named: str) -> str:
-        """Stop acting as secondary, and return a new generation. The record names `named` now."""
+        """Make this side stop acting as secondary, and return a new data generation id.
+
+        `named` is the generation that the mirror's record currently names.
+        """
         ...
 
     async def promote(self, name: str, epoch: int, generation: str) -> None:
@@ -128,7 +138,10 @@ class Mirrors(Protocol):
         ...
 
     async def stop(self, name: str, limit_s: float = 5.0) -> Stopped:
-        """Stop being primary. The other side has `limit_s` to flush what it has received."""
+        """Demote this side of the mirror from primary, and return how the stop went.
+
+        The other side has `limit_s` seconds to flush the writes that it has received.
+        """
         ...
 
     async def ask(self, name: str, request: Mapping[str, Any]) -> Mapping[str, Any]:
@@ -143,11 +156,11 @@ class Mirrors(Protocol):
         ...
 
     async def abort(self, name: str, reason: str) -> None:
-        """Fail all I/O requests, so that programs that are blocked in one can continue."""
+        """Fail all I/O requests on the mirror, to release programs that are blocked on it."""
         ...
 
     async def attend(self, name: str, decide: Decide) -> None:
-        """Answer the engine's questions. Return when the engine is gone."""
+        """Answer the mirror engine's requests with `decide`, until the engine exits."""
         ...
 
     async def changed(self, name: str) -> None:
@@ -157,30 +170,36 @@ class Mirrors(Protocol):
 
 @runtime_checkable
 class DiskBindings(Protocol):
-    """Implemented by `Mirrors` that bind metadata to disks."""
+    """Extra methods of `Mirrors` implementations that record which disk their metadata is for."""
 
     async def retire_unbound(self, in_use: frozenset[str]) -> None:
-        """Retire mirror metadata whose disk is unknown, except at these paths.
+        """Retire mirror metadata that does not record which disk it belongs to.
 
-        Raises `HostError`.
+        Metadata at the paths in `in_use` is kept. Raises `HostError`.
         """
         ...
 
     def problem(self, name: str) -> str:
-        """Return why the last `ensure` failed, or ""."""
+        """Return why the last attempt to start this mirror's engine failed, or ""."""
         ...
 
     def use_checkpoints(self, published: Mapping[str, int]) -> None:
-        """Load the store's checkpoint counters. A side that is behind them loses its lineage."""
+        """Load the mirrors' checkpoint counters that were published in the store.
+
+        A local disk with a lower counter has been reverted, so its data is no longer trusted.
+        """
         ...
 
     async def advance_checkpoints(self) -> Mapping[str, int]:
-        """Raise the counters of the disks that were written, and return all that are durable."""
+        """Increment the checkpoint counter of each mirrored disk that was written to.
+
+        Return all counters that have been saved durably.
+        """
         ...
 
 
 class RecordUnavailable(Exception):
-    """The store could not be asked, so nothing is known."""
+    """The store is unreachable, so the mirror's record is unknown."""
 
 
 class RecordLost(Exception):
@@ -188,10 +207,17 @@ class RecordLost(Exception):
 
 
 class MirrorRecords(Protocol):
-    """The records `run/mirrors/<resource>`. Each commit compares this server's ownership."""
+    """Access to the mirrors' records in the store, `run/mirrors/<resource>`.
+
+    Each commit verifies that this server owns the mirror's group.
+    """
 
     async def read(self, resource: str) -> Current | None:
-        """Return the record. Raises `RecordUnavailable`, or `RecordLost` if no source is chosen."""
+        """Return the mirror's record, which says which sides are up to date.
+
+        Raises `RecordUnavailable` if the store is unreachable, and `RecordLost` if no side has been
+        chosen as the source of the data.
+        """
         ...
 
     async def commit(
@@ -212,8 +238,8 @@ class MirrorRecords(Protocol):
     def note_handover(self, resource: str, epoch: int) -> None:
         """Record that the primary of `epoch` has stopped and the other side has all its writes.
 
-        The note counts until the next commit. Without it, the release of the group first makes the
-        record of an asynchronous mirror name only this side.
+        This note is valid until the next commit. Without the note, releasing the group first
+        changes the record of an asynchronous mirror to list only this side as up to date.
         """
         ...
 

@@ -13,7 +13,7 @@ class NoNameServer(Exception):
 
 @dataclass(frozen=True, slots=True)
 class NameServers:
-    """Servers that take updates, in the order in which they are tried, and the TSIG key."""
+    """The DNS servers that accept updates, in the order of preference, and their TSIG key."""
 
     addresses: tuple[str, ...]
     port: int
@@ -25,11 +25,11 @@ class NameServers:
 
 @dataclass(frozen=True, slots=True)
 class HostName:
-    """A DNS name with its addresses, and with `reverse` their PTR records.
+    """A DNS name and its addresses. With `reverse`, PTR records are managed too.
 
-    `owner` is written into a TXT record beside each; records without it are never changed. A repair
-    also leaves records of a later epoch alone. A start does not, since another group has its own
-    epochs.
+    `owner` is written into a TXT record next to each name; names without that TXT record are never
+    changed. A repair does not change records that a later epoch published. A start does replace
+    them, because they may come from another group, whose epochs are not comparable.
     """
 
     name: str
@@ -44,7 +44,10 @@ class Names(Protocol):
     """Updates DNS records. Every method raises `NoNameServer`, or `HostError` on a refusal."""
 
     async def check(self, servers: NameServers, wanted: HostName) -> None:
-        """Check that the key is accepted and that the name is free or ours. Change nothing."""
+        """Check that the DNS server accepts the key, and that the name is unused or ours.
+
+        Nothing is changed.
+        """
         ...
 
     async def difference(self, servers: NameServers, wanted: HostName) -> str:

@@ -10,40 +10,47 @@ class Peers(Protocol):
     """The agent's link to the heartbeat daemon."""
 
     def view(self) -> PeersView:
-        """Return the newest view. Never blocks."""
+        """Return the latest heartbeat status of the other servers. Never blocks."""
         ...
 
     async def changed(self) -> None:
-        """Wait for the next transition (suspect, silent, heard again, boot id, reports)."""
+        """Wait until the heartbeat status of another server changes.
+
+        That happens when a server becomes suspect or silent, is heard again, or sends a new boot id
+        or report.
+        """
         ...
 
     def hold(self, wanted: bool) -> None:
-        """Tell the daemon whether something may run here that must end at the dead-man deadline.
+        """Tell the heartbeat daemon whether the dead-man deadline must be enforced.
 
-        The heartbeat daemon has received this once `view().holds` says so.
+        `wanted` is True while resources may run here that must be killed at that deadline.
+        `view().holds` shows when the daemon has received the setting.
         """
         ...
 
     def set_self_fencing(self, wanted: bool) -> None:
-        """Tell the daemon whether this server must fence itself when it is cut off.
+        """Tell the heartbeat daemon whether to fence this server if it becomes isolated.
 
-        It must while something may run here that others take over on a timeout. The daemon has
-        received this once `view().self_fencing` says so.
+        Self-fencing is required while a group may run here that other servers would take over after
+        a timeout. `view().self_fencing` shows when the daemon has received the setting.
         """
         ...
 
     def stretch(self, hold: str, until: float) -> None:
-        """Apply an `agent hold`: until it ends, the daemon does not kill groups under `keep`.
+        """Tell the heartbeat daemon about a `clusterctl agent hold`.
 
-        The agent may be down meanwhile. `until` is in monotonic seconds; 0 ends the hold. Repeating
-        the same hold cannot prolong it.
+        Until the hold ends, the daemon does not kill groups with `onStoreLoss: keep`, even if the
+        agent is down. `until` is in monotonic seconds; 0 ends the hold. Repeating the same hold
+        cannot prolong it.
         """
         ...
 
     def confirm(self, groups: Sequence[str], sent_at: float) -> None:
-        """Answer `view().asks`: the store confirmed that these groups belong to this server.
+        """Tell the heartbeat daemon that the store confirmed this server owns these groups.
 
-        `sent_at` is when the question was sent. Groups that are frozen may then go on.
+        This answers the request in `view().asks`. `sent_at` is when the query was sent to the
+        store. The daemon may then thaw any of these groups that are frozen.
         """
         ...
 

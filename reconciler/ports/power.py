@@ -14,7 +14,10 @@ class PowerState(StrEnum):
 
 
 class FenceError(Exception):
-    """The device refused, gave a useless answer or did not answer in time. Nothing is proven."""
+    """A fence device refused a request, sent an invalid response or timed out.
+
+    The server's power state is unknown afterwards.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,9 +33,10 @@ class SelfTest:
 
 @dataclass(frozen=True, slots=True)
 class PowerOffReport:
-    """What the device reported: the state before and after the command, and its system GUID.
+    """A fence device's report of a power-off.
 
-    A device that ends a boot and not the power reports the `boot_id` that it ended.
+    It has the power state before and after the command, and the system GUID. Some devices stop one
+    particular boot of the server instead of cutting its power; they report that boot in `boot_id`.
     """
 
     before: PowerState
@@ -47,7 +51,7 @@ Wanted = Callable[[], None]
 
 
 def always() -> None:
-    """Do nothing. This is the `Wanted` check for a power-off that is never called off."""
+    """Do nothing. This is the `Wanted` check for a power-off that cannot be cancelled."""
 
 
 class FenceDevice(Protocol):
@@ -59,15 +63,18 @@ class FenceDevice(Protocol):
     async def power_off(
         self, valid_until: float, boots: tuple[str, ...] = (), wanted: Wanted = always
     ) -> PowerOffReport:
-        """Read the state, command *off*, and read until the state is *off*.
+        """Power the server off, and poll the device until it reports *off*.
 
         The command is sent only while the monotonic clock is before `valid_until` and `wanted()`
         does not raise. Both are checked right before each packet with the command.
 
-        If the device reads *off* before the command, it is read a second time. The report then says
-        before=off, after=off. It says before=on if the device read on before an earlier command for
-        the same `boots`, which took effect too late for that call. A device that ends a boot and
-        not the power may only end `boots`.
+        If the device reports *off* before the command, it is read a second time, and the returned
+        report says before=off, after=off. The report says before=on instead if the server was on
+        before an earlier command for the same `boots`, which took effect only after that call had
+        returned.
+
+        A device that stops a particular boot instead of cutting the power may only stop the boots
+        listed in `boots`.
         """
         ...
 
@@ -76,7 +83,7 @@ class FenceDevice(Protocol):
     async def power_cycle(self) -> None:
         """Switch off and on again with one command, which the device completes by itself.
 
-        A server uses this on itself, and normally does not live to see this call return.
+        A server uses this on itself, so the call normally never returns.
         """
         ...
 
@@ -87,9 +94,9 @@ class FenceDevice(Protocol):
     async def self_test(self) -> SelfTest: ...
 
     async def prepare(self) -> None:
-        """Open a session early if that saves time later.
+        """Log in to the device in advance, if that speeds up a later call.
 
-        Ignore failures: the real call reports them.
+        Failures are ignored here, because the later call reports them.
         """
         ...
 
@@ -107,13 +114,17 @@ class Power(Protocol):
     """Builds devices from the `fencing.levels` of a Server spec."""
 
     def device(self, level: Mapping[str, Any], guid: str | None = None) -> FenceDevice:
-        """Return a fence device. With a `guid` it refuses any other machine, if it can tell."""
+        """Return the fence device for one fencing level.
+
+        With `guid`, a device that can read the machine's GUID refuses to act on any other machine.
+        """
         ...
 
     def outlets(self, level: Mapping[str, Any]) -> str:
-        """Return a text that identifies what the device switches.
+        """Return a text that identifies the outlets or the machine that the device switches.
 
-        The text changes only if it switches something else. See `plugin.FenceType.outlets`.
+        The text changes only if the device is set to switch something else. See
+        `plugin.FenceType.outlets`.
         """
         ...
 

@@ -15,22 +15,23 @@ class ProbeUnavailable(Exception):
 
 
 class ProbesHung(ProbeUnavailable):
-    """The process that makes the probes did not answer at all."""
+    """The process that runs the monitors' probes did not respond."""
 
 
 @dataclass(frozen=True, slots=True)
 class Sample:
     """The result of one probe.
 
-    `healthy` None means that the probe could not be made: neither a failure nor a success. `reason`
-    is one sentence, `output` the end of what the probe wrote, and `exit_code` that of a command
-    that ended by itself. `warning` means healthy, but somebody should look; it starts no recovery.
+    `healthy` is None if the probe could not be run, which is neither a failure nor a success.
+    `reason` is one sentence. `output` is the end of the probe's output. `exit_code` is set if a
+    command exited by itself. `warning` means that the target is healthy but needs attention; it
+    starts no recovery.
 
-    `result` is a code for what was found, such as "read-only". A failure counts as unknown until
-    probes with a `grace_s` have followed each other for that long. With `skip_restarts`, the
-    recovery does not restart in place. `changed` returns when the finding may be out of date: the
-    monitor then probes again before its interval is over. A failure that `may_be_starting` has a
-    grace of `start_grace_s` while no probe has been healthy since the target started.
+    `result` is a code for the finding, such as "read-only". A failure with a `grace_s` counts as
+    unknown until such failures have lasted that long. With `skip_restarts`, the recovery does not
+    restart in place. `changed` is a coroutine function that returns when the finding may be out of
+    date; the monitor then probes again early. A failure that `may_be_starting` is tolerated for
+    `start_grace_s`, if no probe has been healthy since the target started.
     """
 
     healthy: bool | None
@@ -50,9 +51,9 @@ class Probes(Protocol):
     """Runs probes by name. `reconciler.probe` lists them with their settings."""
 
     async def run(self, name: str, settings: Mapping[str, Any], timeout_s: float) -> Sample:
-        """Run one probe.
+        """Run the named probe, and return its result.
 
-        At `timeout_s` it fails, and every process that it started is gone. Raises
+        After `timeout_s` the probe fails, and every process that it started is killed. Raises
         `ProbeUnavailable`.
         """
         ...

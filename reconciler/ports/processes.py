@@ -26,7 +26,7 @@ class FoundProcess:
 
 @dataclass(frozen=True, slots=True)
 class Footprint:
-    """The names under which a workload runs outside its runner.
+    """The containers and virtual machines that a workload runs outside its supervisor.
 
     `containers` are (program, name) pairs, and `domains` are libvirt domains.
     """
@@ -48,7 +48,8 @@ class Footprint:
 class Processes(Protocol):
     """Manages processes outside runners. Every method has a timeout, and raises `HostError`.
 
-    A container belongs to the resource that tracked its name first. For any other it is absent.
+    A container belongs to the first resource that tracked its name. Other resources do not see that
+    container.
     """
 
     async def running(self, command: Sequence[str]) -> tuple[FoundProcess, ...]:
@@ -61,7 +62,7 @@ class Processes(Protocol):
     async def end(self, found: Sequence[FoundProcess], signal: int, grace_s: float) -> bool:
         """Signal the processes, and kill them with their descendants after `grace_s` seconds.
 
-        Return when all are gone: True if any had to be killed.
+        Wait until all have exited, and return True if any had to be killed.
         """
         ...
 
@@ -76,26 +77,31 @@ class Processes(Protocol):
     async def stop_containers(self, resource: str, footprint: Footprint, grace_s: float) -> bool:
         """Ask the container engines to stop running containers, which suspends restart policies.
 
-        Return True if one used up `grace_s`. `remaining` tells whether they are gone.
+        Return True if a container took all of `grace_s` to stop. Use `remaining` to check that the
+        containers have stopped.
         """
         ...
 
     async def track(
         self, resource: str, footprint: Footprint, also: Sequence[FoundProcess] = ()
     ) -> None:
-        """Record what runs under these names, for freeze and dead-man.
+        """Record the processes of a resource's containers and virtual machines.
 
-        The record outlives the agent.
+        The heartbeat daemon can then freeze or kill them. The record survives an agent restart.
         """
         ...
 
     async def remaining(self, resource: str, footprint: Footprint) -> tuple[FoundProcess, ...]:
-        """Return the tracked processes that still run, and those of its containers and domains."""
+        """Return the resource's processes that are still running.
+
+        These are its tracked processes, and the processes of its containers and virtual machines.
+        """
         ...
 
     def forget(self, resource: str) -> None:
-        """Stop tracking the resource, and unblock its units.
+        """Stop tracking the resource's processes, and allow its systemd units to start again.
 
-        Also call this before each start: a late dead-man may have blocked them after the last stop.
+        Also call this before each start, because the dead-man switch may have blocked the units
+        after the last stop.
         """
         ...

@@ -1,7 +1,7 @@
 """Mounts whose server may stop answering at any time: NFS, CIFS and FUSE.
 
-The agent never touches such a directory itself. Each call does that in a child with a deadline, and
-raises `HostError`.
+The agent never accesses such a directory itself. Each call uses a child process with a timeout, and
+may raise `HostError`.
 """
 
 from enum import StrEnum
@@ -28,7 +28,7 @@ class RemoteMounts(Protocol):
         ...
 
     async def make_mount_point(self, directory: str) -> None:
-        """Create the directory. One that leads through a symbolic link is refused."""
+        """Create the mount point. A path that contains a symbolic link is refused."""
         ...
 
     async def ask(self, directory: str, timeout_s: float) -> tuple[MountAnswer, str]:
@@ -36,28 +36,35 @@ class RemoteMounts(Protocol):
         ...
 
     async def unmount(self, directory: str, limit_s: float, *, lazy: bool) -> str:
-        """Write everything back, end the programs that use the directory, and unmount it.
+        """Flush the file system, terminate the programs that use it, and unmount it.
 
-        If that fails and `lazy` allows it, the mount is forced off or detached, and the reason is
-        returned. Otherwise the result is "".
+        Return "" after a normal unmount. If the unmount fails and `lazy` is set, the mount is
+        forcibly unmounted or detached, and the reason for the failure is returned.
         """
         ...
 
     def remember(self, directory: str) -> None:
-        """Record the mount on the directory for `remove_leftovers`. `unmount` does that itself."""
+        """Record what is mounted on the directory, for a later `remove_leftovers`.
+
+        `unmount` records this automatically.
+        """
         ...
 
     async def remove_leftovers(
         self, directory: str, source: str, limit_s: float, *, force: bool
     ) -> str:
-        """After the unmount, remove its copies from all mount namespaces. Raises if one stays.
+        """Remove the copies of an unmounted file system from all mount namespaces.
 
-        If no mount was remembered, a mount of `source` on the same directory counts as a copy.
-        `force` also ends processes that only inherited a copy which cannot be removed otherwise.
-        Return the processes that were ended, or "".
+        If no mount was recorded, a mount of `source` on the same directory counts as a copy.
+        `force` also terminates processes that merely inherited a copy which cannot be removed
+        otherwise. Return a description of the terminated processes, or "". Raises `HostError` if a
+        copy remains.
         """
         ...
 
     async def writable_mount(self, source: str) -> str:
-        """Describe where in any namespace this share or a part of it is writable, or ""."""
+        """Describe a writable mount of this share, or return "" if there is none.
+
+        All mount namespaces are searched, and mounts of a subdirectory of the share count too.
+        """
         ...

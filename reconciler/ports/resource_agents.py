@@ -15,16 +15,17 @@ from reconciler.ports.probes import Sample
 from reconciler.secret_source import SecretSource
 
 ROOT = "/usr/lib/ocf"
-"""Where agents are installed, as `resource.d/PROVIDER/NAME`. The standard names this place."""
+"""The standard OCF root. Resource agents are installed below it as `resource.d/PROVIDER/NAME`."""
 
 
 @dataclass(frozen=True, slots=True)
 class AgentCall:
-    """One action of an agent for one resource.
+    """One call of an OCF resource agent's action for one resource.
 
     `agent` is PROVIDER:NAME. Secrets among the parameters are read when the action starts. `more`
-    are further variables that the agent finds in its environment. `timeout_s` is also told to the
-    agent. An action that only looks waits while many do, unless it is `urgent`.
+    holds additional environment variables. `timeout_s` is also passed to the resource agent. Only a
+    limited number of read-only actions run at once, and the rest are queued; an `urgent` action
+    skips that queue.
     """
 
     agent: str
@@ -40,8 +41,8 @@ class AgentCall:
 class Heard:
     """The last result of a running resource's `monitor` action.
 
-    `epoch` is that of the start which it is about. `overdue` counts the consecutive actions that
-    were killed at their timeout.
+    `epoch` is the epoch at which the monitored instance was started. `overdue` counts the
+    consecutive actions that were killed at their timeout.
     """
 
     epoch: int
@@ -76,21 +77,21 @@ class ResourceAgents(Protocol):
         ...
 
     async def run(self, call: AgentCall) -> Sample:
-        """Run any other action to its end.
+        """Run an OCF action other than `start`, and return its result.
 
-        Nothing that it started outlives it, and everything is killed at the timeout.
+        All processes that the action started are killed when it exits or times out.
         """
         ...
 
     async def look(self, call: AgentCall) -> Sample:
-        """Run a read-only action.
+        """Run a read-only OCF action, and return its result.
 
         The answer of `validate-all` is cached for resources with the same parameters.
         """
         ...
 
     def heard(self, resource: str) -> Heard | None:
-        """Return the last monitor result that this cluster agent recorded with `note`."""
+        """Return the last recorded result of the resource's OCF `monitor` action, or None."""
         ...
 
     def note(self, resource: str, heard: Heard | None) -> None:

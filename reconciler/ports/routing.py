@@ -6,7 +6,7 @@ from typing import Literal, Protocol
 
 @dataclass(frozen=True, slots=True)
 class RoutingDaemon:
-    """BIRD with its control socket, or FRR with the directory of its sockets."""
+    """A routing daemon's address: BIRD's control socket, or the directory of FRR's sockets."""
 
     kind: Literal["bird", "frr"]
     path: str

@@ -7,8 +7,11 @@ from reconciler.decide.snapshot import Specs
 
 
 class SpecSource(Protocol):
-    """The specs of the head revision."""
+    """Provides the cluster's current specs, and each later revision of them."""
 
     def changes(self) -> AsyncIterator[Specs]:
-        """Yield the head revision as soon as it has a Cluster, then each later one. Never ends."""
+        """Yield the current specs once they contain a Cluster, then each later revision.
+
+        The iterator never ends.
+        """
         ...

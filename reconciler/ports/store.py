@@ -23,7 +23,7 @@ class StoreError(Exception):
 
 
 class Unavailable(StoreError):
-    """Nothing answered in time. This must never be treated as *lost* or *gone*."""
+    """No store member answered in time. This never proves that a lease or a key is gone."""
 
 
 class NoLeader(Unavailable):
@@ -91,8 +91,8 @@ class Transaction:
     members (hedged). If a compare fails but our own value is found under the guard, an earlier
     attempt of ours has succeeded. Without a guard the write is tried once.
 
-    A transaction without operations is a question. It changes nothing, so it is hedged too, and a
-    majority of the store's members answers it.
+    A transaction without operations only evaluates its compares. It changes nothing, so it is
+    hedged too. Its result is confirmed by a majority of the store's members.
     """
 
     compares: tuple[Unchanged, ...]
@@ -151,9 +151,9 @@ class MemberHealth:
     """One voting member of the store, as seen from here.
 
     `alarm` says why the store accepts no writes although it answers and renews leases, or is "".
-    `endpoint` is the one of its `urls` that answered. `size` is the bytes of its database file,
-    and `used` how many of them hold data; both are 0 if unknown. `is_foreign` means that the last
-    answer from its address came from another store.
+    `endpoint` is the URL at which the member answered. `size` is the size of its database file in
+    bytes, and `used` is how many of those bytes hold data; both are 0 if unknown. `is_foreign`
+    means that the last answer from the member's address came from a different etcd cluster.
     """
 
     server: str
@@ -177,7 +177,7 @@ DAMAGED = "its data is damaged, so the store takes no writes"
 def way_out(alarm: str) -> str:
     """Return the command that clears an etcd alarm.
 
-    For damaged data there is none: the member is replaced.
+    No command clears an alarm about damaged data; the member must be replaced instead.
     """
     return "clusterctl store repair" if alarm == NO_SPACE else "clusterctl doctor"
 
@@ -203,7 +203,7 @@ class Store(Protocol):
     ) -> Listing:
         """Read what one member has under a prefix, from `start` on, even without a quorum.
 
-        It may be old: this is for showing, never for deciding.
+        The result may be stale. Use it only for display, never for a decision.
         """
         ...
 
@@ -226,7 +226,7 @@ class Store(Protocol):
         ...
 
     async def revoke(self, lease: int, *, timeout_s: float = 2.0) -> None:
-        """End a lease and delete all its keys. It may be gone already."""
+        """Revoke a lease and delete its keys. An expired lease is not an error."""
         ...
 
     def watch(self, prefix: str, *, start: str = "") -> AsyncIterator[WatchBatch]:
@@ -239,7 +239,7 @@ class Store(Protocol):
     async def members(self, *, timeout_s: float = 1.0) -> tuple[MemberHealth, ...]:
         """Query the health of all voting members in parallel.
 
-        An unreachable one is not an error.
+        An unreachable member does not cause an error.
         """
         ...
 
@@ -252,7 +252,7 @@ class Store(Protocol):
 
     @property
     def store_id(self) -> str:
-        """The id of the etcd cluster that answered first; empty before that.
+        """The id of the etcd cluster that first answered this client, or "" until one has.
 
         A restored cluster has a new id.
         """

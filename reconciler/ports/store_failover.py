@@ -5,7 +5,10 @@ from typing import Protocol
 
 
 class StoreFailover(Protocol):
-    """Hints for the etcd client. They only save time: timeouts lead to the same result."""
+    """Tells the etcd client which members are probably down.
+
+    These hints only save time: without them, the client switches members after a timeout.
+    """
 
     def avoid(self, addresses: Collection[str]) -> None:
         """Try the member at these addresses last, until it answers again."""

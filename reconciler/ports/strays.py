@@ -7,9 +7,9 @@ from dataclasses import dataclass
 class Stray:
     """An instance of a resource that the cluster did not start. `detail` says what was found.
 
-    A finding that may be something else is not `certain`: it is reported, and never stopped. If it
-    is `likely`, it still blocks a start on another server. One that is `named` by the resource's
-    commands surely runs here, even if the cluster may not stop it.
+    A finding that is not `certain` may be some other program, so it is reported but never stopped.
+    A `likely` finding still blocks a start on another server. `named` means that the resource's own
+    commands name the instance, so it definitely runs here, even if the cluster may not stop it.
     """
 
     detail: str

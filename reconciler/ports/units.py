@@ -22,7 +22,7 @@ class UnitState(StrEnum):
 
 
 class Upgrade(StrEnum):
-    """The state of the package upgrade that stopped a unit. NONE means that no upgrade did."""
+    """The state of a package upgrade that stopped a unit; NONE if no upgrade stopped it."""
 
     NONE = "none"
     RUNNING = "running"
@@ -31,7 +31,7 @@ class Upgrade(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class UnitTimeouts:
-    """Timeouts that replace the units' own. None keeps the unit's."""
+    """Overrides for a systemd unit's timeouts. None keeps the unit's own value."""
 
     start_s: float | None = None
     stop_s: float | None = None
@@ -49,8 +49,9 @@ DEFAULT_STOP_S = 90.0
 class UnitClaim:
     """A unit that a resource started. `cgroup` is the directory of its processes, if known.
 
-    `members` maps its members and triggers to their cgroups ("" for none). The service is up only
-    while all of the `watched` ones are. `stop_s` is their timeout, for a stop without D-Bus.
+    `members` maps the unit's member units and triggers to their cgroups ("" for none). The service
+    is up only while all units in `watched` are active. `stop_s` is the timeout for stopping the
+    units when D-Bus is unavailable.
     """
 
     unit: str
@@ -62,7 +63,7 @@ class UnitClaim:
 
     @property
     def cgroups(self) -> tuple[str, ...]:
-        """The cgroups that a freeze or the dead-man must reach."""
+        """The cgroups to freeze or kill when the service must be frozen or killed."""
         return tuple(place for place in (self.cgroup, *self.members.values()) if place)
 
 
@@ -141,7 +142,7 @@ class UnitGap:
 
 @dataclass(frozen=True, slots=True)
 class UnitCommands:
-    """The commands with which one unit starts and stops, and what they run with."""
+    """The start and stop commands of one systemd unit, and the settings that they run with."""
 
     unit: str
     start: tuple[tuple[str, ...], ...] = ()
@@ -154,7 +155,11 @@ class UnitCommands:
 
 @dataclass(frozen=True, slots=True)
 class UnitReview:
-    """The findings from a service's unit files: its gaps, its users, and the workers it starts."""
+    """The result of inspecting a service's systemd unit files.
+
+    It lists the reasons why the cluster may not control all of the service's processes, the users
+    that the service runs as, and the workers that it starts.
+    """
 
     gaps: tuple[UnitGap, ...] = ()
     users: tuple[str, ...] = ()
@@ -176,12 +181,13 @@ class Units(Protocol):
     async def look(self, unit: str) -> UnitView:
         """Return the state of the unit, whoever started it. Change nothing.
 
-        A claimed umbrella unit is active only while its watched members are.
+        A claimed unit that groups other units is active only while all its watched members are
+        active.
         """
         ...
 
     async def active_parts(self, unit: str) -> tuple[str, ...]:
-        """Return which of the unit, its members and their triggers are not completely down."""
+        """Return the units that are not fully stopped: this unit, its members or triggers."""
         ...
 
     async def review(self, unit: str) -> UnitReview:
@@ -193,7 +199,10 @@ class Units(Protocol):
         ...
 
     def is_absent(self, unit: str) -> bool:
-        """Return whether the unit surely does not run, without asking systemd, which may hang."""
+        """Return True if the unit is definitely not running.
+
+        This does not query systemd, because systemd may hang.
+        """
         ...
 
     async def start(
@@ -220,11 +229,14 @@ class Units(Protocol):
         ...
 
     async def guard(self, resource: str, units: Sequence[str]) -> None:
-        """Register units started by a script, so that the dead-man keeps them down. Claim none."""
+        """Register systemd units that a resource's script starts, without claiming them.
+
+        If the dead-man switch fires, it then keeps these units stopped.
+        """
         ...
 
     def unguard(self, resource: str) -> None:
-        """Undo `guard`, and let the units start again."""
+        """Unregister the systemd units of a resource's script, and let them start again."""
         ...
 
     async def disclaim(self, resource: str) -> None:

@@ -32,15 +32,15 @@ class VirtualMachines(Protocol):
 
     @property
     def domains(self) -> Domains:
-        """The machines that libvirt runs."""
+        """The interface to the virtual machines that libvirt manages."""
         ...
 
     def accelerator(self) -> Literal["kvm", "tcg"]:
-        """Return "kvm" if this server can run guests on its own processor, else "tcg"."""
+        """Return "kvm" if this server supports hardware virtualisation, and otherwise "tcg"."""
         ...
 
     async def make_directory(self, name: str, user: str | None) -> str:
-        """Return the directory in which QEMU must start, as this user. It is empty."""
+        """Create an empty working directory for a QEMU that runs as `user`; return its path."""
         ...
 
     async def status(self, name: str) -> str | None:
@@ -63,7 +63,7 @@ class VirtualMachines(Protocol):
     async def load_certificates(self, name: str, end: Literal["client", "server"]) -> None:
         """Give QEMU this server's certificate and key, as its object `CERTIFICATES`.
 
-        With them it accepts only peers that have a certificate of the cluster.
+        QEMU then accepts only migration peers that have a certificate of this cluster.
         """
         ...
 

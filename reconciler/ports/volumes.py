@@ -14,9 +14,9 @@ UNMOUNT_LIMIT_S = 30.0
 class FileSystem:
     """How to create, check and mount a file system. Timeouts are in seconds.
 
-    `check` `full` reads the whole file system; `always` does so only if the file system reports
-    possible damage. With `repair`, a file system that cannot be mounted is checked, and the mount
-    is tried again.
+    If `check` is `full`, the whole file system is checked before it is mounted. If `check` is
+    `always`, a full check runs only when the file system reports possible damage. With `repair`, a
+    file system that cannot be mounted is checked, and the mount is tried again.
     """
 
     kind: str
@@ -38,7 +38,10 @@ class Mounted:
 
 @dataclass(frozen=True, slots=True)
 class HiddenMount:
-    """A mount in the namespace of process `pid`, or without `directory` a detached one."""
+    """A mount in the mount namespace of process `pid`.
+
+    A mount without a `directory` was lazily unmounted but is still in use.
+    """
 
     pid: int
     directory: str = ""
@@ -47,9 +50,10 @@ class HiddenMount:
 
 @dataclass(frozen=True, slots=True)
 class Scanned:
-    """The progress of a scan: only zeros before `offset`.
+    """The progress of a scan for data on a disk.
 
-    It continues to `end` or the first data.
+    The disk contains only zeros before `offset`. The scan continues until it reaches `end` or finds
+    data.
     """
 
     offset: int
@@ -58,19 +62,20 @@ class Scanned:
 
 
 class Volumes(Protocol):
-    """Devices and mounts.
+    """Manages this server's block devices, file systems and mounts.
 
-    Every call ends in bounded time and raises `HostError` or `PermitExpired`.
+    Every call returns in bounded time, and may raise `HostError` or `PermitExpired`.
     """
 
     async def attach(
         self, file: str, *, alone: bool = False, offset: int = 0, size: int = 0
     ) -> str:
-        """Attach the file to a loop device with direct I/O, and return that, such as "/dev/loop3".
+        """Attach a file to a loop device with direct I/O, and return the device's path.
 
-        It covers `size` bytes from `offset` on, or everything up to the end (0), even if the file
-        grows. The device detaches itself when its last user closes it. With `alone`, this fails if
-        the file is already attached. A block device is returned as it is, and has no parts.
+        The device covers `size` bytes from `offset`. With `size` 0 it covers the rest of the file,
+        even if the file grows. The device detaches itself when its last user closes it. With
+        `alone`, the call fails if the file is already attached. If `file` is a block device, it is
+        returned unchanged, and no part of it can be selected.
         """
         ...
 
@@ -79,9 +84,9 @@ class Volumes(Protocol):
         ...
 
     async def until_free(self, file: str) -> None:
-        """Wait until no loop device that was attached `alone` uses the file any more.
+        """Wait until the file is no longer attached exclusively to a loop device.
 
-        The file may be gone. Raises `HostError` if a device stays.
+        The file need not exist. Raises `HostError` if a loop device stays attached.
         """
         ...
 
@@ -94,9 +99,10 @@ class Volumes(Protocol):
         ...
 
     async def scan(self, disk: str, begin: int, end: int | None) -> Scanned:
-        """Scan a disk for data for a short time, from `begin`, skipping holes.
+        """Search a disk for non-zero data for a short time, and return the progress.
 
-        None means to its end.
+        The search starts at `begin` and skips holes. If `end` is None, it may go on to the end of
+        the disk.
         """
         ...
 
@@ -166,16 +172,17 @@ class Volumes(Protocol):
     ) -> str:
         """Wait until the kernel has written back and closed every file system of a disk.
 
-        Call this after `unmount` of its `directories`. Copies of the mounts in other namespaces are
-        removed, and programs that use them are ended as by `unmount`; the result names them. `disk`
-        is a block device or a file; `offset` selects one volume of a file.
+        Call this after unmounting the disk's `directories`. Copies of the mounts in other
+        namespaces are removed, and programs that use them are terminated. Return a description of
+        those programs. `disk` is a block device or a file; `offset` selects one volume of a file.
         """
         ...
 
     async def remove_copies(self, directory: str, grace_s: float, limit_s: float) -> str:
-        """Remove the copies of a mount in other namespaces, and flush it. It stays mounted here.
+        """Remove the copies of a mount from other mount namespaces, and flush it.
 
-        The result names the programs that were ended.
+        The mount remains in this namespace. Return a description of the programs that were
+        terminated.
         """
         ...
 
