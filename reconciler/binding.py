@@ -201,7 +201,9 @@ class BoundDriver:
             async with awake_timeout(self.spec.observe_timeout):
                 return await self.spec.observe(self.place)
         except TimeoutError:
-            return Observation(ResourceState.UNKNOWN, reason="the host did not answer in time")
+            return Observation(
+                ResourceState.UNKNOWN, reason="the operating system did not answer in time"
+            )
         except (HostError, OSError) as error:  # such as no descriptor left
             return Observation(ResourceState.UNKNOWN, reason=str(error))
 
@@ -267,13 +269,13 @@ class LeftoverDriver:
             return Observation(ResourceState.UNKNOWN, reason=str(error))
         if epoch is None:
             return Observation(ResourceState.INACTIVE)
-        return Observation(ResourceState.ACTIVE, "its settings are not known", epoch)
+        return Observation(ResourceState.ACTIVE, "the resource's spec is not available", epoch)
 
     async def prepare(self) -> None:
         """Do nothing, because this driver never starts a resource."""
 
     async def activate(self, permit: Permit) -> None:  # noqa: ARG002 - nothing is ever started
-        raise ResourceError("its settings are not known", retry=False)
+        raise ResourceError("the resource's spec is not available", retry=False)
 
     async def migrate(self, epoch: int, to: str, tell: Callable[[str], None]) -> bool:  # noqa: ARG002
         return False

@@ -180,7 +180,7 @@ class SpecRepository:
             if state.revision != expected:
                 raise Conflict(
                     f"the specs are at revision {state.revision}, not at {expected}: "
-                    "somebody applied in between"
+                    "somebody applied a change in between"
                 )
             if not force:
                 _check_owners(state.manifest, set(texts) | set(remove), source)

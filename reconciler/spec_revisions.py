@@ -159,7 +159,7 @@ def source_of(name: str, item: StoredObject) -> Source:
 
     def read(path: str) -> bytes:
         if path not in item.files:
-            raise ValueError(f"{path!r} was not stored with it")
+            raise ValueError(f"the file {path!r} was not stored with the spec")
         return item.files[path].encode()
 
     return Source(name, item.text.encode(), read, stored=True)

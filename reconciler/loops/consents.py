@@ -48,8 +48,8 @@ class StoreConsents:
         await self._commit(found, (*found.used, consent), disk)
         if begun and found.record is None:
             raise ConsentRefused(
-                f"formatConsent {consent!r} may have been used by an older version; next: give "
-                f"another word in resource/{resource} and apply",
+                f"formatConsent {consent!r} may have been used by an older version; next: set "
+                f"a new formatConsent in resource/{resource} and apply",
                 retry=False,
             )
 
@@ -68,8 +68,8 @@ class StoreConsents:
         if consent in found.used:
             server = found.record.server if found.record is not None else ""
             raise ConsentRefused(
-                f"formatConsent {consent!r} was used before, by {server}; next: give another word "
-                f"in resource/{resource} and apply",
+                f"formatConsent {consent!r} was used before, by {server}; next: set a new "
+                f"formatConsent in resource/{resource} and apply",
                 retry=False,
             )
         if disk and (former := await self._former_user(disk, consent)):

@@ -209,7 +209,7 @@ class GroupRunner:
     def _why_not(self, epoch: int) -> str | None:
         want, snapshot = self._want, self._state.snapshot()
         if snapshot is None or want is None or want.want is not Want.RUN or want.epoch != epoch:
-            return "the group is not meant to run on this server"
+            return "the group is not currently assigned to run on this server"
         return may_activate(snapshot, self.group, epoch)
 
     async def _run_at(self, want: LocalWant) -> None:
@@ -613,7 +613,7 @@ class GroupRunner:
         try:
             self._state.drop_epoch(self.group, epoch)
         except OSError as error:
-            reason = f"epoch {epoch} cannot be recorded on disk as given up: {error}"
+            reason = f"cannot record on disk that this server abandoned epoch {epoch}: {error}"
             self._state.events.emit("group_stop_failed", group=self.group, reason=reason)
             return False
         return True
@@ -663,7 +663,7 @@ class GroupRunner:
         )
         retries = self._start.retries.status()
         waits = [
-            f"{r.resource} cannot start: {r.reason}; tried again at {clock_time(r.next_wall)}"
+            f"{r.resource} cannot start: {r.reason}; next attempt at {clock_time(r.next_wall)}"
             for r in retries
         ]
         waits += [slot.progress for _, slot in sorted(self.slots.items())]

@@ -46,7 +46,7 @@ class LogsLoop:
         return self._state.specs is not None or query.agent
 
     async def _answer(self, name: str, query: LogQuery, lease: int) -> None:
-        specs, note = self._state.specs, f"it answers {AT_ONCE} other commands already"
+        specs, note = self._state.specs, f"the agent is busy with {AT_ONCE} other requests"
         if not self._free.locked():
             batches = self._answers(query, specs.resources if specs else {})
             try:

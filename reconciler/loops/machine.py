@@ -106,7 +106,8 @@ class MachineActions:
         state, machine = self._state, self._state.machine
         if action is MachineAction.STOP_AGENT:
             if self._runs_something():
-                state.events.emit("machine_action_suppressed", action=action, reason="groups stay")
+                why = "groups are still running on this server"
+                state.events.emit("machine_action_suppressed", action=action, reason=why)
                 return
             state.ended.set()
             return

@@ -362,7 +362,7 @@ def result_text(operation: Operation, name: str, me: str) -> str:
         KIND.MIRROR_VERIFY: "both sides are compared",
         KIND.MIRROR_LIMIT: f"copying of {name} is {limit}",
         KIND.MIRROR_ISOLATE: f"{me} is isolated as a snapshot of {name}",
-        KIND.MIRROR_REJOIN: f"{me} follows again",
+        KIND.MIRROR_REJOIN: f"{me} is the secondary again",
         KIND.MIRROR_DISCARD: f"the data of {name} on {me} is discarded",
         KIND.MIRROR_PROMOTE: f"{me} is ready to serve {name}",
     }

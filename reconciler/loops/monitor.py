@@ -205,13 +205,13 @@ class MonitorRun:
     async def _sample(self) -> Sample:
         specs = self._state.specs
         if specs is None:
-            return Sample(None, "there are no specs")
+            return Sample(None, "this server has not read the cluster's specs yet")
         probe = asyncio.ensure_future(self._take_sample(self._monitor, specs))
         limit = asyncio.ensure_future(self._state.clock.sleep(self._spec.timeout + GRACE_S))
         try:
             await asyncio.wait({probe, limit}, return_when=asyncio.FIRST_COMPLETED)
             if not probe.done():
-                return Sample(None, "the probe did not end within its timeout")
+                return Sample(None, "the probe did not finish within its timeout")
             return probe.result()
         except (ProbeUnavailable, HostError) as error:
             return Sample(None, str(error))

@@ -36,7 +36,7 @@ async def run_script(
     """Run a monitor's recovery script, and return its result, even if it could not run."""
     recovery = spec.recovery
     if recovery.script is None:
-        return Sample(None, "it has no script")
+        return Sample(None, "the monitor has no recovery script")
     variables = recovery_variables(state, status, status.recovering_groups)
     running = asyncio.ensure_future(
         run(status.monitor, recovery.script, variables, recovery.script_timeout, "/")

@@ -216,7 +216,7 @@ class SessionLoop:
         stored = state.cache.maps["sessions"].get(state.me)
         if stored is None or stored.record.incarnation != own.incarnation:
             # Also if the record was removed: a lease without its session is useless.
-            self._lost("this server's session was removed, or another incarnation has taken it")
+            self._lost("this server's session was removed, or another agent process took it over")
             return
         await self._publish_facts(snapshot, own, stored)
         await self._rest(state.next_look(timing.session_renewal))

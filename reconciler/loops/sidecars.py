@@ -126,7 +126,8 @@ class Sidecars:
                 await self._attend(module, wake)
             except* Exception as errors:  # noqa: BLE001 - a sidecar must never end the agent
                 first = errors.exceptions[0]
-                reason = "it hung" if isinstance(first, TimeoutError) else str(first)[:300]
+                hung = isinstance(first, TimeoutError)
+                reason = "the process stopped responding" if hung else str(first)[:300]
                 self._state.events.emit("sidecar_ended", process=module, reason=reason)
             was_steady = clock.now() - began > MAX_BACKOFF_S
             pause = 0.0 if was_steady else min(2 * pause + 0.5, MAX_BACKOFF_S)
